@@ -10,10 +10,12 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use crate::common::batches::{self, Plan};
+use crate::common::model;
 use crate::common::mounted::{Mounted, can_mount, is_root, skip, topicfs};
-use crate::common::shown::ShownRecord;
+use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
+use topicfs::fs::options::Options;
 
 /// A partition with several segments and some megabytes of lines. Returns the lines too.
 fn partition(codec: &str) -> (TempDir, Vec<u8>) {
@@ -179,6 +181,61 @@ fn many_readers_decode_each_large_batch_only_once() {
     // If rendered blocks were forgotten, each batch would be decoded up to 128 times.
     assert!(decoded <= 3 * READERS as u64, "{decoded} batches were decoded");
     assert_eq!(figure(&mounted, "topicfs_request_waits_total{for=\"room\"}"), 0);
+}
+
+/// Returns a batch with the offsets from `10 * number` on, and its ten lines.
+fn ten_records(number: i64, value_len: usize, codec: Compression) -> (Vec<u8>, Vec<u8>) {
+    let record = |offset| {
+        let value = Some(format!("{offset:09} ").repeat(value_len / 10).into_bytes());
+        ShownRecord { offset, timestamp: 1, key: None, value, headers: Vec::new() }
+    };
+    let plan = Plan::of((10 * number..10 * number + 10).map(record).collect(), codec);
+    (batches::encode(&plan).remove(0).bytes, model::text(&plan.records))
+}
+
+/// Reads `log` of a new partition, and compares it with the batches' lines. Returns how many batches were decoded.
+fn check_first_read(batches: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) -> u64 {
+    let (bytes, lines): (Vec<_>, Vec<_>) = batches.unzip();
+    let data = tempfile::tempdir().unwrap();
+    fs::create_dir(data.path().join("t-0")).unwrap();
+    // The start of a file is measured before it is read, so the first segment is small.
+    fs::write(data.path().join("t-0/00000000000000000000.log"), &bytes[0]).unwrap();
+    fs::write(data.path().join("t-0/00000000000000000010.log"), bytes[1..].concat()).unwrap();
+    let fs = shown::open(data.path().to_str().unwrap(), Options::default());
+    assert!(shown::read(&fs, "t/0/log") == lines.concat());
+    let metrics = String::from_utf8(shown::read(&fs, ".topicfs/metrics")).unwrap();
+    metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("topicfs_decoded_batches_total "))
+        .unwrap()
+        .parse()
+        .unwrap()
+}
+
+#[test]
+fn a_first_read_measures_and_renders_in_one_pass() {
+    for codec in [Compression::None, Compression::Zstd] {
+        let decoded = check_first_read((0..2000).map(|number| ten_records(number, 1000, codec)));
+        assert!((2000..2100).contains(&decoded), "{codec:?}: {decoded}");
+    }
+}
+
+#[test]
+fn a_first_read_leaves_out_damaged_batches_and_shows_large_ones() {
+    check_first_read((0..1500).map(|number| {
+        let value_len = if number % 400 == 399 { 150_000 } else { 1000 };
+        let (mut bytes, lines) = ten_records(number, value_len, Compression::None);
+        match number % 37 {
+            // The checksum is right, so nine records are rendered before the fault shows.
+            5 | 6 => {
+                bytes.truncate(bytes.len() - 100);
+                batches::seal(&mut bytes);
+            }
+            30 => bytes[100] ^= 1,
+            _ => return (bytes, lines),
+        }
+        (bytes, Vec::new())
+    }));
 }
 
 /// The `.log` files of the partition.

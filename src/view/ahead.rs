@@ -127,13 +127,13 @@ impl Ahead {
     /// Queues a block that ends at position `end` of its file. Returns `None` if there is no memory left for it.
     fn make(&self, wanted: BlockToRender, end: u64) -> Option<BlockAhead> {
         let queue = &self.queue;
-        let key = wanted.map.rendered_key(wanted.format, &wanted.in_file);
+        let key = wanted.map.rendered_key(wanted.format, &wanted.in_file.block);
         let len = usize::try_from(wanted.in_file.end - wanted.in_file.start).ok()?;
         let reserve = |bytes: usize| bytes.checked_add(len).filter(|all| *all <= MAX_BYTES);
         queue.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
         let (is_wanted, view) = (Arc::new(AtomicBool::new(true)), wanted.view.clone());
         let made = BlockAhead { end, key, len, is_wanted: is_wanted.clone(), view, queue: queue.clone() };
-        queue.add(Task { wanted, is_wanted }).then_some(made)
+        (made.view.shared.blocks.contains(&key) || queue.add(Task { wanted, is_wanted })).then_some(made)
     }
 
     /// Renders the next queued block of `segment`. Returns whether there was one. Blocks of other segments may be on a

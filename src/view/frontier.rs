@@ -6,6 +6,7 @@ use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::files::ReadAt;
 use crate::log::transactions::events::TxnEvent;
 use crate::units::Position;
+use crate::view::early_output::EarlyOutput;
 use crate::view::format::Format;
 use crate::view::layout::{BatchTotals, OpenBlock};
 use crate::view::render;
@@ -30,6 +31,8 @@ pub(super) struct Frontier<'a> {
     pub(super) summary: Summary,
     /// The summary of the block to which batches are added.
     pub(super) last: Summary,
+    /// Set if the blocks are rendered, too.
+    pub(super) early: Option<EarlyOutput>,
 }
 
 impl<'a> Frontier<'a> {
@@ -41,7 +44,17 @@ impl<'a> Frontier<'a> {
         after_damage: bool,
     ) -> Self {
         let (summary, last) = (Summary::default(), Summary::default());
-        Self { map, format, visibility, full: Vec::new(), building: None, after_damage, summary, last }
+        Self {
+            map,
+            format,
+            visibility,
+            full: Vec::new(),
+            building: None,
+            after_damage,
+            summary,
+            last,
+            early: None,
+        }
     }
 
     /// Adds batches until [`STEP_BYTES`] are read or the segment ends. Returns the position of the next batch. If the
@@ -62,7 +75,7 @@ impl<'a> Frontier<'a> {
                 }
                 Step::Batch { position, batch } => {
                     let closed = self.add_batch(snapshot, &batch, position, workspace);
-                    if closed && position >= stop {
+                    if closed && (position >= stop || self.early.as_ref().is_some_and(EarlyOutput::is_full)) {
                         return Ok((self, scanner.at(), None));
                     }
                 }
@@ -102,6 +115,9 @@ impl<'a> Frontier<'a> {
             }
             Err(error) => {
                 snapshot.problems.note_records(&self.map.segment, position, len, first, error);
+                if let Some(early) = &mut self.early {
+                    early.discard_batch();
+                }
                 self.close_before_damage();
                 return false;
             }
@@ -112,25 +128,48 @@ impl<'a> Frontier<'a> {
                 false
             }
             _ => {
-                let full = self.building.replace(OpenBlock::new(totals, self.after_damage));
-                self.after_damage = false;
-                self.full.extend(full);
-                self.summary.merge(&std::mem::take(&mut self.last));
-                full.is_some()
+                let closed = self.close_block();
+                self.building = Some(OpenBlock::new(totals, std::mem::take(&mut self.after_damage)));
+                closed
             }
         };
+        if let Some(early) = &mut self.early {
+            early.accept_batch();
+        }
         self.last.add(&batch.header, &counted);
         closed
     }
 
-    fn close_before_damage(&mut self) {
-        self.full.extend(self.building.take());
+    /// Completes the current block. Returns whether there was one.
+    fn close_block(&mut self) -> bool {
+        let Some(block) = self.building.take() else { return false };
+        self.full.push(block);
         self.summary.merge(&std::mem::take(&mut self.last));
+        if let Some(early) = &mut self.early {
+            early.close_block();
+        }
+        true
+    }
+
+    fn close_before_damage(&mut self) {
+        self.close_block();
         self.after_damage = true;
     }
 
+    /// Hands the blocks that were rendered completely to the cache.
+    pub(super) fn offer_output(&mut self, snapshot: &Snapshot) {
+        let Some((format, early)) = self.format.zip(self.early.take()) else { return };
+        for (block, buffer) in self.full.iter().chain(&self.building).zip(early.into_buffers()) {
+            let (block, len) = block.finish(0);
+            if len > 0 && len == buffer.len() as u64 {
+                snapshot.shared.counts.rendered(buffer.len());
+                snapshot.shared.blocks.offer(self.map.rendered_key(format, &block), buffer);
+            }
+        }
+    }
+
     fn totals(
-        &self,
+        &mut self,
         snapshot: &Snapshot,
         batch: &Batch<'_>,
         position: Position,
@@ -163,10 +202,12 @@ impl<'a> Frontier<'a> {
             if batch.header.base_offset.is_none() && totals.records == 0 {
                 totals.offsets.0 = record.offset;
             }
-            totals.add(
-                &record,
-                self.format.map_or(0, |format| snapshot.renderer.measure(format, &record, scratch)),
-            );
+            let output = self.format.map_or(0, |format| {
+                let early =
+                    self.early.as_mut().and_then(|early| early.render(&snapshot.renderer, format, &record));
+                early.unwrap_or_else(|| snapshot.renderer.measure(format, &record, scratch))
+            });
+            totals.add(&record, output);
             counted.records.add(&record);
         }
         match records.bad_messages() {

@@ -16,7 +16,7 @@
 //! | [`summary`] | statistics that are collected while measuring |
 //! | [`render`] | reads the blocks of a segment: renders them, or visits their records |
 //! | [`reply_bytes`], [`buffers`], [`rendered_blocks`] | the result of a read; memory for reading; a cache of rendered blocks |
-//! | [`ahead`] | renders blocks ahead of sequential readers |
+//! | [`ahead`], `early_output` | renders blocks ahead of sequential readers: in other threads, or while measuring |
 //! | [`record_file`] | the records between two offsets as one file |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
 //! | [`following`], `follower` | new records for readers that wait |
@@ -39,6 +39,7 @@ mod counting;
 pub mod counts;
 pub mod csv;
 pub mod dump;
+mod early_output;
 pub mod encoding;
 mod epochs;
 pub mod filtered;

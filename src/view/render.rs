@@ -79,7 +79,7 @@ impl SegmentMap {
         part: Range<usize>,
         out: &mut ReplyBytes,
     ) -> Result<(), LogError> {
-        let (key, shared) = (self.rendered_key(format, in_file), &snapshot.shared);
+        let (key, shared) = (self.rendered_key(format, &in_file.block), &snapshot.shared);
         shared.was_used.store(true, Ordering::Relaxed);
         let help = || shared.ahead.help(self.segment.uid);
         let is_made_here = shared.blocks.read(key, (part, in_file.len()), out, help, |buffer| {
@@ -101,7 +101,7 @@ impl SegmentMap {
         format: Format,
         in_file: &BlockInFile,
     ) -> Result<(), LogError> {
-        let key = self.rendered_key(format, in_file);
+        let key = self.rendered_key(format, &in_file.block);
         snapshot
             .shared
             .blocks
@@ -109,8 +109,8 @@ impl SegmentMap {
     }
 
     /// The key of a block's output in the cache.
-    pub(super) fn rendered_key(&self, format: Format, in_file: &BlockInFile) -> RenderedKey {
-        let span = in_file.block.span();
+    pub(super) fn rendered_key(&self, format: Format, block: &Block) -> RenderedKey {
+        let span = block.span();
         RenderedKey { segment: self.segment.uid, span, format, isolation: self.isolation }
     }
 

@@ -5,6 +5,7 @@
 //! be rendered again for each of its pieces. So it moves to a file without a name, in the space for unpacked segments,
 //! and is read from there. If that space is full, it is rendered again.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,6 +25,8 @@ const SMALL: usize = 1024 * 1024;
 const LARGE_BYTES: usize = 144 * 1024 * 1024;
 /// Memory for small blocks. They may also use what large ones leave free.
 const SMALL_BYTES: usize = 16 * 1024 * 1024;
+/// An offered block is dropped unless a reader begins with it before this many bytes more are offered.
+const OFFERED_BYTES: usize = 32 * 1024 * 1024;
 /// The maximum number of cached blocks.
 const MOST_BLOCKS: usize = 4096;
 
@@ -54,6 +57,9 @@ struct Blocks {
     by_use: LruCache<RenderedKey, Entry>,
     small_bytes: usize,
     large_bytes: usize,
+    /// The blocks that were offered last, with the memory of each.
+    offered: VecDeque<(RenderedKey, usize)>,
+    offered_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -187,6 +193,12 @@ impl Blocks {
         }
     }
 
+    fn forget_unread(&mut self, key: &RenderedKey) {
+        if self.by_use.peek(key).is_some_and(|entry| !entry.is_read) {
+            self.forget(key);
+        }
+    }
+
     /// Returns the least recently used large block in memory, if there are too many. The most recently used one stays,
     /// however large it is.
     fn surplus(&mut self) -> Option<(RenderedKey, Arc<Block>, Arc<Buffer>)> {
@@ -207,7 +219,13 @@ impl Blocks {
 impl RenderedBlocks {
     /// Renders blocks into `buffers`. Large ones may move to `files`.
     pub fn new(buffers: Buffers, files: Arc<UnpackedFiles>) -> Self {
-        let blocks = Blocks { by_use: LruCache::unbounded(), small_bytes: 0, large_bytes: 0 };
+        let blocks = Blocks {
+            by_use: LruCache::unbounded(),
+            small_bytes: 0,
+            large_bytes: 0,
+            offered: VecDeque::new(),
+            offered_bytes: 0,
+        };
         Self { blocks: Mutex::new(blocks), buffers, files }
     }
 
@@ -279,6 +297,29 @@ impl RenderedBlocks {
         if block.begin() { self.make(&key, &block, render).map(drop) } else { Ok(()) }
     }
 
+    /// Keeps a block that was rendered while it was measured. Its reader may never come, so it doesn't stay long.
+    pub fn offer(&self, key: RenderedKey, buffer: Buffer) {
+        let mut blocks = self.blocks.lock();
+        let block = blocks.block(key, buffer.len());
+        blocks.offered.push_back((key, buffer.capacity()));
+        blocks.offered_bytes += buffer.capacity();
+        while (blocks.offered_bytes > OFFERED_BYTES || blocks.offered.len() > MOST_BLOCKS)
+            && let Some((oldest, bytes)) = blocks.offered.pop_front()
+        {
+            blocks.offered_bytes -= bytes;
+            blocks.forget_unread(&oldest);
+        }
+        drop(blocks);
+        if block.begin() {
+            block.set(BlockState::InMemory(Arc::new(buffer)));
+        }
+    }
+
+    /// Whether a block is cached, or is being rendered.
+    pub fn contains(&self, key: &RenderedKey) -> bool {
+        self.blocks.lock().by_use.contains(key)
+    }
+
     fn make<E>(
         &self,
         key: &RenderedKey,
@@ -322,10 +363,7 @@ impl RenderedBlocks {
 
     /// Drops a block that was rendered ahead of a reader, unless another reader has begun with it.
     pub fn forget_unread(&self, key: &RenderedKey) {
-        let mut blocks = self.blocks.lock();
-        if blocks.by_use.peek(key).is_some_and(|entry| !entry.is_read) {
-            blocks.forget(key);
-        }
+        self.blocks.lock().forget_unread(key);
     }
 }
 
@@ -427,6 +465,20 @@ mod tests {
         assert!(!read(&blocks, keys[0], MIB, 0..1));
         keys.iter().for_each(|key| blocks.forget_unread(key));
         assert!(!read(&blocks, keys[0], MIB, 0..1) && read(&blocks, keys[1], MIB, 0..1));
+    }
+
+    #[test]
+    fn offered_blocks_that_nobody_reads_make_room_for_newer_ones() {
+        let (blocks, _directory) = blocks(0);
+        let keys = keys(50);
+        for (byte, key) in (0..).zip(&keys) {
+            let mut buffer = Buffer::default();
+            *buffer = vec![byte; MIB];
+            blocks.offer(*key, buffer);
+            assert!(!read(&blocks, keys[0], MIB, 0..1), "a block stays while it is read");
+        }
+        assert_eq!(blocks.blocks.lock().small_bytes, OFFERED_BYTES + MIB);
+        assert!(read(&blocks, keys[1], MIB, 0..MIB) && !read(&blocks, keys[49], MIB, 0..MIB));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::log::segment::facts::VisibleRecords;
 use crate::log::segment::{LogFile, Segment};
 use crate::log::sidecar::WORTH_SAVING;
 use crate::units::{Offset, Position};
+use crate::view::early_output::EarlyOutput;
 use crate::view::format::Format;
 use crate::view::frontier::Frontier;
 use crate::view::layout::{Block, Layout, to_index};
@@ -204,7 +205,7 @@ impl SegmentMap {
                 {
                     self.measure_known(snapshot, format, len)?
                 }
-                _ => self.measure_new(snapshot, format, (&file, len), next_segment_offset)?,
+                _ => self.measure_new(snapshot, format, goal, (&file, len), next_segment_offset)?,
             };
             drop(turn);
             snapshot.shared.counts.measured(read, begun.elapsed());
@@ -436,6 +437,7 @@ impl SegmentMap {
         &self,
         snapshot: &Snapshot,
         format: Option<Format>,
+        goal: Goal,
         (file, len): (&LogFile, u64),
         next_segment_offset: Offset,
     ) -> Result<u64, LogError> {
@@ -446,10 +448,16 @@ impl SegmentMap {
         let Reopened { start, after_damage, index } = self.reopen(next_segment_offset);
         snapshot.problems.forget_from(&self.segment, start.position);
         let scanner = self.segment.scanner(file.clone(), len, start);
-        let frontier = Frontier::new(self, format, snapshot.visibility(&self.segment)?, after_damage);
+        let mut frontier = Frontier::new(self, format, snapshot.visibility(&self.segment)?, after_damage);
+        let is_read_next =
+            |format: Format| !format.is_of_batches() && goal == Goal::Byte(self.output(format));
+        if format.is_some_and(is_read_next) {
+            frontier.early = Some(EarlyOutput::new(snapshot.shared.buffers.clone()));
+        }
         let advanced =
             snapshot.shared.with_workspace(|workspace| frontier.advance(snapshot, scanner, workspace));
-        let (frontier, at, ended) = advanced?;
+        let (mut frontier, at, ended) = advanced?;
+        frontier.offer_output(snapshot);
         // Change everything under one lock, so that other threads never see a part of the changes.
         let mut measured = self.measured.write();
         measured.open = frontier.building.is_some();
