@@ -49,8 +49,6 @@ pub(super) struct Connection {
     authenticate_at: Option<Instant>,
     /// When the last answer arrived.
     used: Instant,
-    /// The last answer. Its memory is used again, since new pages cost more than receiving into them.
-    last_frame: Bytes,
 }
 
 /// An answer, and how long the broker wants the client to wait.
@@ -70,7 +68,6 @@ impl Connection {
             muted_until: None,
             authenticate_at: None,
             used: Instant::now(),
-            last_frame: Bytes::new(),
         };
         connection.learn_versions()?;
         connection.authenticate(settings)?;
@@ -234,9 +231,7 @@ impl Connection {
                 format!("this is no Kafka broker, or its answer has {len} bytes ({MAX_FRAME} at most)");
             ClientError::new(ErrorKind::Other, reason)
         })?;
-        let mut frame =
-            std::mem::take(&mut self.last_frame).try_into_mut().map(Vec::from).unwrap_or_default();
-        frame.clear();
+        let mut frame = Vec::new();
         while frame.len() < len {
             if frame.len() == frame.capacity() {
                 frame.reserve_exact((len - frame.len()).min(RESERVED.max(frame.len())));
@@ -248,12 +243,7 @@ impl Connection {
             }
         }
         frame.truncate(len);
-        let is_small = frame.capacity() <= RESERVED;
-        let frame = Bytes::from(frame);
-        if is_small {
-            self.last_frame = frame.clone();
-        }
-        Ok(frame)
+        Ok(frame.into())
     }
 }
 

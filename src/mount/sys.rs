@@ -23,6 +23,9 @@ pub fn return_large_buffers() {
         const LARGE: libc::c_int = 1024 * 1024;
         // SAFETY: mallopt takes two numbers; it is called before there is a second thread.
         unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, LARGE) };
+        // The call above also freezes this threshold at 128 KiB, so that even small buffers would be returned.
+        // SAFETY: as above.
+        unsafe { libc::mallopt(libc::M_TRIM_THRESHOLD, 4 * LARGE) };
     }
 }
 
