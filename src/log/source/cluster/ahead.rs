@@ -5,8 +5,9 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::units::Offset;
@@ -15,12 +16,17 @@ use crate::units::Offset;
 const SEGMENTS: i64 = 4;
 /// How many are fetched at the same time. While one answer is written to the cache, the broker sends another.
 const THREADS: usize = 2;
+/// How long a thread waits for more work. A fast reader would otherwise start a thread for each segment.
+const IDLE_TIME: Duration = Duration::from_millis(20);
 /// The length of each list of segments. It is enough for four readers of one partition.
 const REMEMBERED: usize = 16;
 
 /// The segments of a partition that are fetched ahead.
 #[derive(Debug, Default)]
-pub(super) struct Ahead(Mutex<Progress>);
+pub(super) struct Ahead {
+    progress: Mutex<Progress>,
+    added: Condvar,
+}
 
 #[derive(Debug, Default)]
 struct Progress {
@@ -52,13 +58,14 @@ impl RecentSegments {
 impl Ahead {
     /// Notes that a reader has opened a segment. Returns the number of threads to start.
     fn open(&self, base: Offset, distance: i64) -> usize {
-        let Progress { opened, requested, waiting, threads } = &mut *self.0.lock();
+        let Progress { opened, requested, waiting, threads } = &mut *self.progress.lock();
         if !opened.add(base) || !opened.0.contains(&base.plus(-distance)) {
             return 0;
         }
         let following = (1..=SEGMENTS).map(|count| base.plus(distance.saturating_mul(count)));
         for next in following.filter(|next| requested.add(*next)) {
             waiting.add(next);
+            self.added.notify_one();
         }
         let more = waiting.0.len().min(THREADS - *threads);
         *threads += more;
@@ -67,7 +74,8 @@ impl Ahead {
 
     /// Returns the next segment to fetch. Without one, the thread has to end.
     fn next(&self) -> Option<Offset> {
-        let mut progress = self.0.lock();
+        let mut progress = self.progress.lock();
+        self.added.wait_while_for(&mut progress, |progress| progress.waiting.0.is_empty(), IDLE_TIME);
         let next = progress.waiting.0.pop_front();
         progress.threads -= usize::from(next.is_none());
         next
@@ -79,7 +87,7 @@ pub(super) fn note(partition: &Arc<ClusterPartition>, base: Offset, distance: i6
     for _ in 0..partition.ahead.open(base, distance) {
         let fetched = partition.clone();
         if std::thread::Builder::new().name("fetch-ahead".into()).spawn(move || fetch(&fetched)).is_err() {
-            partition.ahead.0.lock().threads -= 1;
+            partition.ahead.progress.lock().threads -= 1;
         }
     }
 }
@@ -88,7 +96,7 @@ fn fetch(partition: &ClusterPartition) {
     while let Some(next) = partition.ahead.next() {
         // The reader gets the error when it comes to this segment.
         if partition.fetch(next).is_err() {
-            partition.ahead.0.lock().waiting.0.clear();
+            partition.ahead.progress.lock().waiting.0.clear();
         }
     }
 }
