@@ -106,7 +106,9 @@ impl ServedLog {
         let model = self.model.read();
         let entries = model.entries().filter(|entry| entry.last >= from).take(SEGMENT_OFFSETS as usize);
         let records = entries.map(|entry| entry.bytes.as_slice()).collect::<Vec<_>>().concat();
-        let data = PartitionData::default().with_high_watermark(model.log_end());
+        let data = PartitionData::default()
+            .with_log_start_offset(model.start())
+            .with_high_watermark(model.log_end());
         let data = match (model.start()..=model.log_end()).contains(&from) {
             true => data.with_records(Some(records.into())),
             false => data.with_error_code(OFFSET_OUT_OF_RANGE),

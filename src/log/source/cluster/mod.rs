@@ -9,6 +9,7 @@
 //! | `topics` | the list of partitions |
 //! | `partition` | the offsets of one partition, and the list of its segments |
 //! | `offsets`, `sizes` | requests for the offsets and sizes of many partitions at once |
+//! | `reported` | decides when reported offsets and cached segments can still be trusted |
 //! | `distance` | chooses the size of segments |
 //! | `segments` | opens a partition's segments, and notices truncation and compaction |
 //! | `segment` | one segment: fetches the batches that are missing |
@@ -25,6 +26,7 @@ mod gaps;
 mod offsets;
 mod open_segments;
 mod partition;
+mod reported;
 mod segment;
 mod segments;
 mod sizes;

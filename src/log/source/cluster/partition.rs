@@ -14,6 +14,7 @@ use crate::log::LogError;
 use crate::log::source::cluster::ahead::{self, Ahead};
 use crate::log::source::cluster::gaps::EmptySegment;
 use crate::log::source::cluster::offsets::Precision;
+use crate::log::source::cluster::reported::{FRESH, ReportedOffsets};
 use crate::log::source::cluster::segment::{self, OpenSegment};
 use crate::log::source::cluster::segments::Segments;
 use crate::log::source::cluster::{Shared, failure};
@@ -21,13 +22,8 @@ use crate::log::source::{Cost, FileState, OpenFile, PartitionInfo, SegmentInfo};
 use crate::log::watch::Watched;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
-/// Offsets that are younger than this are not requested again.
-const FRESH: Duration = Duration::from_millis(10);
 /// On a slow network, offsets stay fresh for this many times the duration of their request.
 const FRESH_REQUESTS: u32 = 10;
-/// Brokers without topic ids don't show that a topic was deleted, created again and filled beyond its old end. That may
-/// have happened in any pause of this length between two requests.
-const RECREATION_TIME: Duration = Duration::from_secs(2);
 
 /// A partition that a program has looked at.
 #[derive(Debug)]
@@ -45,19 +41,6 @@ pub(super) struct ClusterPartition {
     stable: Mutex<Option<(Offset, ReportedOffsets)>>,
     /// The time of the newest record when the partition ended at this offset.
     newest: Mutex<Option<(Offset, Timestamp)>>,
-}
-
-/// The offsets that the cluster reported last.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct ReportedOffsets {
-    start: Offset,
-    end: Offset,
-    epoch: Option<LeaderEpoch>,
-    requested: Instant,
-    fresh_until: Instant,
-    precision: Precision,
-    /// The number of batches that this process had produced before the request.
-    produced: u64,
 }
 
 impl ClusterPartition {
@@ -97,6 +80,11 @@ impl ClusterPartition {
         if let Some(old) = reported.filter(is_fresh) {
             return Ok(old);
         }
+        let fetched = self.segments.get().and_then(Segments::last_fetch);
+        let renewed = reported.zip(fetched).and_then(|(old, fetched)| old.renewed(fetched, self.epoch()));
+        if let Some(new) = renewed.filter(is_fresh) {
+            return Ok(*reported.insert(new));
+        }
         let requested = self.request(if has_produced { Precision::Now } else { wanted }, *reported, produced);
         let new = match (requested, *reported) {
             // A listing shows the last known state. A reader that needs new records waits longer, and gets the error.
@@ -125,17 +113,25 @@ impl ClusterPartition {
             (start, end) = (start.max(old.start), end.max(old.end));
         }
         end = end.max(start);
-        let metadata = self.shared.cluster.last_metadata();
-        let epoch = metadata.partition(&self.info.name).and_then(|partition| partition.leader_epoch);
-        // At first, the cache may come from an earlier run. Later, a new leader may lack records that the old one had.
-        let is_same_log = |old: ReportedOffsets| {
-            let is_same_topic = self.info.id.is_some() || begun < old.requested + RECREATION_TIME;
-            is_same_topic && old.epoch == epoch && old.end <= end
+        let new = ReportedOffsets {
+            start,
+            end,
+            epoch: self.epoch(),
+            has_topic_id: self.info.id.is_some(),
+            requested: begun,
+            fresh_until,
+            precision,
+            produced,
         };
-        if !old.is_some_and(is_same_log) {
+        // At first, the cache may come from an earlier run. Later, a new leader may lack records that the old one had.
+        if !old.is_some_and(|old| old.is_continued_by(&new)) {
             self.segments(&(start..end)).compare_with_cluster(start)?;
         }
-        Ok(ReportedOffsets { start, end, epoch, requested: begun, fresh_until, precision, produced })
+        Ok(new)
+    }
+
+    fn epoch(&self) -> Option<LeaderEpoch> {
+        self.shared.cluster.last_metadata().partition(&self.info.name)?.leader_epoch
     }
 
     fn offset(&self, at: At, wanted: Precision) -> Result<(Offset, Precision), LogError> {

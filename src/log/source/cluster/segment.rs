@@ -13,9 +13,10 @@ use crate::client::{Cluster, ErrorKind, FetchOptions, Fetched};
 use crate::format::batch::{Batch, Decoder, Header, Limits, Prefix};
 use crate::log::LogError;
 use crate::log::batches::scan::{BatchHead, Scanner, Start, Step};
-use crate::log::files::{ReadAt, disk};
+use crate::log::files::ReadAt;
 use crate::log::source::cluster::failure;
 use crate::log::source::cluster::gaps::Gaps;
+use crate::log::source::cluster::reported::FetchedOffsets;
 use crate::log::source::cluster::store::{CachedFile, PartitionStore};
 use crate::log::source::{FileState, OpenFile, PartitionInfo, SegmentId};
 use crate::units::{Offset, Position, Timestamp};
@@ -84,6 +85,7 @@ pub(super) struct FetchContext<'a> {
     pub(super) store: &'a PartitionStore,
     pub(super) checked: &'a CheckedSegments,
     pub(super) gaps: &'a Gaps,
+    pub(super) last_fetch: &'a Mutex<Option<FetchedOffsets>>,
     pub(super) limits: Limits,
 }
 
@@ -91,8 +93,15 @@ impl FetchContext<'_> {
     fn fetch(&self, from: Offset, max_bytes: i32, wait: Duration) -> Result<Fetched, LogError> {
         tracing::debug!(partition = %self.partition.name, %from, "fetching");
         let options = FetchOptions { max_bytes, wait, min_bytes: 1, ..FetchOptions::default() };
+        let requested = Instant::now();
         let fetched = self.cluster.fetch(&self.partition.name, from, options);
-        fetched.map_err(|error| failure(self.partition.origin.path(), "fetch", &error))
+        let fetched = fetched.map_err(|error| failure(self.partition.origin.path(), "fetch", &error))?;
+        // With a rack, the answer may come from a follower, whose offsets lag.
+        if self.cluster.settings().rack.is_none() {
+            let (start, end) = (fetched.log_start, fetched.high_watermark);
+            *self.last_fetch.lock() = Some(FetchedOffsets { start, end, requested });
+        }
+        Ok(fetched)
     }
 
     fn error(&self, action: &'static str, source: io::Error) -> LogError {
@@ -256,9 +265,7 @@ impl FetchedSegment {
         }
         filled.is_complete |= filled.next >= self.bounds.end;
         let new = bytes.get(new).unwrap_or_default();
-        // This is faster than reserving each block during the write.
-        disk::DiskFile::allocate(&self.cached.file, position, new.len() as u64);
-        self.cached.file.write_all_at(new, position).map_err(|error| context.error("cache", error))?;
+        self.cached.write_at(new, position).map_err(|error| context.error("cache", error))?;
         if filled.is_complete {
             context.store.finish(&self.cached, filled.first.max(self.bounds.start), filled.len);
         }

@@ -17,6 +17,7 @@ use crate::log::LogError;
 use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::gaps::Gaps;
 use crate::log::source::cluster::open_segments::PartitionUid;
+use crate::log::source::cluster::reported::FetchedOffsets;
 use crate::log::source::cluster::segment::{CheckedSegments, FetchContext, FetchedSegment};
 use crate::log::source::cluster::store::PartitionStore;
 use crate::log::source::{FileState, PartitionInfo, SegmentId};
@@ -40,6 +41,7 @@ pub(super) struct Segments {
     replaced: Mutex<Vec<Range<Offset>>>,
     checked: CheckedSegments,
     gaps: Gaps,
+    last_fetch: Mutex<Option<FetchedOffsets>>,
     /// The length of the segment that was completed last. The next one is probably similar.
     last_len: AtomicU64,
     is_compacted: OnceLock<bool>,
@@ -60,6 +62,7 @@ impl Segments {
             replaced: Mutex::default(),
             checked: CheckedSegments::default(),
             gaps: Gaps::default(),
+            last_fetch: Mutex::default(),
             last_len: AtomicU64::new(u64::MAX),
             is_compacted: OnceLock::new(),
         }
@@ -85,6 +88,10 @@ impl Segments {
         let mut hasher = SipHasher13::new();
         (self.info.id, &self.info.name.topic, self.info.name.partition, base.0, changes).hash(&mut hasher);
         SegmentId(hasher.finish128().as_bytes())
+    }
+
+    pub(super) fn last_fetch(&self) -> Option<FetchedOffsets> {
+        *self.last_fetch.lock()
     }
 
     /// Counts the truncations and compactions that were noticed.
@@ -239,13 +246,14 @@ impl Segments {
     }
 
     fn context(&self) -> FetchContext<'_> {
-        let Self { info, shared, store, checked, gaps, .. } = self;
+        let Self { info, shared, store, checked, gaps, last_fetch, .. } = self;
         FetchContext {
             cluster: &shared.cluster,
             partition: info,
             store,
             checked,
             gaps,
+            last_fetch,
             limits: shared.limits,
         }
     }

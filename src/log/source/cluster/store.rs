@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
 
 use crate::format::names::{FileType, SegmentFile};
+use crate::log::files::disk;
 use crate::log::files::unpacked::{Room, UnpackedFiles};
 use crate::units::Offset;
 
@@ -34,6 +35,8 @@ const MARKER: &str = "fetched";
 const PARTIAL: &str = "partial";
 /// The size of the cache is checked this many times while as many bytes as its limit are added.
 const CHECKS: u64 = 32;
+/// The kernel allocates page cache in pieces as large as a write. Pieces of a megabyte slow a first read by a tenth.
+const WRITE_BYTES: u64 = 128 * 1024;
 
 /// All fetched segments.
 #[derive(Debug, Default)]
@@ -74,6 +77,18 @@ impl CachedFile {
         let birth = metadata.created().unwrap_or(SystemTime::UNIX_EPOCH);
         let created = if metadata.len() == 0 { SystemTime::now() } else { birth };
         Ok(Self { file, whole_from, partial, created })
+    }
+
+    pub(super) fn write_at(&self, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
+        // This is faster than reserving each block during the write.
+        disk::DiskFile::allocate(&self.file, position, bytes.len() as u64);
+        while !bytes.is_empty() {
+            let until_aligned = usize::try_from(WRITE_BYTES - position % WRITE_BYTES).unwrap_or(usize::MAX);
+            let (piece, rest) = bytes.split_at(bytes.len().min(until_aligned));
+            self.file.write_all_at(piece, position)?;
+            (bytes, position) = (rest, position + piece.len() as u64);
+        }
+        Ok(())
     }
 }
 
