@@ -46,7 +46,8 @@ pub(super) fn of_directory(directory: &Path, limits: Limits) -> Result<Vec<Segme
 
 /// Returns `None` if segments are being renamed or deleted.
 fn list_once(directory: &Path, limits: Limits) -> Result<Option<Vec<SegmentInfo>>, LogError> {
-    let begun = SystemTime::now();
+    // A change just after another one may leave the time as it is.
+    let settled = change_time(directory).filter(|time| *time + TIME_GRAIN < SystemTime::now());
     let (mut segments, mut swaps, mut archived) = (Vec::new(), Swaps::default(), Archived::default());
     let files = segment_files(directory, |path| archived.note(path))?;
     let mut names = HashSet::with_capacity(files.len());
@@ -67,7 +68,8 @@ fn list_once(directory: &Path, limits: Limits) -> Result<Option<Vec<SegmentInfo>
     }
     swaps.resolve(&mut segments, |segment| end_of_swap(segment, limits));
     archived.resolve(&mut segments);
-    Ok((is_unchanged_since(directory, begun) || still_has(directory, &names)?).then_some(segments))
+    let is_unchanged = settled.is_some() && settled == change_time(directory);
+    Ok((is_unchanged || still_has(directory, &names)?).then_some(segments))
 }
 
 /// Returns the logs and the files that decide about an interrupted compaction. Passes unknown names to `other`.
@@ -97,8 +99,8 @@ fn is_being_swapped(directory: &Path, swap: &Metadata) -> bool {
     is_young && directory.parent().is_some_and(DirectoryLock::is_taken)
 }
 
-fn is_unchanged_since(directory: &Path, time: SystemTime) -> bool {
-    std::fs::metadata(directory).is_ok_and(|metadata| files::changed(&metadata) + TIME_GRAIN < time)
+fn change_time(directory: &Path) -> Option<SystemTime> {
+    std::fs::metadata(directory).ok().map(|metadata| files::changed(&metadata))
 }
 
 /// Lists the directory again and compares it with `names`. Ignores newly rolled segments, since they leave no gap.
