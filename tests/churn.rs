@@ -13,6 +13,7 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::names::walk::ReadError;
 use topicfs::fs::options::Options;
 use topicfs::log::append::lock::DirectoryLock;
+use topicfs::log::problem::Kind;
 use topicfs::log::verify;
 
 use crate::common::batches::{self, Plan};
@@ -193,12 +194,31 @@ fn verify_does_not_compare_a_replaced_log_with_the_new_index() {
     log.compact(1);
     let entry = [&1_700_000_000_001_i64.to_be_bytes()[..], &1_i32.to_be_bytes()].concat();
     fs::write(log.path(0, "").with_extension("timeindex"), entry).unwrap();
-    let (mut problems, mut segments) = (0, 0);
+    let (mut problems, mut segments, mut unread) = (0, 0, Vec::new());
     plan.run(1, &|_| {}, &mut |report| {
         problems += report.counts.problems;
         segments += report.counts.segments;
+        unread.extend(
+            report.problems.into_iter().filter(|note| note.kind == Kind::Unread).map(|note| note.file),
+        );
     });
-    assert_eq!((problems, segments), (0, 1));
+    assert_eq!((problems, segments, unread), (0, 1, vec![log.path(0, ""), log.path(1, "")]));
+}
+
+#[test]
+fn a_part_of_an_index_entry_is_damage_unless_a_broker_may_be_writing_it() {
+    let log = Log::new();
+    for extension in ["index", "timeindex", "txnindex"] {
+        fs::write(log.path(2, "").with_extension(extension), [0, 0, 1]).unwrap();
+    }
+    let problems = || {
+        let mut count = 0;
+        verify::Plan::new(&log.open().source).run(1, &|_| {}, &mut |report| count += report.counts.problems);
+        count
+    };
+    assert_eq!(problems(), 3);
+    let _broker = DirectoryLock::acquire(log.0.path()).unwrap();
+    assert_eq!(problems(), 0);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::format::index::{
 use crate::format::names::{FileState, FileType, SegmentFile, TieredType};
 use crate::log::files::{self, ReadAt};
 use crate::log::problem::{Kind, Problem};
+use crate::log::segment::file_state::may_be_written;
 use crate::log::verify::offset_index::WrongEntries;
 use crate::log::verify::txn_index::WrongTxn;
 use crate::units::{Offset, Position};
@@ -106,12 +107,13 @@ impl IndexFile {
         wrong.into_iter().map(|wrong| wrong_txn(&self.path, self.len, wrong)).collect()
     }
 
-    /// The problem of an incomplete entry at the end.
+    /// The problem of an incomplete entry at the end. A running writer's entry appears in two parts if it crosses a page.
     pub(super) fn part_of_entry(&self, kind: Kind) -> Option<Problem> {
         let left = self.len % self.entry_len as u64;
         let cause = format!("the file has {} bytes, an entry has {}", self.len, self.entry_len);
         let at = Position(self.len - left);
-        (left > 0).then(|| Problem::of_file(&self.path, kind, cause).at(at, left))
+        (left > 0 && !may_be_written(&self.path))
+            .then(|| Problem::of_file(&self.path, kind, cause).at(at, left))
     }
 }
 

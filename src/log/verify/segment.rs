@@ -119,11 +119,14 @@ pub(super) fn check(
     match check.log() {
         Ok((len, tail)) => check.conclude(&indexes, len, &tail),
         Err(error) => {
-            // A broker has deleted or compacted the segment since it was listed. That is no problem.
-            if !matches!(error, LogError::Stale { .. }) {
-                let problem = Problem::of_file(&segment.path, Kind::Unreadable, error.to_string());
-                check.report.found.add(problem);
-            }
+            let (kind, cause) = match error {
+                LogError::Stale { .. } => (
+                    Kind::Unread,
+                    "deleted or replaced during the check; run `topicfs verify` again".to_owned(),
+                ),
+                _ => (Kind::Unreadable, error.to_string()),
+            };
+            check.report.found.add(Problem::of_file(&segment.path, kind, cause));
             // The transactions in the segment are unknown.
             check.transactions.damage();
             let (found, carried) = (check.report.found, check.transactions.finish().1);
