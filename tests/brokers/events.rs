@@ -330,6 +330,8 @@ fn a_mount_follows_the_truncation_of_a_follower() {
         live.run("create", &[&[topic, "1:2", &size], &unclean[..]].concat());
         live.run("leader", &[topic, "1", "1:2"]);
         live.run("fill", &[topic, "20", "both", "3"]);
+        // `fill` doesn't wait for the follower. A consumer sees the records when both brokers have them.
+        live.settle(topic, "replicated", |records| records.len() == 20);
     }
     live.kafka.run(&["stop", "2"]);
     let mut held = Vec::new();
