@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::common::events::{Log, OpenFile, assert_descriptors_given_back, assert_shown, inode, now};
 use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
+use crate::common::salvaged::scratch_for;
 use crate::common::shown;
 use tempfile::TempDir;
 use topicfs::fs::error::FsError;
@@ -845,8 +846,8 @@ fn deleted_topics_release_memory_and_descriptors() {
 
 #[test]
 fn the_number_of_open_files_is_bounded() {
-    let segments = 100_000;
-    let data = tempfile::tempdir().expect("temporary directory");
+    let segments: i64 = 100_000;
+    let data = scratch_for(segments.unsigned_abs() * 4096);
     let log = Log::new(data.path(), "t-0");
     for offset in 0..segments {
         fs::write(log.segment(offset), Log::single_batch(offset, &format!("value {offset}")))

@@ -538,7 +538,7 @@ fn a_period_with_more_than_ten_thousand_records_lists_parts() {
     let directory = Directory::default();
     let records: Vec<_> = (0..25_000).map(|offset| record(offset, 1_700_000_000_000)).collect();
     let bytes: Vec<u8> = records
-        .chunks(5000)
+        .chunks(500)
         .flat_map(|chunk| batches::encode(&Plan::of(chunk.to_vec(), Compression::Zstd))[0].bytes.clone())
         .collect();
     directory.write_segment(0, &bytes);

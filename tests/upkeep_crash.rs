@@ -1,8 +1,10 @@
 //! Crashes and disk errors at each step of retention and compaction. What is found must be the old segments
 //! or the new ones, never a mixture, and the work must be able to continue.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -137,6 +139,8 @@ struct Expected {
     /// new and the others old.
     states: Vec<Vec<ShownRecord>>,
     last: Vec<ShownRecord>,
+    /// Hashes of the trees that were checked. Many crashes leave the same files.
+    checked: RefCell<BTreeSet<u64>>,
 }
 
 impl Expected {
@@ -156,7 +160,7 @@ impl Expected {
             }
         }
         states.push(after.0.clone());
-        Self { states, last: after.0 }
+        Self { states, last: after.0, checked: RefCell::default() }
     }
 
     /// Checks that the records are one of the valid states. If compaction needs several rounds, only checks
@@ -177,6 +181,10 @@ impl Expected {
 /// Checks the files after a crash: first as a reader sees them, then after recovery, and at last after the
 /// work was completed.
 fn check(work: &Work, expected: &Expected, tree: &Tree, is_verified: bool) {
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((tree, is_verified));
+    if !expected.checked.borrow_mut().insert(hash) {
+        return;
+    }
     let root = scratch();
     let root = root.path();
     tree.write(root);
@@ -224,9 +232,18 @@ fn tree(work: &Work) -> (Tree, Expected) {
     (before, Expected::new(work, root.path()))
 }
 
+/// Uses a thread for each work, since most of the time is spent waiting in `DirectoryLock::acquire`.
+fn for_each_work(test: impl Fn(&Work) + Sync) {
+    std::thread::scope(|scope| {
+        for work in &WORKS {
+            scope.spawn(|| test(work));
+        }
+    });
+}
+
 #[test]
 fn a_crash_leaves_the_old_segments_or_the_new_ones() {
-    for work in &WORKS {
+    for_each_work(|work| {
         let (before, expected) = tree(work);
         let journal = journal(work, &before);
         let renames = journal.iter().filter(|op| matches!(op, Op::Rename { .. })).count();
@@ -253,12 +270,12 @@ fn a_crash_leaves_the_old_segments_or_the_new_ones() {
             });
         }
         println!("{work:?}: {} operations, {cases} crashes", journal.len());
-    }
+    });
 }
 
 #[test]
 fn a_disk_error_loses_no_records() {
-    for work in &WORKS {
+    for_each_work(|work| {
         let (before, expected) = tree(work);
         let calls = {
             let root = scratch();
@@ -286,7 +303,7 @@ fn a_disk_error_loses_no_records() {
             }
         }
         assert!(failed > 20, "{failed}");
-    }
+    });
 }
 
 /// Aligned writes are twice as fast in the page cache. Blocks are also reserved beforehand, and unused ones

@@ -42,7 +42,7 @@ impl Fault {
 }
 
 /// The content of a directory by path. Directories have `None`.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Tree(pub BTreeMap<PathBuf, Option<Vec<u8>>>);
 
 impl Tree {

@@ -32,6 +32,12 @@ pub fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("temporary directory")
 }
 
+/// Like [`scratch`], but on disk if memory is short. A container's `/dev/shm` often has only 64 MB.
+pub fn scratch_for(bytes: u64) -> tempfile::TempDir {
+    let free = rustix::fs::statvfs("/dev/shm").map_or(0, |space| space.f_bavail * space.f_frsize);
+    if free > 2 * bytes { scratch() } else { tempfile::tempdir().expect("temporary directory") }
+}
+
 /// Names and paths of the entries of a directory.
 pub fn files(directory: &Path) -> BTreeMap<String, PathBuf> {
     let entries =
