@@ -130,7 +130,7 @@ fn by_offset_returns_the_exact_value() {
 #[test]
 fn by_segment_files_add_up_to_the_log() {
     for_each_partition(&Options::default(), |fs, path, _| {
-        if fs.source.tree().topics.values().flatten().any(|partition| partition.has_loose_bounds()) {
+        if fs.source.tree().topics.values().flatten().any(|partition| partition.is_live()) {
             assert!(!shown::names(fs, path).iter().any(|name| name == "by-segment"));
             return;
         }

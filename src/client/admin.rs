@@ -11,7 +11,6 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::metadata::BrokerId;
-use super::partial::Partial;
 use crate::units::TopicPartition;
 
 /// The number of topics among the resources of `DescribeConfigs`.
@@ -50,9 +49,7 @@ pub enum ConfigSource {
 pub struct Replica {
     /// The partition.
     pub partition: TopicPartition,
-    /// The broker that has the copy.
-    pub broker: BrokerId,
-    /// The data directory on that broker.
+    /// The data directory on the broker.
     pub directory: String,
     /// The size of its segments in bytes, without indexes.
     pub size: u64,
@@ -86,19 +83,18 @@ impl Cluster {
             });
             Ok(configs.collect())
         };
-        self.repeat(self.deadline(), |attempt| configs(self.ask_any(attempt, &request)?))
+        self.repeat(self.deadline(), |attempt| self.ask_any(&request, attempt.deadline, configs))
             .map_err(|error| error.in_request("DescribeConfigs", Some(&topic)))
     }
 
-    /// The replicas on all brokers that are running, with their sizes. Copies that are offline are missing.
+    /// The replicas on a broker, with their sizes. Those in a directory that is offline are missing.
     ///
     /// # Errors
-    /// If no metadata can be read. Errors of single brokers are in the result.
-    pub fn log_dirs(&self) -> Result<Partial<Replica>, ClientError> {
+    /// If the broker doesn't answer, or the user may not describe the cluster.
+    pub fn log_dirs(&self, broker: BrokerId) -> Result<Vec<Replica>, ClientError> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
-        self.each_broker("DescribeLogDirs", |attempt, broker| {
-            replicas(broker, self.ask(attempt, broker, &request)?)
-        })
+        self.repeat(self.deadline(), |attempt| replicas(self.ask(attempt, broker, &request)?))
+            .map_err(|error| error.in_request("DescribeLogDirs", None))
     }
 
     /// Creates a topic. Without a number of partitions or replicas, the broker's defaults apply, which needs
@@ -126,11 +122,8 @@ impl Cluster {
         let timeout_ms = i32::try_from(self.timeout().as_millis()).unwrap_or(i32::MAX);
         let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(timeout_ms);
         let created = self.repeat(self.deadline(), |attempt| {
-            let controller = attempt.metadata.controller;
-            let answer = match controller {
-                Some(controller) => self.ask(attempt, controller, &request)?,
-                None => self.ask_any(attempt, &request)?,
-            };
+            let any = attempt.metadata.brokers.first().map_or(-1, |broker| broker.id);
+            let answer = self.ask(attempt, attempt.metadata.controller.unwrap_or(any), &request)?;
             let result = answer.topics.into_iter().next();
             let result = result.ok_or_else(|| ClientError::new(ErrorKind::Other, "the answer is empty"))?;
             match ErrorCode::of(result.error_code) {
@@ -157,19 +150,15 @@ impl ConfigSource {
     }
 }
 
-fn replicas(broker: BrokerId, answer: DescribeLogDirsResponse) -> Result<Vec<Replica>, ClientError> {
+fn replicas(answer: DescribeLogDirsResponse) -> Result<Vec<Replica>, ClientError> {
     let mut replicas = Vec::new();
     if let Some(code) = ErrorCode::of(answer.error_code) {
         return Err(ClientError::of_code(code));
     }
     for directory in answer.results {
-        if let Some(code) = ErrorCode::of(directory.error_code) {
-            return Err(ClientError::of_code(code).because(&directory.log_dir));
-        }
         for topic in directory.topics {
             replicas.extend(topic.partitions.iter().map(|one| Replica {
                 partition: TopicPartition { topic: topic.name.to_string(), partition: one.partition_index },
-                broker,
                 directory: directory.log_dir.to_string(),
                 size: u64::try_from(one.partition_size).unwrap_or(0),
                 is_future: one.is_future_key,

@@ -1,16 +1,16 @@
 //! Which broker gets a request, and when a request is repeated.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
 
 use super::api::Api;
 use super::error::{ClientError, ErrorCode, ErrorKind};
-use super::metadata::{BrokerId, Metadata, Partition};
+use super::metadata::{Broker, BrokerId, Metadata, Partition};
 use super::node::Node;
 use super::settings::Settings;
 use crate::units::TopicPartition;
@@ -46,6 +46,8 @@ struct Shared {
     near: Mutex<HashMap<TopicPartition, (BrokerId, Instant)>>,
     /// Locked by the thread that asks for metadata, so that others wait for its result.
     refreshing: Mutex<()>,
+    /// The address that has answered the last request to any broker.
+    preferred: Mutex<Option<String>>,
     produced: AtomicU64,
 }
 
@@ -61,8 +63,6 @@ pub(super) struct Attempt {
     pub(super) metadata: Arc<Metadata>,
     /// Earlier than the time limit of the call, if there is time for another attempt.
     pub(super) deadline: Instant,
-    /// Counted from 0.
-    pub(super) number: usize,
     /// Whether the metadata was requested during this call.
     is_fresh: bool,
     /// The number of the broker that was asked last, for messages; -1 before the first request.
@@ -79,6 +79,7 @@ impl Cluster {
             cached: Mutex::default(),
             near: Mutex::default(),
             refreshing: Mutex::default(),
+            preferred: Mutex::default(),
             produced: AtomicU64::new(0),
         };
         Self { shared: Arc::new(shared), timeout }
@@ -155,13 +156,11 @@ impl Cluster {
         let began = Instant::now();
         let mut oldest = began.checked_sub(ROUTING_AGE);
         let mut pause = FIRST_PAUSE;
-        let mut number = 0_usize;
         loop {
             let result = self.metadata_since(oldest, deadline).and_then(|cached| {
                 let attempt_now = Attempt {
                     metadata: cached.metadata,
                     deadline: attempt_deadline(deadline),
-                    number,
                     is_fresh: cached.requested >= began,
                     asked: AtomicI32::new(-1),
                 };
@@ -178,7 +177,6 @@ impl Cluster {
             std::thread::sleep(pause);
             pause = LONGEST_PAUSE.min(pause * 2);
             oldest = Some(now);
-            number = number.wrapping_add(1);
         }
     }
 
@@ -192,7 +190,41 @@ impl Cluster {
         let found = attempt.metadata.broker(broker);
         let found = found.ok_or_else(|| ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE))?;
         attempt.asked.store(broker, Ordering::Relaxed);
-        self.node(&found.address()).ask(request, &self.shared.settings, attempt.deadline)
+        self.ask_at(&found.address(), request, attempt.deadline)
+    }
+
+    /// Sends a request to `host:port`.
+    pub(super) fn ask_at<R: Api>(
+        &self,
+        address: &str,
+        request: &R,
+        deadline: Instant,
+    ) -> Result<R::Answer, ClientError> {
+        self.node(address).ask(request, &self.shared.settings, deadline)
+    }
+
+    /// Returns the addresses of all known brokers. The preferred one comes first.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        let metadata = self.last_metadata();
+        let preferred = self.shared.preferred.lock().clone();
+        let running = metadata.brokers.iter().map(Broker::address);
+        let mut seen = HashSet::new();
+        let all = preferred.into_iter().chain(running).chain(self.settings().bootstrap.iter().cloned());
+        all.filter(|address| seen.insert(address.clone())).collect()
+    }
+
+    pub(super) fn prefer(&self, address: String) {
+        *self.shared.preferred.lock() = Some(address);
+    }
+
+    /// Returns the broker that serves reads of a partition, according to the newest metadata.
+    pub fn broker_of(&self, partition: &TopicPartition) -> Option<BrokerId> {
+        self.settings().replica.or_else(|| self.last_metadata().partition(partition)?.leader)
+    }
+
+    /// Whether the last request to a broker got no answer.
+    pub fn is_silent(&self, broker: &Broker) -> bool {
+        self.node(&broker.address()).is_silent()
     }
 
     /// The replica that the partition's leader has named for this machine (KIP-392).
@@ -238,30 +270,23 @@ impl Cluster {
         Ok(cached)
     }
 
-    /// Asks one broker after the other until one answers.
+    /// Repeats the request until a broker answers it.
     fn request_metadata(&self, deadline: Instant) -> Result<Metadata, ClientError> {
         let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
-        let known = self.shared.cached.lock().clone();
-        let brokers = known.iter().flat_map(|cached| &cached.metadata.brokers);
-        let mut addresses: Vec<_> = brokers.map(super::metadata::Broker::address).collect();
-        addresses.extend(self.shared.settings.bootstrap.iter().cloned());
+        // A broker that has just started may not know the others yet.
+        let accept = |answer: MetadataResponse| match answer.brokers.is_empty() {
+            true => Err(ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE)),
+            false => Ok(Metadata::of(answer)),
+        };
+        let was_reached = self.shared.cached.lock().is_some();
         let mut pause = FIRST_PAUSE;
         loop {
-            let mut failure = ClientError::new(ErrorKind::TimedOut, "no broker has answered in time");
-            for address in &addresses {
-                let attempt = attempt_deadline(deadline);
-                match self.node(address).ask(&request, &self.shared.settings, attempt) {
-                    // A broker that has just started may not know the others yet.
-                    Ok(answer) if answer.brokers.is_empty() => {}
-                    Ok(answer) => return Ok(Metadata::of(answer)),
-                    Err(error) if error.is_passing() => failure = error,
-                    Err(error) => return Err(error),
-                }
-            }
-            if known.is_none() && failure.kind() == ErrorKind::Unreachable
-                || Instant::now() + pause >= deadline
-            {
-                return Err(failure);
+            let error = match self.ask_any(&request, attempt_deadline(deadline), accept) {
+                Err(error) if error.is_passing() => error,
+                result => return result,
+            };
+            if !was_reached && error.kind() == ErrorKind::Unreachable || Instant::now() + pause >= deadline {
+                return Err(error.in_request(MetadataRequest::NAME, None));
             }
             std::thread::sleep(pause);
             pause = LONGEST_PAUSE.min(pause * 2);

@@ -185,7 +185,7 @@ impl ClientError {
     }
 
     /// Whether the same request may succeed with new metadata or a moment later.
-    pub(super) const fn is_passing(&self) -> bool {
+    pub const fn is_passing(&self) -> bool {
         self.is_passing
     }
 }

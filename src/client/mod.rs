@@ -24,7 +24,7 @@
 //! | `admin` | configurations of topics, sizes of replicas, new topics |
 //! | `groups`, `transactions` | what the coordinators know |
 //! | `produce` | writes batches |
-//! | `partial` | asks every broker |
+//! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
 //! | `api` | the requests that the client sends, with their versions |
 //! | `node` | idle connections to one broker, and its throttling |
@@ -33,6 +33,7 @@
 //! | `socket` | reads and writes that end at a deadline |
 
 mod admin;
+mod any_broker;
 mod api;
 mod cluster;
 mod connection;

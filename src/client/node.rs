@@ -1,6 +1,7 @@
 //! The connections to one broker.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -22,11 +23,17 @@ pub(super) struct Node {
     /// When requests of an API may be sent again. Quotas belong to the client and not to a connection, so
     /// another connection doesn't help.
     throttled: Mutex<HashMap<i16, Instant>>,
+    is_silent: AtomicBool,
 }
 
 impl Node {
     pub(super) fn new(address: String) -> Self {
-        Self { address, idle: Mutex::default(), throttled: Mutex::default() }
+        Self { address, idle: Mutex::default(), throttled: Mutex::default(), is_silent: false.into() }
+    }
+
+    /// Whether the last request got no answer.
+    pub(super) fn is_silent(&self) -> bool {
+        self.is_silent.load(Ordering::Relaxed)
     }
 
     /// Sends a request and waits for its answer, on a connection that nobody else uses.
@@ -36,8 +43,9 @@ impl Node {
         settings: &Settings,
         deadline: Instant,
     ) -> Result<R::Answer, ClientError> {
-        self.try_ask(request, settings, deadline)
-            .map_err(|error| error.in_request(R::NAME, None).at_broker(&self.address))
+        let answer = self.try_ask(request, settings, deadline);
+        self.is_silent.store(answer.as_ref().is_err_and(ClientError::is_passing), Ordering::Relaxed);
+        answer.map_err(|error| error.in_request(R::NAME, None).at_broker(&self.address))
     }
 
     fn try_ask<R: Api>(

@@ -1,8 +1,7 @@
 //! Questions that every broker answers for itself.
 
-use super::api::Api;
 use super::cluster::{Attempt, Cluster};
-use super::error::{ClientError, ErrorCode, ErrorKind};
+use super::error::{ClientError, ErrorKind};
 use super::metadata::{Broker, BrokerId};
 
 /// What the brokers have answered, and the errors of those that couldn't.
@@ -40,13 +39,5 @@ impl Cluster {
             }
         }
         Ok(partial)
-    }
-
-    /// Sends a request that every broker answers alike. Each attempt asks another broker.
-    pub(super) fn ask_any<R: Api>(&self, attempt: &Attempt, request: &R) -> Result<R::Answer, ClientError> {
-        let brokers = &attempt.metadata.brokers;
-        let broker = attempt.number.checked_rem(brokers.len()).and_then(|index| brokers.get(index));
-        let broker = broker.ok_or_else(|| ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE))?;
-        self.ask(attempt, broker.id, request)
     }
 }

@@ -72,9 +72,10 @@ impl Cluster {
         let request =
             InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         let given = self.repeat(self.deadline(), |attempt| {
-            let answer = self.ask_any(attempt, &request)?;
-            check(answer.error_code)?;
-            Ok((ProducerId(answer.producer_id.0), answer.producer_epoch))
+            self.ask_any(&request, attempt.deadline, |answer| {
+                check(answer.error_code)?;
+                Ok((ProducerId(answer.producer_id.0), answer.producer_epoch))
+            })
         });
         given.map_err(|error| error.in_request("InitProducerId", None))
     }

@@ -160,6 +160,17 @@ fn a_silent_broker_fails_only_its_own_partitions() {
 }
 
 #[test]
+fn a_silent_bootstrap_broker_is_passed_over_and_not_asked_again() {
+    let (silent, sound) = (FakeBroker::start(|_| Reply::Silence), leader(|_| Reply::Silence));
+    let address = format!("kafka://{},{}", silent.address, sound.address);
+    // This limit is too short to be divided between two attempts.
+    let cluster =
+        Cluster::new(Settings::from_address(&address).unwrap()).with_timeout(Duration::from_millis(3900));
+    assert_eq!(cluster.metadata().unwrap().topics[0].name, "orders");
+    assert_eq!(cluster.addresses(), [sound.address, silent.address]);
+}
+
+#[test]
 fn a_broker_that_is_too_new_or_too_old_is_named() {
     let broker = FakeBroker::start(|request| match request.api {
         ApiKey::ApiVersions => request.answer(&versions(&[(ApiKey::Metadata, 20, 22)])),

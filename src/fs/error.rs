@@ -227,6 +227,12 @@ fn errno_of(error: &io::Error) -> i32 {
     match error.raw_os_error() {
         Some(errno @ (libc::EACCES | libc::EPERM | libc::ENOMEM | libc::EMFILE | libc::ENFILE)) => errno,
         Some(libc::ENOENT) => libc::ESTALE,
-        _ => libc::EIO,
+        Some(_) => libc::EIO,
+        // Errors of a live cluster have only a kind.
+        None => match error.kind() {
+            io::ErrorKind::PermissionDenied => libc::EACCES,
+            io::ErrorKind::TimedOut => libc::ETIMEDOUT,
+            _ => libc::EIO,
+        },
     }
 }

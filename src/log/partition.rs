@@ -230,7 +230,7 @@ impl Partition {
                 && let Some(next) = segments.iter().find(|segment| segment.base > gone.base)
             {
                 // A fetched segment raises its bound to the end of its last batch.
-                gone.set_next_segment_offset(if self.has_loose_bounds() {
+                gone.set_next_segment_offset(if self.shared.source.has_loose_bounds() {
                     gone.base
                 } else {
                     gone.end().map_or(next.min_offset(), |end| end.next_offset)
@@ -367,9 +367,9 @@ impl Partition {
         self.shared.source.last_stable(&self.info)
     }
 
-    /// Whether the source makes its segments itself, see [`Source::has_loose_bounds`](crate::log::source::Source::has_loose_bounds).
-    pub fn has_loose_bounds(&self) -> bool {
-        self.shared.source.has_loose_bounds()
+    /// Whether the partition is in a live cluster. Reading its records may download them, and it has no segment files.
+    pub fn is_live(&self) -> bool {
+        self.shared.source.live_cluster().is_some()
     }
 
     /// Returns the smallest offset that may still be on disk.

@@ -59,7 +59,9 @@ impl PartitionRow {
 
     /// Summarises `partition`. Values that can't be read are unknown.
     pub fn of(partition: &Partition, scope: Scope) -> Self {
-        let summary = QuickSummary::of(partition).ok();
+        // Listing the segments would wait the full time limit for a broker that is down.
+        let answers = !partition.is_live() || partition.known_end().is_some();
+        let summary = answers.then(|| QuickSummary::of(partition).ok()).flatten();
         let start = |summary: &QuickSummary| {
             if scope.from_first_segment { summary.first_on_disk } else { summary.log_start }
         };

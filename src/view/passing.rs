@@ -116,7 +116,7 @@ impl Passing {
         // The segments are listed again, because another reader with a newer snapshot may have continued this walk.
         let segments = self.view.partition.segments()?;
         // Finding the segment that holds `from` may fetch it.
-        let is_remote = |segment: &Arc<Segment>| snapshot.partition.has_loose_bounds() && !segment.is_local();
+        let is_remote = |segment: &Arc<Segment>| snapshot.partition.is_live() && !segment.is_local();
         if *left < FETCH_COST && segments.get(Partition::floor(&segments, from)).is_some_and(is_remote) {
             return Ok(Step::TooExpensive);
         }

@@ -236,7 +236,7 @@ impl RecordFile {
     /// If a segment can't be read.
     pub fn measure_backward(&self) -> Result<(), ViewError> {
         // A cluster's segments are fetched ahead of one sequential reader, which a second thread would disturb.
-        if self.is_within_segment || self.view.partition.has_loose_bounds() {
+        if self.is_within_segment || self.view.partition.is_live() {
             return Ok(());
         }
         let snapshot = &self.snapshot()?.in_background(true);

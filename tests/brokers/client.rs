@@ -287,10 +287,9 @@ fn admin_requests_agree_with_kafkas_admin_client() {
     assert!(read_all(&cluster, &to, 1_000_000) == batches);
     let damaged = cluster.produce(&to, batches[..len - 1].to_vec().into()).unwrap_err();
     assert!(damaged.code().is_some(), "{damaged}");
-    let sizes = cluster.log_dirs().unwrap();
-    assert_eq!(sizes.errors, []);
-    let size = sizes.found.iter().find(|replica| replica.partition == from).unwrap();
-    assert_eq!((size.size, size.broker), (u64::try_from(batches.len()).unwrap(), 1));
+    let sizes = cluster.log_dirs(1).unwrap();
+    let size = sizes.iter().find(|replica| replica.partition == from).unwrap();
+    assert_eq!(size.size, u64::try_from(batches.len()).unwrap());
     assert_eq!(size.directory, broker.data().to_str().unwrap());
     let producers = cluster.producers(&from).unwrap();
     assert_eq!((producers.len(), producers[0].last_sequence, producers[0].transaction_start), (1, 2, None));

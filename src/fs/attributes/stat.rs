@@ -210,7 +210,7 @@ impl Request<'_> {
             // These texts describe records, which would have to be fetched.
             Node::Of(key, Item::Info { .. } | Item::Problems | Item::Suspects)
                 if matches!(effort, Effort::Bytes(_))
-                    && self.view(key)?.partition.has_loose_bounds()
+                    && self.view(key)?.partition.is_live()
                     && self.names.inodes.opens(ino) == 0 =>
             {
                 attributes.is_sized = false;

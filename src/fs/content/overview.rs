@@ -120,7 +120,8 @@ impl Fs {
             _ => tree.topics.values().map(Vec::len).sum(),
         };
         let is_near = !matches!(node, Node::TopicInfo(..)) || self.is_cluster_near();
-        if count > CHEAP_PARTITIONS || !is_near {
+        // In a live cluster, `ls -l` would wait for the slowest broker.
+        if count > CHEAP_PARTITIONS || !is_near || self.source.live_cluster().is_some() {
             return Ok(None);
         }
         let (content, is_whole) = self.overview_from(&tree, node, STAT_TIMEOUT)?;

@@ -319,7 +319,7 @@ impl Request<'_> {
                 known.begin.starts.iter().zip(log_starts.iter()).all(|(start, log)| start >= log);
             Ok(is_readable && (known.is_open || known.ends == ends))
         };
-        if snapshots.iter().any(|snapshot| snapshot.partition.has_loose_bounds()) {
+        if snapshots.iter().any(|snapshot| snapshot.partition.is_live()) {
             return Ok(TailStart { stamp, starts: snapshots.iter().map(|_| AT_OPENING).collect() });
         }
         let find = || {

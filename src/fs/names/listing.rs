@@ -218,7 +218,7 @@ impl Request<'_> {
 
     /// Whether the partition has segments of its own. Those that a source makes as it reads are not shown.
     pub(in crate::fs) fn has_segments(&self, key: &PartitionKey) -> Result<bool, FsError> {
-        Ok(!self.view(key)?.partition.has_loose_bounds())
+        Ok(!self.view(key)?.partition.is_live())
     }
 
     /// Returns false for a partition that is read from remote storage.

@@ -89,7 +89,7 @@ impl Request<'_> {
         match number {
             Number::MaxTimestamp if is_known_empty(&partition)? => {}
             // Each takes a request of its own, and brokers before 3.0 can't tell the largest timestamp.
-            Number::LastStable | Number::MaxTimestamp if partition.partition.has_loose_bounds() => {
+            Number::LastStable | Number::MaxTimestamp if partition.partition.is_live() => {
                 return Ok(false);
             }
             Number::LastStable if !partition.knows_transactions() => {

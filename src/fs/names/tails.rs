@@ -90,7 +90,7 @@ impl Request<'_> {
         let count = self.of_topic(&key.topic).options.tail_records;
         let partition = self.partition(key)?;
         let (log_start, stamp) = (partition.start()?, partition.generation()?);
-        if partition.partition.has_loose_bounds() {
+        if partition.partition.is_live() {
             return Ok(TailStart { stamp, starts: [AT_OPENING].into() });
         }
         let is_valid = |existing: &ExistingTail| {

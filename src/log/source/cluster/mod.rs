@@ -51,7 +51,7 @@ use crate::format::names::{FileType, PartitionDir};
 use crate::format::uuid::Uuid;
 use crate::log::LogError;
 use crate::log::files::unpacked::Room;
-use crate::log::source::cluster::offsets::{Offsets, Precision};
+use crate::log::source::cluster::offsets::{Offsets, Patience, Precision};
 use crate::log::source::cluster::open_segments::OpenSegments;
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::log::source::cluster::sizes::Sizes;
@@ -90,8 +90,8 @@ pub(in crate::log) fn failure(path: &Path, action: &'static str, error: &ClientE
     let kind = match error.kind() {
         ErrorKind::Gone => return LogError::Stale { path: path.to_owned() },
         ErrorKind::NotAuthorized | ErrorKind::Authentication => io::ErrorKind::PermissionDenied,
-        ErrorKind::TimedOut => io::ErrorKind::TimedOut,
-        ErrorKind::Unreachable => io::ErrorKind::ConnectionRefused,
+        // The client has repeated the request until the time limit.
+        _ if error.is_passing() => io::ErrorKind::TimedOut,
         _ => io::ErrorKind::Other,
     };
     LogError::Io { path: path.to_owned(), action, source: io::Error::new(kind, error.to_string()) }
@@ -191,7 +191,7 @@ impl Source for ClusterSource {
     }
 
     fn bound(&self, partition: &PartitionInfo, bound: Bound) -> Option<KnownBound> {
-        let offsets = self.partition(partition).offsets(Precision::Recent).ok()?;
+        let offsets = self.partition(partition).offsets_if_quick()?;
         let offset = match bound {
             Bound::LogStart => offsets.start,
             Bound::LogEnd => offsets.end,
@@ -210,7 +210,7 @@ impl Source for ClusterSource {
             TimeQuery::AtOrAfter(time) => At::Time(time),
             TimeQuery::Largest => At::MaxTimestamp,
         };
-        match self.shared.offsets.find(&partition.name, at, Precision::Recent) {
+        match self.shared.offsets.find(&partition.name, at, Precision::Recent, Patience::Full) {
             Ok((found, _)) => Ok(Some(found)),
             // Only the records can tell.
             Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),

@@ -3,12 +3,12 @@
 //! A walk such as `ls -lR` looks at each partition for a moment. A request for each of them would take minutes on a slow network. So when a
 //! program looks at several partitions in a row, the next request is for all of them, and its answers are good for a second.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::{At, BrokerId, ClientError, Cluster, ErrorKind, Partition};
+use crate::client::{At, BrokerId, ClientError, Cluster, Partition};
 use crate::log::source::TimeAnswer;
 use crate::units::TopicPartition;
 
@@ -18,12 +18,15 @@ const LASTING: Duration = Duration::from_secs(1);
 const WALKED: u32 = 4;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How long a listing waits for the cluster.
-const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit of [`Patience::Short`].
+const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request about all partitions waits for the slowest broker. Its partitions are then requested one by one.
 const WALK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long other listings fail at once after a broker didn't answer one.
 const SILENCE: Duration = Duration::from_secs(2);
+/// How long a broker that has exceeded the full time limit gets only the short one. A walk would otherwise wait the
+/// full time for each of its partitions.
+const OUTAGE: Duration = Duration::from_secs(60);
 
 /// Which answers are good enough.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,15 +37,32 @@ pub(super) enum Precision {
     Recent,
 }
 
+/// How long a request with [`Precision::Recent`] waits for a broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Patience {
+    /// A few seconds, since the caller can do without an answer.
+    Short,
+    /// The user's time limit, which outlasts a change of leader.
+    Full,
+}
+
 /// Asks for the offsets of partitions.
 #[derive(Debug)]
 pub(super) struct Offsets {
     cluster: Cluster,
     walk: Mutex<Walk>,
-    /// The last listing that each leader has not answered.
-    failed: Mutex<HashMap<Option<BrokerId>, (Instant, ClientError)>>,
+    /// The brokers that have not answered their last request. `None` stands for partitions without a leader.
+    failed: Mutex<HashMap<Option<BrokerId>, Failure>>,
     /// The last answers about all partitions, one for each place.
     all: Mutex<Vec<Answers>>,
+}
+
+#[derive(Debug, Clone)]
+struct Failure {
+    at: Instant,
+    error: ClientError,
+    /// The longest wait since the broker's last answer.
+    waited: Patience,
 }
 
 /// The offsets of one place in all partitions.
@@ -65,32 +85,44 @@ impl Offsets {
         Self { cluster, walk: Mutex::default(), failed: Mutex::default(), all: Mutex::default() }
     }
 
-    /// The offset of a place in a partition, and how precise the answer is.
+    /// Returns the offset of a place in a partition, and how precise the answer is.
     pub(super) fn find(
         &self,
         partition: &TopicPartition,
         at: At,
         precision: Precision,
+        patience: Patience,
     ) -> Result<(TimeAnswer, Precision), ClientError> {
         if precision == Precision::Now {
             return Ok((self.cluster.offset(partition, at)?, Precision::Now));
         }
-        let leader = self.cluster.last_metadata().partition(partition).and_then(|found| found.leader);
-        if let Some((_, error)) = self.failed.lock().get(&leader).filter(|(when, _)| when.elapsed() < SILENCE)
-        {
-            return Err(error.clone());
-        }
-        let found = self.listed(partition, at);
-        if let Err(error) = &found
-            && matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::Unreachable)
-        {
-            self.failed.lock().insert(leader, (Instant::now(), error.clone()));
-        }
+        let broker = self.cluster.broker_of(partition);
+        let earlier = self.failed.lock().get(&broker).cloned();
+        let earlier = earlier.filter(|failure| failure.waited >= patience && failure.at.elapsed() < OUTAGE);
+        let found = match &earlier {
+            Some(failure) if failure.at.elapsed() < SILENCE => return Err(failure.error.clone()),
+            Some(_) => self.listed(partition, at, Patience::Short),
+            None => self.listed(partition, at, patience),
+        };
+        match &found {
+            Err(error) if error.is_passing() => {
+                let waited = earlier.map_or(patience, |failure| failure.waited);
+                self.failed
+                    .lock()
+                    .insert(broker, Failure { at: Instant::now(), error: error.clone(), waited })
+            }
+            _ => self.failed.lock().remove(&broker),
+        };
         found
     }
 
-    /// Returns an answer for a listing, which has a short time limit.
-    fn listed(&self, partition: &TopicPartition, at: At) -> Result<(TimeAnswer, Precision), ClientError> {
+    /// Returns an answer for a listing, which may be part of a walk.
+    fn listed(
+        &self,
+        partition: &TopicPartition,
+        at: At,
+        patience: Patience,
+    ) -> Result<(TimeAnswer, Precision), ClientError> {
         // Searching a time makes a broker read its disk, so it is never requested for all partitions.
         if self.walk.lock().goes_on(partition)
             && !matches!(at, At::Time(_))
@@ -98,7 +130,8 @@ impl Offsets {
         {
             return Ok((found, Precision::Recent));
         }
-        let timeout = LISTING_TIMEOUT.min(self.cluster.settings().timeout);
+        let full = self.cluster.settings().timeout;
+        let timeout = if patience == Patience::Short { SHORT_TIMEOUT.min(full) } else { full };
         Ok((self.cluster.with_timeout(timeout).offset(partition, at)?, Precision::Now))
     }
 
@@ -112,10 +145,15 @@ impl Offsets {
         }
         let metadata = self.cluster.last_metadata();
         let topics = metadata.topics.iter();
-        // A partition without a leader would delay the answer about all others until the time limit.
-        let replica = self.cluster.settings().replica;
-        let is_served =
-            |one: &&Partition| replica.map_or(one.leader.is_some(), |id| one.replicas.contains(&id));
+        // A partition without a leader, or on a silent broker, would delay the answer about all others.
+        let answering = metadata.brokers.iter().filter(|broker| !self.cluster.is_silent(broker));
+        let answering: HashSet<_> = answering.map(|broker| broker.id).collect();
+        let is_served = |one: &&Partition| {
+            let broker = self.cluster.settings().replica.or(one.leader);
+            broker.is_some_and(|id| {
+                answering.contains(&id) && (one.leader == broker || one.replicas.contains(&id))
+            })
+        };
         let names: Vec<_> = topics
             .flat_map(|topic| {
                 topic.partitions.iter().filter(is_served).map(|partition| (topic.name.clone(), partition.id))

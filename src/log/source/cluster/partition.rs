@@ -13,7 +13,7 @@ use crate::format::names::{FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::source::cluster::ahead::{self, Ahead};
 use crate::log::source::cluster::gaps::EmptySegment;
-use crate::log::source::cluster::offsets::Precision;
+use crate::log::source::cluster::offsets::{Patience, Precision};
 use crate::log::source::cluster::reported::{FRESH, ReportedOffsets};
 use crate::log::source::cluster::segment::{self, OpenSegment};
 use crate::log::source::cluster::segments::Segments;
@@ -62,10 +62,15 @@ impl ClusterPartition {
     /// # Errors
     /// If the cluster doesn't answer.
     pub(super) fn offsets(&self, precision: Precision) -> Result<Range<Offset>, LogError> {
-        self.reported(precision).map(|reported| reported.start..reported.end)
+        self.reported(precision, Patience::Full).map(|reported| reported.start..reported.end)
     }
 
-    fn reported(&self, wanted: Precision) -> Result<ReportedOffsets, LogError> {
+    /// Returns recent offsets, unless the broker is slow to report the first ones.
+    pub(super) fn offsets_if_quick(&self) -> Option<Range<Offset>> {
+        self.reported(Precision::Recent, Patience::Short).ok().map(|reported| reported.start..reported.end)
+    }
+
+    fn reported(&self, wanted: Precision, patience: Patience) -> Result<ReportedOffsets, LogError> {
         if !self.shared.has(&self.info) {
             return Err(LogError::Stale { path: self.path().to_owned() });
         }
@@ -85,7 +90,9 @@ impl ClusterPartition {
         if let Some(new) = renewed.filter(is_fresh) {
             return Ok(*reported.insert(new));
         }
-        let requested = self.request(if has_produced { Precision::Now } else { wanted }, *reported, produced);
+        let precision = if has_produced { Precision::Now } else { wanted };
+        let patience = if reported.is_some() { Patience::Short } else { patience };
+        let requested = self.request(precision, patience, *reported, produced);
         let new = match (requested, *reported) {
             // A listing shows the last known state. A reader that needs new records waits longer, and gets the error.
             (Err(_), Some(old)) if wanted == Precision::Recent => {
@@ -100,12 +107,13 @@ impl ClusterPartition {
     fn request(
         &self,
         wanted: Precision,
+        patience: Patience,
         old: Option<ReportedOffsets>,
         produced: u64,
     ) -> Result<ReportedOffsets, LogError> {
         let begun = Instant::now();
-        let (mut start, start_precision) = self.offset(At::Start, wanted)?;
-        let (mut end, end_precision) = self.offset(At::End, wanted)?;
+        let (mut start, start_precision) = self.offset(At::Start, wanted, patience)?;
+        let (mut end, end_precision) = self.offset(At::End, wanted, patience)?;
         let precision = if start_precision == end_precision { end_precision } else { Precision::Recent };
         let fresh_until = begun + FRESH.max(begun.elapsed().saturating_mul(FRESH_REQUESTS));
         if let Some(old) = old.filter(|_| precision == Precision::Recent) {
@@ -134,8 +142,8 @@ impl ClusterPartition {
         self.shared.cluster.last_metadata().partition(&self.info.name)?.leader_epoch
     }
 
-    fn offset(&self, at: At, wanted: Precision) -> Result<(Offset, Precision), LogError> {
-        let answer = self.shared.offsets.find(&self.info.name, at, wanted);
+    fn offset(&self, at: At, wanted: Precision, patience: Patience) -> Result<(Offset, Precision), LogError> {
+        let answer = self.shared.offsets.find(&self.info.name, at, wanted, patience);
         let (found, precision) = answer.map_err(|error| failure(self.path(), "ask for offsets", &error))?;
         Ok((found.map_or(Offset(0), |(offset, _)| offset), precision))
     }
@@ -146,15 +154,15 @@ impl ClusterPartition {
     /// If the cluster doesn't answer.
     pub(super) fn last_stable(&self) -> Result<Offset, LogError> {
         let mut known = self.stable.lock();
-        let now = self.reported(Precision::Now)?;
+        let now = self.reported(Precision::Now, Patience::Full)?;
         let before = match *known {
             Some((stable, then)) if then == now || stable == now.end => return Ok(stable),
             other => other.map_or(Offset(0), |(stable, _)| stable),
         };
-        let (answer, _) = self.offset(At::Committed, Precision::Now)?;
+        let (answer, _) = self.offset(At::Committed, Precision::Now, Patience::Full)?;
         // A broker never answers with less than the log start. Earlier records may be in the cache, and their
         // transaction may still be open.
-        let (start, _) = self.offset(At::Start, Precision::Now)?;
+        let (start, _) = self.offset(At::Start, Precision::Now, Patience::Full)?;
         let stable = if answer > start { answer } else { before.min(answer) };
         self.grow(stable);
         *known = Some((stable, now));
@@ -258,13 +266,16 @@ impl ClusterPartition {
     }
 
     fn newest_time(&self) -> Option<Timestamp> {
-        let end = self.offsets(Precision::Recent).ok()?.end;
+        let end = self.offsets_if_quick()?.end;
         let mut newest = self.newest.lock();
         if let Some((_, time)) = newest.filter(|(known, _)| *known == end) {
             return Some(time);
         }
-        let (found, _) =
-            self.shared.offsets.find(&self.info.name, At::MaxTimestamp, Precision::Recent).ok()?;
+        let (found, _) = self
+            .shared
+            .offsets
+            .find(&self.info.name, At::MaxTimestamp, Precision::Recent, Patience::Short)
+            .ok()?;
         let (_, time) = found?;
         *newest = Some((end, time));
         Some(time)

@@ -1,0 +1,57 @@
+//! Requests that every broker answers alike, such as `Metadata`.
+//!
+//! A broker that hangs looks like a slow one until the time limit. So after a short wait the next broker gets the
+//! request too, and the first answer counts. The broker that has answered is asked first from then on.
+
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use super::api::Api;
+use super::cluster::Cluster;
+use super::error::{ClientError, ErrorKind};
+
+/// How long the first broker is waited for alone. The time doubles for each further one, so that a slow cluster gets
+/// few additional requests.
+const HEAD_START: Duration = Duration::from_millis(250);
+
+impl Cluster {
+    /// Returns the first answer that `accept` takes. Several brokers may get the request, so repeating it must be harmless.
+    pub(super) fn ask_any<R, T>(
+        &self,
+        request: &R,
+        deadline: Instant,
+        accept: impl Fn(R::Answer) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError>
+    where
+        R: Api<Answer: Send> + Clone + Send + 'static,
+    {
+        let mut addresses = self.addresses().into_iter();
+        let (sender, answers) = mpsc::channel();
+        let (mut head_start, mut under_way) = (HEAD_START, 0_usize);
+        let mut failure = ClientError::new(ErrorKind::TimedOut, "no broker has answered in time");
+        loop {
+            if let Some(address) = addresses.next().filter(|_| Instant::now() < deadline) {
+                let (cluster, request, sender) = (self.clone(), request.clone(), sender.clone());
+                let ask = move || {
+                    let answer = cluster.ask_at(&address, &request, deadline);
+                    // Another broker may have been faster.
+                    let _ = sender.send((address, answer));
+                };
+                let spawned = std::thread::Builder::new().name("any-broker".into()).spawn(ask);
+                spawned.map_err(|error| ClientError::new(ErrorKind::Other, format!("no thread: {error}")))?;
+                under_way += 1;
+            } else if under_way == 0 || Instant::now() > deadline + HEAD_START {
+                return Err(failure);
+            }
+            let Ok((address, answer)) = answers.recv_timeout(head_start) else {
+                head_start = if addresses.len() > 0 { head_start * 2 } else { HEAD_START };
+                continue;
+            };
+            under_way -= 1;
+            match answer.and_then(&accept).map_err(|error| error.at_broker(&address)) {
+                Err(error) if error.is_passing() => failure = error,
+                result => return result.inspect(|_| self.prefer(address)),
+            }
+        }
+    }
+}
