@@ -9,10 +9,13 @@ use anyhow::{Context, bail};
 
 use super::args::{DecoderArgs, DumpArgs};
 use super::{COULD_NOT_RUN, FOUND_WRONG};
+use crate::client::Settings;
 use crate::format::batch::Limits;
 use crate::format::schema::InternalTopic;
 use crate::log::files;
 use crate::log::segment::beside::{self, MAX_INDEX_BYTES, SiblingFiles};
+use crate::log::source::CLUSTER_HAS_NO_FILES;
+use crate::log::source::cluster::CLUSTER_SCHEME;
 use crate::units::Position;
 use crate::view::dump::entry::{Decoding, Level, ShownParts};
 use crate::view::dump::index::{IndexFile, Mode};
@@ -51,6 +54,10 @@ pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let mut out = io::stdout().lock();
     let mut outcome = Outcome::default();
     for path in args.paths.iter().chain(&args.files) {
+        if let Some(address) = path.to_str().filter(|path| path.starts_with(CLUSTER_SCHEME)) {
+            let shown = Settings::shown_address(address);
+            bail!("{shown}: {CLUSTER_HAS_NO_FILES}; `topicfs cat SOURCE TOPIC/0/log.dump` dumps its batches");
+        }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let result = match Kind::of(&name) {
             None => unknown(path, &mut outcome, &mut out),

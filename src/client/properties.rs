@@ -13,11 +13,12 @@ use super::tls::{Check, Store, TlsFiles};
 use crate::format::properties::Properties;
 
 /// Keys that only librdkafka knows. A file with one of them is read by librdkafka's rules.
-const OF_LIBRDKAFKA: [&str; 10] = [
+const OF_LIBRDKAFKA: [&str; 11] = [
     "enable.ssl.certificate.verification",
     "metadata.broker.list",
     "sasl.mechanisms",
     "sasl.oauthbearer.config",
+    "sasl.oauthbearer.method",
     "sasl.password",
     "sasl.username",
     "ssl.ca.location",
@@ -36,7 +37,7 @@ struct Keys<'a> {
 }
 
 /// Reads a whole file.
-pub(super) fn settings(text: &str, directory: &Path) -> Result<Settings, SettingsError> {
+pub(super) fn settings(text: &[u8], directory: &Path) -> Result<Settings, SettingsError> {
     let keys = Keys::parse(text, directory)?;
     let brokers = keys.get("bootstrap.servers").or_else(|| keys.get("metadata.broker.list"));
     let mut settings = Settings::with_bootstrap(brokers.unwrap_or_default())?;
@@ -59,9 +60,13 @@ fn value(key: &'static str, reason: impl Into<String>) -> SettingsError {
 }
 
 impl<'a> Keys<'a> {
-    fn parse(text: &str, directory: &'a Path) -> Result<Self, SettingsError> {
+    fn parse(text: &[u8], directory: &'a Path) -> Result<Self, SettingsError> {
+        if text.starts_with(&[0xff, 0xfe]) || text.starts_with(&[0xfe, 0xff]) {
+            return Err(SettingsError::Utf16);
+        }
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         // librdkafka's files have no escapes: a backslash in a password is a backslash.
-        let plain: BTreeMap<_, _> = text
+        let plain: BTreeMap<_, _> = String::from_utf8_lossy(text)
             .lines()
             .filter_map(|line| line.trim().split_once('='))
             .filter(|(key, _)| !key.starts_with('#'))
@@ -70,7 +75,7 @@ impl<'a> Keys<'a> {
         let values = if OF_LIBRDKAFKA.iter().any(|key| plain.contains_key(*key)) {
             plain
         } else {
-            let properties = Properties::parse(text.as_bytes())?;
+            let properties = Properties::parse(text)?;
             properties.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
         };
         Ok(Self { values, directory })
@@ -231,7 +236,7 @@ mod tests {
 
     fn sasl(text: &str) -> Result<Option<Sasl>, SettingsError> {
         let text = format!("bootstrap.servers=a\nsecurity.protocol=SASL_PLAINTEXT\n{text}");
-        settings(&text, Path::new("/etc/kafka")).map(|settings| settings.security.sasl)
+        settings(text.as_bytes(), Path::new("/etc/kafka")).map(|settings| settings.security.sasl)
     }
 
     #[test]
@@ -278,7 +283,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("trust.jks"), b"\xfe\xed\xfe\xed\0\0\0\x02").unwrap();
         let text = "bootstrap.servers=a\nsecurity.protocol=SSL\nssl.truststore.location=trust.jks";
-        let error = settings(text, directory.path()).unwrap_err().to_string();
+        let error = settings(text.as_bytes(), directory.path()).unwrap_err().to_string();
         assert!(error.contains("keytool -importkeystore -srckeystore "), "{error}");
     }
 }

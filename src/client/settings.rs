@@ -10,6 +10,8 @@ use crate::format::properties::PropertiesError;
 
 /// Kafka's usual port, for addresses without one.
 const DEFAULT_PORT: u16 = 9092;
+/// No host name has these characters. They mark credentials, as in `user:password@host` or `host?password=...`.
+const CREDENTIAL_MARKS: [char; 2] = ['@', '='];
 
 /// How to reach a cluster. [`Settings::from_address`] and [`Settings::from_properties`] make it.
 #[derive(Debug, Clone)]
@@ -40,8 +42,13 @@ pub enum SettingsError {
     #[error("{0:?} is not the HOST:PORT of a broker")]
     Address(String),
     /// The address contains more than brokers.
-    #[error("credentials don't belong into an address: write them to a client.properties")]
+    #[error(
+        "an address can't contain credentials: set sasl.username and sasl.password in a client.properties"
+    )]
     Credentials,
+    /// The file begins with the byte-order mark of UTF-16.
+    #[error("the text is UTF-16; save it as UTF-8")]
+    Utf16,
     /// The text isn't a properties file.
     #[error(transparent)]
     Syntax(#[from] PropertiesError),
@@ -65,9 +72,6 @@ impl Settings {
     /// If the text has another form.
     pub fn from_address(address: &str) -> Result<Self, SettingsError> {
         let brokers = address.strip_prefix("kafka://").ok_or(SettingsError::NoBroker)?;
-        if brokers.contains('@') {
-            return Err(SettingsError::Credentials);
-        }
         Self::with_bootstrap(brokers.trim_end_matches('/'))
     }
 
@@ -77,11 +81,19 @@ impl Settings {
     ///
     /// # Errors
     /// If a value or a file can't be used, or if there is no `bootstrap.servers`.
-    pub fn from_properties(text: &str, directory: &Path) -> Result<Self, SettingsError> {
-        properties::settings(text, directory)
+    pub fn from_properties(text: impl AsRef<[u8]>, directory: &Path) -> Result<Self, SettingsError> {
+        properties::settings(text.as_ref(), directory)
+    }
+
+    /// Returns an address for messages, without the parts that may contain a password.
+    pub fn shown_address(address: &str) -> &str {
+        if address.contains(CREDENTIAL_MARKS) { "kafka://..." } else { address }
     }
 
     pub(super) fn with_bootstrap(brokers: &str) -> Result<Self, SettingsError> {
+        if brokers.contains(CREDENTIAL_MARKS) {
+            return Err(SettingsError::Credentials);
+        }
         let brokers = brokers.split(',').map(str::trim).filter(|broker| !broker.is_empty());
         let bootstrap = brokers.map(with_port).collect::<Result<Vec<_>, _>>()?;
         if bootstrap.is_empty() {
@@ -110,7 +122,7 @@ fn with_port(address: &str) -> Result<String, SettingsError> {
         _ => (broker, DEFAULT_PORT),
     };
     let is_ipv6 = host.starts_with('[') && host.ends_with(']');
-    let is_host = !host.is_empty() && !host.contains(['/', ' ', '@']) && (is_ipv6 || !host.contains(':'));
+    let is_host = !host.is_empty() && !host.contains(['/', ' ']) && (is_ipv6 || !host.contains(':'));
     if is_host { Ok(format!("{host}:{port}")) } else { Err(wrong()) }
 }
 
@@ -130,7 +142,5 @@ mod tests {
         for address in ["kafka://", "http://a", "kafka://a:b", "kafka://a/orders", "kafka://::1"] {
             assert!(Settings::from_address(address).is_err(), "{address}");
         }
-        let error = Settings::from_address("kafka://user:secret@host:9092").unwrap_err();
-        assert!(!format!("{error} {error:?}").contains("secret"));
     }
 }

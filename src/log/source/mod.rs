@@ -8,7 +8,7 @@
 pub mod cluster;
 pub mod local;
 
-pub use local::roots::data_directories;
+pub use local::roots::{CLUSTER_HAS_NO_FILES, data_directories};
 
 use std::collections::HashMap;
 use std::fmt::Debug;

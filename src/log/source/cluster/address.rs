@@ -7,7 +7,7 @@ use crate::client::{BrokerId, Settings, SettingsError};
 use crate::format::properties::Properties;
 use crate::log::LogError;
 use crate::log::files;
-use crate::log::source::local::roots::{MAX_PROPERTIES_BYTES, not_a_source, not_openable};
+use crate::log::source::local::roots::{MAX_PROPERTIES_BYTES, not_a_source};
 
 /// The beginning of a cluster's address: `kafka://HOST:PORT`.
 pub const CLUSTER_SCHEME: &str = "kafka://";
@@ -40,29 +40,32 @@ fn split_broker(spec: &str) -> Option<(&str, BrokerId)> {
 }
 
 fn settings_of_cluster(spec: &str) -> Result<Option<Settings>, LogError> {
-    let refused = |error: SettingsError| {
-        // An address with a password must not be repeated.
-        let shown = if error == SettingsError::Credentials { "kafka://...@..." } else { spec };
-        not_a_source(Path::new(shown), &error.to_string())
-    };
     if spec.starts_with(CLUSTER_SCHEME) {
+        let refused =
+            |error: SettingsError| not_a_source(Path::new(Settings::shown_address(spec)), &error.to_string());
         return Settings::from_address(spec).map(Some).map_err(refused);
     }
     let path = Path::new(spec);
-    let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-    if !["properties", "conf", "config"].contains(&extension) || !path.is_file() {
-        return Ok(None);
+    // The caller reports a file that can't be read.
+    let bytes = path.is_file().then(|| files::read_small(path, MAX_PROPERTIES_BYTES).ok()).flatten();
+    let Some(bytes) = bytes.filter(|bytes| is_client_file(bytes)) else { return Ok(None) };
+    let settings = Settings::from_properties(bytes, path.parent().unwrap_or(Path::new("")));
+    settings.map(Some).map_err(|error| not_a_source(path, &error.to_string()))
+}
+
+/// Whether a file has settings of a client, and is neither a broker's configuration nor a segment.
+fn is_client_file(bytes: &[u8]) -> bool {
+    let is_utf16 = bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]);
+    // Every segment has zero bytes, and its records may contain any text.
+    if bytes.contains(&0) && !is_utf16 {
+        return false;
     }
-    let bytes = files::read_small(path, MAX_PROPERTIES_BYTES).map_err(|error| not_openable(path, &error))?;
-    // The error in a malformed file is reported by the caller that needs it.
-    let Ok(properties) = Properties::parse(&bytes) else { return Ok(None) };
-    let has = |keys: [&str; 2]| keys.iter().any(|key| properties.get(key).is_some());
-    // A broker's own configuration names its data directories.
-    if has(["log.dirs", "log.dir"]) || !has(["bootstrap.servers", "metadata.broker.list"]) {
-        return Ok(None);
-    }
-    let directory = path.parent().unwrap_or(Path::new(""));
-    Settings::from_properties(&String::from_utf8_lossy(&bytes), directory).map(Some).map_err(refused)
+    // Only the keys matter here. Without the other bytes, no encoding and no escape in a value can hide them.
+    let is_plain = |byte: &u8| byte.is_ascii() && !matches!(byte, 0 | b'\\');
+    let plain: Vec<u8> = bytes.iter().copied().filter(is_plain).collect();
+    let properties = Properties::parse(&plain).unwrap_or_default();
+    let has = |keys: &[&str]| keys.iter().any(|key| properties.get(key).is_some());
+    has(&["bootstrap.servers", "metadata.broker.list", "security.protocol"]) && !has(&["log.dirs", "log.dir"])
 }
 
 #[cfg(test)]
@@ -82,9 +85,46 @@ mod tests {
         assert!(settings_of("/backup/broker-1", None).unwrap().is_none());
     }
 
+    fn of_file(name: &str, bytes: &[u8]) -> Result<Option<Vec<String>>, String> {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(name);
+        std::fs::write(&path, bytes).unwrap();
+        let settings = settings_of(path.to_str().unwrap(), None).map_err(|error| error.to_string())?;
+        Ok(settings.map(|settings| settings.bootstrap))
+    }
+
     #[test]
     fn an_address_with_a_password_is_not_repeated() {
-        let error = settings_of("kafka://user:secret@host", None).unwrap_err().to_string();
-        assert!(error.contains("client.properties") && !error.contains("secret"), "{error}");
+        for address in
+            ["kafka://user:secret@host", "kafka://user:secret,1@host", "kafka://host?password=secret"]
+        {
+            let in_file = of_file("client.properties", format!("bootstrap.servers={address}").as_bytes());
+            let of_files = crate::log::source::local::roots::expand(address, &mut Vec::new());
+            for error in [settings_of(address, None).unwrap_err().to_string(), in_file.unwrap_err()] {
+                assert!(error.contains("can't contain credentials") && !error.contains("secret"), "{error}");
+            }
+            assert!(!of_files.unwrap_err().to_string().contains("secret"));
+        }
+    }
+
+    #[test]
+    fn a_client_file_is_recognised_by_its_content() {
+        for (name, text) in [
+            ("client.properties", "\u{feff}bootstrap.servers=a:1\r\n"),
+            ("kcat.conf", "\u{feff}metadata.broker.list=a:1\r\n"),
+            ("kcat.conf", "bootstrap.servers=a:1\nsasl.password=a\\user\\\n"),
+            ("kafka-secret", "bootstrap.servers : \\\n  a:1"),
+        ] {
+            assert_eq!(of_file(name, text.as_bytes()), Ok(Some(vec!["a:1".to_owned()])), "{text}");
+        }
+        assert_eq!(of_file("server.properties", b"log.dirs=/data\nbootstrap.servers=a:1"), Ok(None));
+        assert_eq!(of_file("segment.conf", b"\0\0\nbootstrap.servers=a:1"), Ok(None));
+        let utf16: Vec<u8> =
+            "\u{feff}bootstrap.servers=a:1".encode_utf16().flat_map(u16::to_be_bytes).collect();
+        for (bytes, cause) in [(&utf16[..], "UTF-16"), (b"security.protocol=PLAINTEXT", "bootstrap.servers")]
+        {
+            let error = of_file("client.properties", bytes).unwrap_err();
+            assert!(error.contains("client.properties: ") && error.contains(cause), "{error}");
+        }
     }
 }

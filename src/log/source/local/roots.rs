@@ -12,6 +12,7 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use crate::client::Settings;
 use crate::format::names::{self, Kind, PartitionDir, RemoteIndexFile, SegmentFile};
 use crate::format::properties::Properties;
 use crate::log::LogError;
@@ -29,6 +30,9 @@ use crate::units::TopicPartition;
 
 /// The largest properties file that is read.
 pub(in crate::log) const MAX_PROPERTIES_BYTES: u64 = 1024 * 1024;
+/// The reason why commands such as `clean` refuse a cluster.
+pub const CLUSTER_HAS_NO_FILES: &str =
+    "a live cluster has no files, and this command works on a broker's files";
 
 /// The kind of one part of SOURCE.
 #[derive(Debug)]
@@ -392,17 +396,16 @@ pub(in crate::log) fn data_directories_of(properties: &Properties) -> impl Itera
 pub(in crate::log) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogError> {
     let path = Path::new(part);
     if part.starts_with(CLUSTER_SCHEME) {
-        return Err(not_a_source(
-            path,
-            "a live cluster has no files, and this command works on a broker's files",
-        ));
+        return Err(not_a_source(Path::new(Settings::shown_address(part)), CLUSTER_HAS_NO_FILES));
     }
     let Some(properties) = properties_of(part).transpose()? else {
         paths.push(path.to_owned());
         return Ok(());
     };
     if properties.get("log.dirs").or_else(|| properties.get("log.dir")).is_none() {
-        return Err(not_a_source(path, "names neither log.dirs nor log.dir"));
+        let is_client = properties.get("bootstrap.servers").is_some();
+        let reason = if is_client { CLUSTER_HAS_NO_FILES } else { "names neither log.dirs nor log.dir" };
+        return Err(not_a_source(path, reason));
     }
     paths.extend(data_directories_of(&properties));
     Ok(())
