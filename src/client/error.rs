@@ -141,7 +141,7 @@ impl ClientError {
     pub(super) fn of_io(error: &io::Error) -> Self {
         // The only errors with an inner error of this type are those of the handshake.
         if let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-            return Self::new(ErrorKind::Authentication, format!("TLS: {tls}"));
+            return Self::new(ErrorKind::Authentication, format!("TLS: {}", super::tls::explain(tls)));
         }
         match error.kind() {
             io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => {

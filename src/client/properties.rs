@@ -113,12 +113,9 @@ impl<'a> Keys<'a> {
         password: &str,
     ) -> Result<Option<Store>, SettingsError> {
         let password = self.get(password).map(Secret::new);
-        if let Some(path) = locations.iter().find_map(|key| self.get(key)) {
-            let path = self.path(path);
-            let name = path.display().to_string();
-            let bytes =
-                std::fs::read(&path).map_err(|error| SettingsError::Tls(format!("{name}: {error}")))?;
-            return Ok(Some(Store { name, bytes, password }));
+        // `probe` is librdkafka's word for the system's certificates.
+        if let Some(path) = locations.iter().find_map(|key| self.get(key)).filter(|path| *path != "probe") {
+            return Store::read(&self.path(path), password).map(Some).map_err(SettingsError::Tls);
         }
         let found = texts.iter().find_map(|key| Some((*key, self.get(key)?)));
         // librdkafka's files have one line for each key, so line breaks are written as `\n`.

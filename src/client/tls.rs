@@ -3,6 +3,7 @@
 //! Files are told apart by their content, so that the settings of Java and librdkafka need no types: PEM,
 //! PKCS12, or JKS, which is refused with the command that converts it.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
@@ -98,7 +99,7 @@ impl TlsFiles {
         };
         let key = completed.map_or(key, |key| PrivatePkcs8KeyDer::from(key).into());
         let config = builder.with_client_auth_cert(own.certificates, key);
-        Ok(Arc::new(config.map_err(|error| format!("{}: {error}", names.join(", ")))?))
+        Ok(Arc::new(config.map_err(|error| format!("{}: {}", names.join(", "), explain(&error)))?))
     }
 
     fn trusted_signatures(
@@ -126,7 +127,45 @@ impl TlsFiles {
     }
 }
 
+/// Describes an error of the library. Java and OpenSSL accept some certificates that it refuses, so the text says what to do.
+pub(super) fn explain(error: &rustls::Error) -> String {
+    let rustls::Error::InvalidCertificate(cause) = error else { return error.to_string() };
+    let hint = match cause {
+        CertificateError::UnknownIssuer => {
+            "Set ssl.truststore.location or ssl.ca.location to the issuer's certificate"
+        }
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            "Only subjectAltName counts, not the CN. ssl.endpoint.identification.algorithm=none skips this check"
+        }
+        // The library has no variants of its own for these two.
+        _ if format!("{cause:?}").contains("UnsupportedCertVersion") => {
+            "X.509 version 1 is not supported. Issue the certificate again with a subjectAltName"
+        }
+        _ if format!("{cause:?}").contains("CaUsedAsEndEntity") => {
+            "The server shows the certificate of a CA. Issue one with basicConstraints=CA:FALSE"
+        }
+        _ => return error.to_string(),
+    };
+    format!("{error}. {hint}")
+}
+
 impl Store {
+    /// Reads a file, or the PEM certificates in a directory such as `/etc/ssl/certs`.
+    pub(super) fn read(path: &Path, password: Option<Secret>) -> Result<Self, String> {
+        let name = path.display().to_string();
+        let bytes = match std::fs::read_dir(path) {
+            Ok(entries) => {
+                let files = entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file());
+                let is_certificate = |text: &String| text.contains("BEGIN CERTIFICATE");
+                let texts =
+                    files.filter_map(|path| std::fs::read_to_string(path).ok()).filter(is_certificate);
+                texts.collect::<Vec<_>>().join("\n").into_bytes()
+            }
+            Err(_) => std::fs::read(path).map_err(|error| format!("{name}: {error}"))?,
+        };
+        Ok(Self { name, bytes, password })
+    }
+
     fn contents(&self) -> Result<Contents, String> {
         let fail = |reason: &dyn std::fmt::Display| format!("{}: {reason}", self.name);
         if JAVA_STORES.iter().any(|start| self.bytes.starts_with(start)) {
