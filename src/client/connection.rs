@@ -70,12 +70,12 @@ impl Connection {
             used: Instant::now(),
         };
         connection.learn_versions()?;
-        connection.authenticate(settings)?;
+        connection.authenticate(settings, deadline)?;
         Ok(connection)
     }
 
     /// Says who the client is, if the settings have credentials.
-    fn authenticate(&mut self, settings: &Settings) -> Result<(), ClientError> {
+    fn authenticate(&mut self, settings: &Settings, deadline: Instant) -> Result<(), ClientError> {
         let Some(credentials) = &settings.security.sasl else { return Ok(()) };
         let mechanism = StrBytes::from_static_str(credentials.mechanism());
         let handshake = self.exchange_known(&SaslHandshakeRequest::default().with_mechanism(mechanism))?;
@@ -86,7 +86,7 @@ impl Connection {
             return Err(error.in_request(SaslHandshakeRequest::NAME, None));
         }
         let mut lifetime_ms = 0;
-        sasl::exchange(credentials, |message| {
+        sasl::exchange(credentials, deadline, |message| {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
             let answer = self.exchange_known(&request)?;
             if let Some(code) = ErrorCode::of(answer.error_code) {
@@ -125,7 +125,7 @@ impl Connection {
         let version = self.version_of(request)?;
         self.stream.set_deadline(deadline);
         if self.authenticate_at.is_some_and(|time| time <= Instant::now()) {
-            self.authenticate(settings)?;
+            self.authenticate(settings, deadline)?;
         }
         let mut body = self.exchange(request, version)?;
         let message = R::Answer::decode(&mut body, version).map_err(|error| malformed(&error))?;

@@ -16,6 +16,7 @@
 //! | `properties` | reads `client.properties` and `kcat.conf` |
 //! | `security` | what protects a connection; secrets |
 //! | `sasl` | the messages that say who the client is |
+//! | `token`, `http` | tokens for `OAUTHBEARER`, and the request to an identity provider |
 //! | `tls`, `ec_key` | certificates, keys, and the check of the broker's certificate |
 //! | `cluster` | [`Cluster`]: which broker gets a request, and when it is repeated |
 //! | `metadata` | brokers, topics and partitions |
@@ -43,6 +44,7 @@ mod error;
 pub(crate) mod fake_broker;
 mod fetch;
 mod groups;
+mod http;
 mod metadata;
 mod node;
 mod offsets;
@@ -57,6 +59,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod token;
 mod transactions;
 
 pub use admin::{Config, ConfigSource, Replica};

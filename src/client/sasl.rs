@@ -3,25 +3,22 @@
 //! The client names a mechanism in `SaslHandshake`, then exchanges the mechanism's messages in
 //! `SaslAuthenticate` (KIP-152). Brokers before 1.0 have another exchange, which isn't supported.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use rsasl::callback::{Context, Request, SessionCallback, SessionData};
 use rsasl::prelude::{Mechname, MessageSent, SASLClient, SASLConfig, SessionError, State};
-use rsasl::property::{AuthId, OAuthBearerToken, Password};
-use serde_json::json;
+use rsasl::property::{AuthId, OAuthBearerKV, OAuthBearerToken, Password};
 
 use super::error::{ClientError, ErrorKind};
-use super::security::{Sasl, Token};
+use super::security::{Sasl, Secret};
 
 /// Answers the library's questions for the credentials.
 #[derive(Debug)]
 struct Credentials {
     sasl: Sasl,
     /// Empty for mechanisms with a password.
-    token: String,
+    token: Secret,
 }
 
 impl SessionCallback for Credentials {
@@ -35,8 +32,9 @@ impl SessionCallback for Credentials {
             Sasl::Password { username, password, .. } => {
                 request.satisfy::<AuthId>(username)?.satisfy::<Password>(password.reveal().as_bytes())?;
             }
-            Sasl::Token(_) => {
-                request.satisfy::<OAuthBearerToken>(&self.token)?;
+            Sasl::Token { extensions, .. } => {
+                let pairs: Vec<_> = extensions.iter().map(|(name, value)| (&**name, &**value)).collect();
+                request.satisfy::<OAuthBearerKV>(&pairs)?.satisfy::<OAuthBearerToken>(self.token.reveal())?;
             }
         }
         Ok(())
@@ -46,11 +44,12 @@ impl SessionCallback for Credentials {
 /// Exchanges the messages of the mechanism. `send` sends one to the broker and returns the answer.
 pub(super) fn exchange(
     sasl: &Sasl,
+    deadline: Instant,
     mut send: impl FnMut(Vec<u8>) -> Result<Bytes, ClientError>,
 ) -> Result<(), ClientError> {
     let token = match sasl {
-        Sasl::Token(token) => token_text(token)?,
-        Sasl::Password { .. } => String::new(),
+        Sasl::Token { token, .. } => token.get(deadline)?,
+        Sasl::Password { .. } => Secret::new(""),
     };
     let failed = |error: &dyn std::fmt::Display| {
         ClientError::new(ErrorKind::Authentication, format!("{}: {error}", sasl.mechanism()))
@@ -62,7 +61,9 @@ pub(super) fn exchange(
     let mut session = client.start_suggested(&[name]).map_err(|error| failed(&error))?;
     let mut answer: Option<Bytes> = None;
     loop {
-        if let (Sasl::Token(_), Some(refusal)) = (sasl, answer.as_ref().filter(|answer| !answer.is_empty())) {
+        if let (Sasl::Token { .. }, Some(refusal)) =
+            (sasl, answer.as_ref().filter(|answer| !answer.is_empty()))
+        {
             return Err(failed(&format_args!("the broker refuses the token: {}", refusal.escape_ascii())));
         }
         let mut message = Vec::new();
@@ -76,28 +77,10 @@ pub(super) fn exchange(
     }
 }
 
-fn token_text(token: &Token) -> Result<String, ClientError> {
-    match token {
-        Token::File(path) => {
-            let text = std::fs::read_to_string(path).map_err(|error| {
-                ClientError::new(ErrorKind::Authentication, format!("{}: {error}", path.display()))
-            })?;
-            Ok(text.trim().to_owned())
-        }
-        Token::Unsecured { principal, scope, lifetime_s } => {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-            let expiry = now.saturating_add(*lifetime_s);
-            let claims = json!({"sub": principal, "iat": now, "exp": expiry, "scope": scope});
-            let part = |json: serde_json::Value| URL_SAFE_NO_PAD.encode(json.to_string());
-            // The third part would be the signature.
-            Ok(format!("{}.{}.", part(json!({"alg": "none"})), part(claims)))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::security::{PasswordMechanism, Secret};
+    use super::super::security::PasswordMechanism;
+    use super::super::token::Token;
     use super::*;
 
     fn password(mechanism: PasswordMechanism) -> Sasl {
@@ -111,7 +94,7 @@ mod tests {
             sent.push(message);
             Ok(Bytes::new())
         };
-        exchange(&password(PasswordMechanism::Plain), send).unwrap();
+        exchange(&password(PasswordMechanism::Plain), Instant::now(), send).unwrap();
         assert_eq!(sent, [b"\0user\0pencil"]);
     }
 
@@ -127,7 +110,7 @@ mod tests {
                 _ => Bytes::from_static(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="),
             })
         };
-        let error = exchange(&password(PasswordMechanism::ScramSha256), send).unwrap_err();
+        let error = exchange(&password(PasswordMechanism::ScramSha256), Instant::now(), send).unwrap_err();
         assert_eq!((error.kind(), count), (ErrorKind::Authentication, 2));
         assert!(!error.to_string().contains("pencil"));
     }
@@ -136,18 +119,26 @@ mod tests {
     fn a_token_is_read_again_each_time_and_a_refusal_is_an_error() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "first\n").unwrap();
-        let sasl = Sasl::Token(Token::File(file.path().to_owned()));
+        let extensions = vec![("pool".to_owned(), "7".to_owned())];
+        let sasl = Sasl::Token { token: Token::File(file.path().to_owned()), extensions };
         let mut sent = Vec::new();
         let mut send = |message| {
             sent.push(String::from_utf8(message).unwrap());
             Ok(Bytes::new())
         };
-        exchange(&sasl, &mut send).unwrap();
+        exchange(&sasl, Instant::now(), &mut send).unwrap();
         std::fs::write(file.path(), "second").unwrap();
-        exchange(&sasl, &mut send).unwrap();
-        assert_eq!(sent, ["n,,\u{1}auth=Bearer first\u{1}\u{1}", "n,,\u{1}auth=Bearer second\u{1}\u{1}"]);
+        exchange(&sasl, Instant::now(), &mut send).unwrap();
+        assert_eq!(
+            sent,
+            [
+                "n,,\u{1}pool=7\u{1}auth=Bearer first\u{1}\u{1}",
+                "n,,\u{1}pool=7\u{1}auth=Bearer second\u{1}\u{1}"
+            ]
+        );
         let refused =
-            exchange(&sasl, |_| Ok(Bytes::from_static(b"{\"status\":\"invalid_token\"}"))).unwrap_err();
+            exchange(&sasl, Instant::now(), |_| Ok(Bytes::from_static(b"{\"status\":\"invalid_token\"}")))
+                .unwrap_err();
         assert!(refused.to_string().contains("invalid_token"), "{refused}");
     }
 }

@@ -1,10 +1,11 @@
 //! How connections are protected: TLS, and who the client is (SASL).
 
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
+
+use super::token::Token;
 
 /// A text that is never shown: `Debug` writes `***`.
 #[derive(Clone, PartialEq, Eq)]
@@ -40,7 +41,7 @@ impl fmt::Debug for Security {
 }
 
 /// The credentials for one of Kafka's mechanisms.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) enum Sasl {
     Password {
         mechanism: PasswordMechanism,
@@ -48,7 +49,11 @@ pub(super) enum Sasl {
         password: Secret,
     },
     /// `OAUTHBEARER`.
-    Token(Token),
+    Token {
+        token: Token,
+        /// Names and values that the broker gets with the token (KIP-342), such as `logicalCluster`.
+        extensions: Vec<(String, String)>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,15 +63,6 @@ pub(super) enum PasswordMechanism {
     ScramSha512,
 }
 
-/// Where the token for `OAUTHBEARER` comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Token {
-    /// The file is read for each authentication, since another program may renew the token.
-    File(PathBuf),
-    /// A token without a signature, which only brokers for tests accept. It is made for each authentication.
-    Unsecured { principal: String, scope: Vec<String>, lifetime_s: u64 },
-}
-
 impl Sasl {
     /// The name in `SaslHandshake`.
     pub(super) const fn mechanism(&self) -> &'static str {
@@ -74,7 +70,7 @@ impl Sasl {
             Self::Password { mechanism: PasswordMechanism::Plain, .. } => "PLAIN",
             Self::Password { mechanism: PasswordMechanism::ScramSha256, .. } => "SCRAM-SHA-256",
             Self::Password { mechanism: PasswordMechanism::ScramSha512, .. } => "SCRAM-SHA-512",
-            Self::Token(_) => "OAUTHBEARER",
+            Self::Token { .. } => "OAUTHBEARER",
         }
     }
 }

@@ -3,11 +3,13 @@
 //! Both have the same syntax for simple values and share many names. Keys that say nothing about reaching the
 //! cluster are ignored, since such files are written for other programs.
 
+mod oauth;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::security::{PasswordMechanism, Sasl, Secret, Security, Token};
+use super::security::{PasswordMechanism, Sasl, Secret, Security};
 use super::settings::{Settings, SettingsError};
 use super::tls::{Check, Store, TlsFiles};
 use crate::format::properties::Properties;
@@ -27,12 +29,11 @@ const OF_LIBRDKAFKA: [&str; 11] = [
     "ssl.key.location",
 ];
 
-/// The lifetime of an unsecured token, as in Java and librdkafka.
-const TOKEN_LIFETIME_S: u64 = 3600;
-
 /// The keys and values of a file, with the directory for relative paths.
 struct Keys<'a> {
     values: BTreeMap<String, String>,
+    /// The options in `sasl.jaas.config`.
+    jaas: BTreeMap<String, String>,
     directory: &'a Path,
 }
 
@@ -78,7 +79,14 @@ impl<'a> Keys<'a> {
             let properties = Properties::parse(text)?;
             properties.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
         };
-        Ok(Self { values, directory })
+        let jaas = values.get("sasl.jaas.config").map(|text| jaas_options(text)).unwrap_or_default();
+        Ok(Self { values, jaas, directory })
+    }
+
+    /// Returns the first of these JAAS options that is set, or else the first of these keys.
+    fn first_of(&self, options: &[&str], keys: &[&str]) -> Option<&str> {
+        let option = options.iter().find_map(|option| self.jaas.get(*option));
+        option.map(String::as_str).or_else(|| keys.iter().find_map(|key| self.get(key)))
     }
 
     /// The value of a key, unless it is empty.
@@ -160,42 +168,15 @@ impl<'a> Keys<'a> {
             "PLAIN" => PasswordMechanism::Plain,
             "SCRAM-SHA-256" => PasswordMechanism::ScramSha256,
             "SCRAM-SHA-512" => PasswordMechanism::ScramSha512,
-            "OAUTHBEARER" => return self.token().map(Sasl::Token),
+            "OAUTHBEARER" => return Ok(Sasl::Token { token: self.token()?, extensions: self.extensions() }),
             "GSSAPI" => return Err(value(KEY, "GSSAPI (Kerberos), the default, is not supported")),
             _ => return Err(value(KEY, "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")),
         };
-        let jaas = self.get("sasl.jaas.config").map(jaas_options).unwrap_or_default();
-        let find = |option: &str, key: &str| jaas.get(option).map(String::as_str).or_else(|| self.get(key));
+        let find = |option: &str, key: &str| self.first_of(&[option], &[key]);
         let missing = "set it, or username and password in sasl.jaas.config";
         let username = find("username", "sasl.username").ok_or_else(|| value("sasl.username", missing))?;
         let password = find("password", "sasl.password").ok_or_else(|| value("sasl.password", missing))?;
         Ok(Sasl::Password { mechanism, username: username.to_owned(), password: Secret::new(password) })
-    }
-
-    fn token(&self) -> Result<Token, SettingsError> {
-        const ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
-        if let Some(url) = self.get(ENDPOINT) {
-            if !url.starts_with("file:") {
-                return Err(value(ENDPOINT, "only the file: URL of a token is supported"));
-            }
-            return Ok(Token::File(self.path(url.trim_start_matches("file:").trim_start_matches("//"))));
-        }
-        let jaas = self.get("sasl.jaas.config").map(jaas_options).unwrap_or_default();
-        let config = self.get("sasl.oauthbearer.config").unwrap_or_default();
-        let config: BTreeMap<_, _> =
-            config.split_whitespace().filter_map(|one| one.split_once('=')).collect();
-        let claim = |jaas_name: &str, name: &str| {
-            jaas.get(jaas_name).cloned().or_else(|| config.get(name).map(|text| (*text).to_owned()))
-        };
-        let principal = claim("unsecuredLoginStringClaim_sub", "principal");
-        let scope = claim("unsecuredLoginListClaim_scope", "scope").unwrap_or_default();
-        let lifetime = claim("unsecuredLoginLifetimeSeconds", "lifeSeconds");
-        Ok(Token::Unsecured {
-            principal: principal
-                .ok_or_else(|| value(ENDPOINT, "there is no token: set it to file:///PATH"))?,
-            scope: scope.split([',', ' ', '|']).filter(|one| !one.is_empty()).map(str::to_owned).collect(),
-            lifetime_s: lifetime.and_then(|text| text.parse().ok()).unwrap_or(TOKEN_LIFETIME_S),
-        })
     }
 }
 
@@ -230,6 +211,7 @@ fn jaas_options(text: &str) -> BTreeMap<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::token::Token;
 
     fn sasl(text: &str) -> Result<Option<Sasl>, SettingsError> {
         let text = format!("bootstrap.servers=a\nsecurity.protocol=SASL_PLAINTEXT\n{text}");
@@ -238,27 +220,35 @@ mod tests {
 
     #[test]
     fn passwords_are_read_by_the_rules_of_each_client() {
-        let expected = |mechanism, password: &str| {
-            let password = Secret::new(password);
-            Ok(Some(Sasl::Password { mechanism, username: "alice".to_owned(), password }))
+        let password = |text: &str| match sasl(text) {
+            Ok(Some(Sasl::Password { mechanism, username, password })) => {
+                Some((mechanism, username, password))
+            }
+            _ => None,
         };
+        let expected =
+            |mechanism, password: &str| Some((mechanism, "alice".to_owned(), Secret::new(password)));
         // Java unescapes the properties file, then the JAAS entry.
         let java = "sasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=a.Module required \\\n  username=alice \
                     password=\"a;\\\\\"b\\\\\\\\ = c\";\n";
-        assert_eq!(sasl(java), expected(PasswordMechanism::ScramSha256, "a;\"b\\ = c"));
+        assert_eq!(password(java), expected(PasswordMechanism::ScramSha256, "a;\"b\\ = c"));
         let kcat = "# a comment = 1\nsasl.mechanisms = PLAIN\nsasl.username=alice\nsasl.password= a\\b=c \n";
-        assert_eq!(sasl(kcat), expected(PasswordMechanism::Plain, "a\\b=c"));
+        assert_eq!(password(kcat), expected(PasswordMechanism::Plain, "a\\b=c"));
     }
 
     #[test]
     fn tokens_come_from_a_file_or_are_unsecured() {
         let file = "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file:///run/token";
-        assert_eq!(sasl(file), Ok(Some(Sasl::Token(Token::File("/run/token".into())))));
+        let Ok(Some(Sasl::Token { token: Token::File(path), .. })) = sasl(file) else { panic!("no file") };
+        assert_eq!(path, Path::new("/run/token"));
         let kcat =
             "sasl.mechanisms=OAUTHBEARER\nsasl.oauthbearer.config=principal=admin scope=a,b lifeSeconds=60";
-        let scope = vec!["a".to_owned(), "b".to_owned()];
-        let token = Token::Unsecured { principal: "admin".to_owned(), scope, lifetime_s: 60 };
-        assert_eq!(sasl(kcat), Ok(Some(Sasl::Token(token))));
+        let Ok(Some(Sasl::Token { token: Token::Unsecured { principal, scope, lifetime_s }, .. })) =
+            sasl(kcat)
+        else {
+            panic!("no unsecured token");
+        };
+        assert_eq!((&*principal, scope, lifetime_s), ("admin", vec!["a".to_owned(), "b".to_owned()], 60));
     }
 
     #[test]
@@ -267,6 +257,14 @@ mod tests {
             ("", "sasl.mechanism: GSSAPI"),
             ("sasl.mechanism=PLAIN", "sasl.username: "),
             ("sasl.mechanism=OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url: "),
+            (
+                "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=http://idp",
+                "sasl.oauthbearer.client.id: ",
+            ),
+            (
+                "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=http://a:b@idp",
+                "sasl.oauthbearer.token.",
+            ),
             ("security.protocol=TLS", "security.protocol: "),
             ("socket.timeout.ms=soon", "socket.timeout.ms: "),
         ] {

@@ -1,0 +1,192 @@
+//! Tokens for `OAUTHBEARER`: from an identity provider, from a file, or without a signature.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use super::error::{ClientError, ErrorKind};
+use super::http::Endpoint;
+use super::security::Secret;
+
+/// The part of its lifetime for which a token is used, as in Java's client.
+const USED_LIFETIME: f64 = 0.8;
+/// The lifetime that is assumed if the provider states none.
+const UNKNOWN_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Where a token comes from.
+#[derive(Debug, Clone)]
+pub(super) enum Token {
+    Provider(Arc<Provider>),
+    /// The file is read for each authentication, since another program may renew the token.
+    File(PathBuf),
+    /// A token without a signature, which only brokers for tests accept. It is made for each authentication.
+    Unsecured {
+        principal: String,
+        scope: Vec<String>,
+        lifetime_s: u64,
+    },
+}
+
+/// An identity provider that exchanges a client's id and secret for a token (RFC 6749, section 4.4; KIP-768).
+#[derive(Debug)]
+pub(super) struct Provider {
+    endpoint: Endpoint,
+    authorization: Secret,
+    scope: Option<String>,
+    /// The last token and the time at which to renew it. Locked during a request, so that connections share it.
+    current: Mutex<Option<(Secret, Instant)>>,
+}
+
+impl Token {
+    /// Returns a token that is valid now.
+    pub(super) fn get(&self, deadline: Instant) -> Result<Secret, ClientError> {
+        match self {
+            Self::Provider(provider) => provider.token(deadline),
+            Self::File(path) => {
+                let text = std::fs::read_to_string(path).map_err(|error| {
+                    ClientError::new(ErrorKind::Authentication, format!("{}: {error}", path.display()))
+                })?;
+                Ok(Secret::new(text.trim()))
+            }
+            Self::Unsecured { principal, scope, lifetime_s } => {
+                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+                let expiry = now.saturating_add(*lifetime_s);
+                let claims = json!({"sub": principal, "iat": now, "exp": expiry, "scope": scope});
+                let part = |json: Value| URL_SAFE_NO_PAD.encode(json.to_string());
+                // The third part would be the signature.
+                Ok(Secret::new(format!("{}.{}.", part(json!({"alg": "none"})), part(claims))))
+            }
+        }
+    }
+}
+
+impl Provider {
+    pub(super) fn new(endpoint: Endpoint, id: &str, secret: &str, scope: Option<&str>) -> Self {
+        let authorization = Secret::new(format!("Basic {}", STANDARD.encode(format!("{id}:{secret}"))));
+        Self { endpoint, authorization, scope: scope.map(str::to_owned), current: Mutex::default() }
+    }
+
+    fn token(&self, deadline: Instant) -> Result<Secret, ClientError> {
+        let in_request = |error: ClientError| error.in_request(&format!("POST {}", self.endpoint), None);
+        let timed_out = || in_request(ClientError::of_io(&std::io::ErrorKind::TimedOut.into()));
+        let mut current = self.current.try_lock_until(deadline).ok_or_else(timed_out)?;
+        let now = Instant::now();
+        if let Some((token, _)) = current.as_ref().filter(|(_, renew_at)| now < *renew_at) {
+            return Ok(token.clone());
+        }
+        let (token, lifetime) = self.request(deadline).map_err(in_request)?;
+        *current = Some((token.clone(), now + lifetime.mul_f64(USED_LIFETIME)));
+        Ok(token)
+    }
+
+    /// Returns a new token and its lifetime.
+    fn request(&self, deadline: Instant) -> Result<(Secret, Duration), ClientError> {
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        form.append_pair("grant_type", "client_credentials");
+        form.extend_pairs(self.scope.iter().map(|scope| ("scope", scope)));
+        let (status, body) = self.endpoint.post(&self.authorization, &form.finish(), deadline)?;
+        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let Some(token) = answer["access_token"].as_str().filter(|_| status == 200) {
+            // Some providers write the number as a string.
+            let seconds = answer["expires_in"].to_string().trim_matches('"').parse::<u32>();
+            let lifetime = seconds.map_or(UNKNOWN_LIFETIME, |seconds| Duration::from_secs(seconds.into()));
+            return Ok((Secret::new(token), lifetime));
+        }
+        // The rest of the answer isn't shown, since a provider may quote the request in it.
+        let is_code = |code: &&str| code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+        let code = answer["error"].as_str().filter(is_code).unwrap_or("the answer has no access_token");
+        let kind =
+            if status == 429 || status >= 500 { ErrorKind::Unreachable } else { ErrorKind::Authentication };
+        Err(ClientError::new(kind, format!("HTTP status {status}: {code}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+    use std::path::Path;
+    use std::sync::mpsc::{Receiver, channel};
+
+    use super::*;
+    use crate::client::Settings;
+    use crate::client::security::Sasl;
+
+    /// Starts a provider that gives these statuses and bodies in turn. Returns its URL and the requests.
+    fn provider(answers: &'static [(u16, &str)]) -> (String, Receiver<String>) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (url, (sender, requests)) =
+            (format!("http://{}/token", listener.local_addr().unwrap()), channel());
+        std::thread::spawn(move || {
+            for (status, body) in answers {
+                let (mut stream, mut request) = (listener.accept().unwrap().0, [0; 4096]);
+                let len = stream.read(&mut request).unwrap();
+                sender.send(String::from_utf8_lossy(&request[..len]).into_owned()).unwrap();
+                write!(stream, "HTTP/1.1 {status} Status\r\n\r\n{body}").unwrap();
+            }
+        });
+        (url, requests)
+    }
+
+    fn token_of(settings: &str) -> (Token, Vec<(String, String)>) {
+        let text = format!(
+            "bootstrap.servers=a\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n{settings}"
+        );
+        let settings = Settings::from_properties(text, Path::new("")).unwrap();
+        assert!(!format!("{settings:?}").contains("hunter"), "{settings:?}");
+        let Some(Sasl::Token { token, extensions }) = settings.security.sasl else { panic!("no token") };
+        (token, extensions)
+    }
+
+    fn get(token: &Token) -> Result<String, ClientError> {
+        Ok(token.get(Instant::now() + Duration::from_secs(20))?.reveal().to_owned())
+    }
+
+    #[test]
+    fn each_clients_settings_make_the_same_request() {
+        let key = "sasl.oauthbearer";
+        for settings in [
+            "KEY.token.endpoint.url=URL\nsasl.jaas.config=M required clientId='ops' clientSecret='hunter+2' scope='a b' \
+             extension_logicalCluster='lkc-1';",
+            "KEY.token.endpoint.url=URL\nKEY.client.credentials.client.id=ops\nKEY.scope=a b\n\
+             KEY.client.credentials.client.secret=hunter+2\nsasl.jaas.config=M required extension_logicalCluster=lkc-1;",
+            "sasl.jaas.config=M required oauth.token.endpoint.uri='URL' oauth.client.id=ops oauth.scope='a b' \
+             oauth.client.secret='hunter+2' extension_logicalCluster=lkc-1;",
+            "KEY.method=oidc\nKEY.token.endpoint.url=URL\nKEY.client.id=ops\nKEY.client.secret=hunter+2\nKEY.scope=a b\n\
+             KEY.extensions=logicalCluster=lkc-1",
+        ] {
+            let (url, requests) = provider(&[(200, r#"{"access_token":"one"}"#)]);
+            let (token, extensions) = token_of(&settings.replace("KEY", key).replace("URL", &url));
+            assert_eq!(extensions, [("logicalCluster".to_owned(), "lkc-1".to_owned())]);
+            assert_eq!(get(&token).unwrap(), "one");
+            // Kafka's Java client sends this header and this body.
+            let request = requests.recv().unwrap();
+            assert!(request.starts_with("POST /token HTTP/1.1\r\n"), "{request}");
+            assert!(request.contains("\r\nAuthorization: Basic b3BzOmh1bnRlcisy\r\n"), "{request}");
+            assert!(request.ends_with("\r\n\r\ngrant_type=client_credentials&scope=a+b"), "{request}");
+        }
+    }
+
+    #[test]
+    fn a_token_is_used_until_it_expires_and_a_refusal_shows_no_secret() {
+        let (url, _requests) = provider(&[
+            (503, "<html>"),
+            (401, r#"{"error":"invalid_client","error_description":"hunter2 is wrong"}"#),
+            (200, r#"{"access_token":"expired","expires_in":"0"}"#),
+            (200, r#"{"access_token":"valid","expires_in":3600}"#),
+        ]);
+        let (token, _) = token_of(&format!(
+            "sasl.oauthbearer.token.endpoint.url={url}?key=hunter2\nsasl.jaas.config=M required clientId=a clientSecret=hunter2;"
+        ));
+        assert!(get(&token).unwrap_err().is_passing());
+        let refused = get(&token).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::Authentication);
+        assert_eq!(refused.to_string(), format!("POST {url}: HTTP status 401: invalid_client"));
+        assert_eq!([(); 3].map(|()| get(&token).unwrap()), ["expired", "valid", "valid"]);
+    }
+}
