@@ -394,6 +394,15 @@ fn info_of_a_large_partition_reads_little() {
     assert!(read < 3 << 19, "{read} bytes");
 }
 
+#[test]
+fn a_last_record_that_was_not_looked_for_is_unknown() {
+    let (directory, _) = large();
+    fs::remove_file(directory.file(14_000, "index")).unwrap();
+    let text = shown::read(&shown::open(&directory.spec(), Options::default()), "t/0/info");
+    let text = String::from_utf8(text).unwrap();
+    assert!(text.contains("\nlast record             unknown\n"), "{text}");
+}
+
 /// If the end of the log hasn't been measured, the newest snapshot shows which transactions are open.
 #[test]
 fn open_transactions_of_a_large_partition_are_read_from_its_snapshot() {

@@ -2,6 +2,7 @@
 
 use crate::log::LogError;
 use crate::log::partition::Partition;
+use crate::log::source::TimeQuery;
 use crate::units::{Offset, Timestamp};
 
 /// The most bytes to read after the last index entry. By default, a broker writes an entry every 4 KiB.
@@ -56,6 +57,12 @@ fn look(partition: &Partition) -> Result<QuickSummary, LogError> {
             false => active.map(|end| end.next_offset),
         }),
         bytes: partition.stored_bytes(segments.iter().map(|segment| segment.len_now()).sum()),
-        last_timestamp: last.filter(|timestamp| !timestamp.is_none()),
+        last_timestamp: last.or_else(|| reported_time(partition)).filter(|timestamp| !timestamp.is_none()),
     })
+}
+
+/// Returns the largest timestamp if the source reports it, as a live cluster does without a download.
+fn reported_time(partition: &Partition) -> Option<Timestamp> {
+    let (_, time) = partition.find_time(TimeQuery::Largest).ok()???;
+    Some(time)
 }

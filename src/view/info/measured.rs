@@ -207,8 +207,7 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
     const MOST_BATCHES: usize = 64;
     let (mut target, end) = (snapshot.start()?, snapshot.end()?);
     let segments = snapshot.segments()?;
-    let local = segments.iter().skip(Partition::floor(segments, target)).take_while(|s| s.is_local());
-    if local.count() == 0 {
+    if !segments.get(Partition::floor(segments, target)).is_some_and(|first| is_quick(snapshot, first)) {
         return Ok(None);
     }
     for _ in 0..MOST_BATCHES {
@@ -231,12 +230,17 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
 /// Finds the last visible record, unless much of a segment has to be read for it.
 pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, LogError> {
     let segments = snapshot.segments()?;
-    let Some(active) = segments.last().filter(|active| active.is_local()) else { return Ok(None) };
+    let Some(active) = segments.last().filter(|active| is_quick(snapshot, active)) else { return Ok(None) };
     let near = active.start_before(Offset(i64::MAX), CHEAP_BYTES / 4)?.position;
-    if active.end()?.position.since(near) > CHEAP_BYTES {
+    if !snapshot.partition.is_live() && active.end()?.position.since(near) > CHEAP_BYTES {
         return Ok(None);
     }
     let Some(offset) = snapshot.nth_from_end(1)? else { return Ok(None) };
     let found = snapshot.record_at(offset, |record, _| record.timestamp.0)?;
     Ok(found.map(|timestamp| (offset.0, timestamp)))
+}
+
+/// Whether a segment is opened quickly. An archived one may have a gigabyte, but those of a live cluster are small.
+fn is_quick(snapshot: &Snapshot, segment: &Segment) -> bool {
+    segment.is_local() || snapshot.partition.is_live()
 }

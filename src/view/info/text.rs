@@ -10,7 +10,7 @@ const MAX_SHOWN: usize = 10;
 const WIDTH: usize = 24;
 
 pub(super) fn render(info: &Info<'_>, topic: &TopicDetails<'_>) -> String {
-    let mut rows = log(&info.log);
+    let mut rows = log(info);
     let other_id = topic.other_id(info.log.topic_id.as_deref());
     rows.extend(other_id.map(|id| ("topic id in the cluster", id)));
     rows.extend(topic.lines().map(|line| ("config", line)));
@@ -22,7 +22,9 @@ pub(super) fn render(info: &Info<'_>, topic: &TopicDetails<'_>) -> String {
 
 type Row = (&'static str, String);
 
-fn log(info: &LogInfo) -> Vec<Row> {
+fn log(Info { log: info, counts, .. }: &Info<'_>) -> Vec<Row> {
+    let is_empty = counts.records == Some(0) && counts.measured_to >= info.log_end_offset
+        || info.log_start_offset >= info.log_end_offset;
     let mut rows = vec![
         ("topic", info.topic.clone()),
         ("partition", info.partition.to_string()),
@@ -43,7 +45,7 @@ fn log(info: &LogInfo) -> Vec<Row> {
         ("last record", info.last_offset, info.last_timestamp),
     ] {
         let text = offset.map(|offset| format!("{offset}, {}", time(timestamp)));
-        rows.push((name, text.unwrap_or_else(|| "none".to_owned())));
+        rows.push((name, text.unwrap_or_else(|| if is_empty { "none".to_owned() } else { unknown() })));
     }
     rows.extend(info.leader_epochs.as_ref().map(|epochs| ("leader epochs", self::epochs(epochs))));
     rows.push(("tail", info.tail.to_owned()));
