@@ -12,8 +12,9 @@ use kafka_protocol::messages::{
     DescribeTransactionsResponse, FetchRequest, FetchResponse, InitProducerIdRequest, InitProducerIdResponse,
     ListGroupsRequest, ListGroupsResponse, ListOffsetsRequest, ListOffsetsResponse, ListTransactionsRequest,
     ListTransactionsResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, OffsetFetchResponse,
-    ProduceRequest, ProduceResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
-    SaslHandshakeResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 
@@ -73,6 +74,8 @@ apis! {
     ApiVersionsRequest => ApiVersionsResponse: "ApiVersions", 18, 0..=3, 2;
     CreateTopicsRequest => CreateTopicsResponse: "CreateTopics", 19, 2..=7, 3, oldest_create_topics;
     InitProducerIdRequest => InitProducerIdResponse: "InitProducerId", 22, 0..=5, 1;
+    // Before version 3 only brokers may send it.
+    OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse: "OffsetForLeaderEpoch", 23, 3..=4, 2;
     DescribeConfigsRequest => DescribeConfigsResponse: "DescribeConfigs", 32, 1..=4, 2;
     DescribeLogDirsRequest => DescribeLogDirsResponse: "DescribeLogDirs", 35, 1..=4, 1;
     DescribeProducersRequest => DescribeProducersResponse: "DescribeProducers", 61, 0..=0, 0;

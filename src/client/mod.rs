@@ -20,7 +20,7 @@
 //! | `tls`, `ec_key` | certificates, keys, and the check of the broker's certificate |
 //! | `cluster` | [`Cluster`]: which broker gets a request, and when it is repeated |
 //! | `metadata` | brokers, topics and partitions |
-//! | `offsets` | the start and the end of partitions, and offsets by time |
+//! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
 //! | `fetch` | record batches |
 //! | `admin` | configurations of topics, sizes of replicas, new topics |
 //! | `groups`, `transactions` | what the coordinators know |
@@ -39,6 +39,7 @@ mod api;
 mod cluster;
 mod connection;
 mod ec_key;
+mod epochs;
 mod error;
 #[cfg(test)]
 pub(crate) mod fake_broker;

@@ -20,7 +20,7 @@ use crate::log::source::{Bound, PartitionInfo, SegmentId, SharedSource, TimeAnsw
 use crate::log::touches::{Touched, Touches};
 use crate::log::verify::small;
 use crate::log::watch::{Watch, Watched};
-use crate::units::{Offset, Position};
+use crate::units::{LeaderEpoch, Offset, Position};
 
 /// One replica of a partition.
 #[derive(Debug)]
@@ -359,6 +359,14 @@ impl Partition {
         self.shared.source.find_time(&self.info, time)
     }
 
+    /// See [`Source::end_of_epoch`](crate::log::source::Source::end_of_epoch).
+    ///
+    /// # Errors
+    /// If the source doesn't answer.
+    pub fn known_end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<Option<Offset>>, LogError> {
+        self.shared.source.end_of_epoch(&self.info, epoch)
+    }
+
     /// Returns the last stable offset if the source knows it without reading the log.
     ///
     /// # Errors
@@ -419,6 +427,11 @@ impl Partition {
             Ok(true) | Err(_) => stored,
         };
         Some(self.log_start_of(&segments).map_or(at_most, |start| at_most.max(start)))
+    }
+
+    /// Like [`Self::high_watermark`], but also for a live cluster, whose logs end there.
+    pub fn replicated_end(&self) -> Option<Offset> {
+        self.high_watermark().or_else(|| self.known_end())
     }
 
     /// Counts changes of the high watermark's checkpoint while the result is kept. `None` without a checkpoint.

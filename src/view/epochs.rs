@@ -19,6 +19,9 @@ impl Snapshot {
     /// # Errors
     /// If the log can't be read.
     pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<Offset>, LogError> {
+        if let Some(end) = self.partition.known_end_of_epoch(epoch)? {
+            return Ok(end);
+        }
         let epochs = match self.stored_epochs() {
             Some(stored) => stored,
             None => self.epochs_of_batches()?,

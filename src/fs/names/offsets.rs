@@ -113,7 +113,7 @@ impl Request<'_> {
         Ok(match number {
             Number::Earliest => Some(snapshot.start()?),
             Number::Latest => Some(self.snapshot(key)?.end()?),
-            Number::HighWatermark => snapshot.partition.high_watermark(),
+            Number::HighWatermark => snapshot.partition.replicated_end(),
             Number::LastStable => Some(snapshot.with_isolation(Isolation::ReadCommitted)?.end()?),
             Number::MaxTimestamp if is_known_empty(&snapshot)? => None,
             Number::MaxTimestamp => self.snapshot(key)?.first_largest()?,

@@ -27,7 +27,7 @@ use crate::log::files::unpacked::Room;
 use crate::log::listed::Listings;
 use crate::log::problem::Problem;
 use crate::log::watch::{Watch, Watched};
-use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 /// Where partitions come from. Each call may block: it runs on the thread of the request that needs it.
 pub trait Source: Debug + Send + Sync {
@@ -85,6 +85,19 @@ pub trait Source: Debug + Send + Sync {
         _partition: &PartitionInfo,
         _time: TimeQuery,
     ) -> Result<Option<TimeAnswer>, LogError> {
+        Ok(None)
+    }
+
+    /// Returns the offset at which a leader epoch ended, or `Some(None)` if the epoch hasn't begun. `None` if only the
+    /// partition's files can tell.
+    ///
+    /// # Errors
+    /// If the source doesn't answer.
+    fn end_of_epoch(
+        &self,
+        _partition: &PartitionInfo,
+        _epoch: LeaderEpoch,
+    ) -> Result<Option<Option<Offset>>, LogError> {
         Ok(None)
     }
 

@@ -210,7 +210,7 @@ fn log_info(snapshot: &Snapshot, measured: &Measured) -> Result<LogInfo, LogErro
         log_start_offset: start.0,
         ignored_log_start_offset: ignored_start.map(|offset| offset.0),
         log_end_offset: partition.log_end()?.0,
-        high_watermark: partition.high_watermark().or_else(|| partition.known_end()).map(|offset| offset.0),
+        high_watermark: partition.replicated_end().map(|offset| offset.0),
         last_stable_offset: last_stable.map(|offset| offset.max(start).0),
         open_transactions: decided.as_ref().map(|decided| open_transactions(decided)),
         first_offset: first.map(|(offset, _)| offset),

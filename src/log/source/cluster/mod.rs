@@ -63,7 +63,7 @@ use crate::log::source::{
     TimeQuery, Version,
 };
 use crate::log::watch::{Watch, Watched};
-use crate::units::{Offset, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, TopicPartition};
 
 /// A live cluster, or the replicas on one of its brokers.
 #[derive(Debug)]
@@ -215,6 +215,18 @@ impl Source for ClusterSource {
             // Only the records can tell.
             Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
             Err(error) => Err(failure(partition.origin.path(), "find a time", &error)),
+        }
+    }
+
+    fn end_of_epoch(
+        &self,
+        partition: &PartitionInfo,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<Option<Offset>>, LogError> {
+        match self.shared.cluster.end_of_epoch(&partition.name, epoch) {
+            Ok(end) => Ok(Some(end)),
+            Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
+            Err(error) => Err(failure(partition.origin.path(), "find the end of an epoch", &error)),
         }
     }
 
