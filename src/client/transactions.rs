@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode};
+use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::groups::{check, unanswered};
 use super::metadata::BrokerId;
 use super::partial::Partial;
@@ -90,6 +90,20 @@ impl Cluster {
                 coordinator: broker,
             });
             Ok(transactions.collect())
+        })
+    }
+
+    /// Whether the user may describe every transactional id. Brokers list only those ids, and don't say if there are
+    /// others. So this asks for an id that no producer has: only a right for all ids covers it.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub fn sees_all_transactions(&self) -> Result<bool, ClientError> {
+        let id = StrBytes::from_static_str("topicfs-permission-check");
+        let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id.into()]);
+        self.ask_any(&request, self.deadline(), |answer| {
+            let one = answer.transaction_states.first().ok_or_else(unanswered)?;
+            Ok(!check(one.error_code).is_err_and(|error| error.kind() == ErrorKind::NotAuthorized))
         })
     }
 

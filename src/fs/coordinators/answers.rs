@@ -230,7 +230,10 @@ impl Fs {
             }
         };
         open.retain(|(partition, txn)| still_open.contains(&(partition.clone(), txn.producer, txn.first)));
-        let is_whole = spread.count.is_some() && spread.missing.is_empty();
+        // A running transaction whose id is hidden from the user looks like a hanging one.
+        let is_whole = spread.count.is_some()
+            && spread.missing.is_empty()
+            && (open.is_empty() || self.coordinators.sees_all_transactions());
         let orphan = |(partition, open): (TopicPartition, OpenTxn)| {
             let id = known.iter().find(|known| known.producer == open.producer).map(|known| known.id.clone());
             Orphan { partition, open, hangs: id.is_some() || is_whole, id }

@@ -150,10 +150,19 @@ impl Coordinators {
         tree: &Tree,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<TransactionalId>>, LogError> {
-        match &self.live {
-            Some(live) => live.transactions().map(Some),
-            None => self.written.transactions(tree, count),
+        let Some(live) = &self.live else { return self.written.transactions(tree, count) };
+        if let Some(reported) = live.transactions()? {
+            return Ok(Some(reported));
         }
+        let written = self.written.transactions(tree, &|topic| live.partition_count(topic))?;
+        // The first transaction creates the topic.
+        let spread = Spread { count: Some(0), missing: Vec::new(), damaged: Vec::new() };
+        Ok(written.or(Some(CoordinatorEntries { found: Vec::new(), spread })))
+    }
+
+    /// False if a live cluster may hide transactional ids from the user.
+    pub fn sees_all_transactions(&self) -> bool {
+        self.live.as_ref().is_none_or(Reporters::sees_all_transactions)
     }
 
     /// The transactions in `partitions` that have no end marker.

@@ -174,8 +174,14 @@ impl Reporters {
         ends.map(|((place, start), end)| (place, range(start, end))).collect()
     }
 
-    pub(super) fn transactions(&self) -> Result<CoordinatorEntries<TransactionalId>, LogError> {
-        let (transactions, spread) = self.listed(TRANSACTIONS_TOPIC, self.cluster.transactions())?;
+    /// Returns `None` if the brokers can't list transactions, as before Kafka 3.0.
+    pub(super) fn transactions(&self) -> Result<Option<CoordinatorEntries<TransactionalId>>, LogError> {
+        let answer = self.cluster.transactions();
+        let mut errors = answer.iter().flat_map(|partial| &partial.errors);
+        if errors.any(|error| error.kind() == client::ErrorKind::Unsupported) {
+            return Ok(None);
+        }
+        let (transactions, spread) = self.listed(TRANSACTIONS_TOPIC, answer)?;
         let known = |one: client::Transaction| TransactionalId {
             id: one.id,
             producer: one.producer,
@@ -184,7 +190,15 @@ impl Reporters {
             started: one.started.map(|time| time.0),
             partitions: one.partitions.into_iter().map(|one| (one.topic, one.partition)).collect(),
         };
-        Ok(CoordinatorEntries { found: transactions.into_iter().map(known).collect(), spread })
+        Ok(Some(CoordinatorEntries { found: transactions.into_iter().map(known).collect(), spread }))
+    }
+
+    pub(super) fn sees_all_transactions(&self) -> bool {
+        self.cluster.sees_all_transactions().unwrap_or(false)
+    }
+
+    pub(super) fn partition_count(&self, topic: &str) -> Option<PartitionId> {
+        self.cluster.last_metadata().topic(topic)?.partitions.len().try_into().ok()
     }
 
     /// Collects the brokers' answers. Partitions of `topic` whose leaders have not answered count as missing.
