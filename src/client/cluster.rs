@@ -13,6 +13,7 @@ use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::metadata::{Broker, BrokerId, Metadata, Partition};
 use super::node::Node;
 use super::settings::Settings;
+use super::traffic::Traffic;
 use crate::units::TopicPartition;
 
 /// How old the result of [`Cluster::metadata`] may be.
@@ -49,6 +50,7 @@ struct Shared {
     /// The address that has answered the last request to any broker.
     preferred: Mutex<Option<String>>,
     produced: AtomicU64,
+    traffic: Arc<Mutex<Traffic>>,
 }
 
 #[derive(Debug, Clone)]
@@ -81,6 +83,7 @@ impl Cluster {
             refreshing: Mutex::default(),
             preferred: Mutex::default(),
             produced: AtomicU64::new(0),
+            traffic: Arc::default(),
         };
         Self { shared: Arc::new(shared), timeout }
     }
@@ -113,6 +116,11 @@ impl Cluster {
     /// Counts the calls of [`Self::produce`] that have ended. Known offsets are outdated when the number changes.
     pub fn produced(&self) -> u64 {
         self.shared.produced.load(Ordering::Acquire)
+    }
+
+    /// Returns the counts of all requests so far.
+    pub fn traffic(&self) -> Traffic {
+        *self.shared.traffic.lock()
     }
 
     pub(super) fn count_produced(&self) {
@@ -243,7 +251,9 @@ impl Cluster {
 
     fn node(&self, address: &str) -> Arc<Node> {
         let mut nodes = self.shared.nodes.lock();
-        let node = nodes.entry(address.to_owned()).or_insert_with(|| Arc::new(Node::new(address.to_owned())));
+        let node = nodes
+            .entry(address.to_owned())
+            .or_insert_with(|| Arc::new(Node::new(address.to_owned(), self.shared.traffic.clone())));
         Arc::clone(node)
     }
 

@@ -55,6 +55,8 @@ pub(super) struct Connection {
 #[derive(Debug)]
 pub(super) struct Answer<T> {
     pub(super) message: T,
+    /// In bytes.
+    pub(super) len: usize,
     pub(super) throttle: Duration,
 }
 
@@ -128,6 +130,7 @@ impl Connection {
             self.authenticate(settings, deadline)?;
         }
         let mut body = self.exchange(request, version)?;
+        let len = body.len();
         let message = R::Answer::decode(&mut body, version).map_err(|error| malformed(&error))?;
         self.used = Instant::now();
         let throttle_ms = if version < R::THROTTLED_FROM { 0 } else { R::throttle_ms(&message) };
@@ -135,7 +138,7 @@ impl Connection {
         if !throttle.is_zero() {
             self.muted_until = Instant::now().checked_add(throttle);
         }
-        Ok(Answer { message, throttle })
+        Ok(Answer { message, len, throttle })
     }
 
     /// Sends a request in the newest version, without regard to throttling.

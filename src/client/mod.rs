@@ -28,7 +28,7 @@
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
 //! | `api` | the requests that the client sends, with their versions |
-//! | `node` | idle connections to one broker, and its throttling |
+//! | `node`, `traffic` | idle connections to one broker, its throttling, and counters |
 //! | `connection` | one connection: frames, versions, answers |
 //! | `stream` | TCP with or without TLS |
 //! | `socket` | reads and writes that end at a deadline |
@@ -61,6 +61,7 @@ mod stream;
 mod tests;
 mod tls;
 mod token;
+mod traffic;
 mod transactions;
 
 pub use admin::{Config, ConfigSource, Replica};
@@ -73,4 +74,5 @@ pub use offsets::At;
 pub use partial::Partial;
 pub use security::Security;
 pub use settings::{Settings, SettingsError};
+pub use traffic::Traffic;
 pub use transactions::{ActiveProducer, Transaction};

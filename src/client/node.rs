@@ -1,15 +1,17 @@
 //! The connections to one broker.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::api::Api;
-use super::connection::Connection;
+use super::connection::{Answer, Connection};
 use super::error::{ClientError, ErrorKind};
 use super::settings::Settings;
+use super::traffic::Traffic;
 
 /// Idle connections that are kept for each broker. More are used at the same time if there are more requests.
 const MAX_IDLE: usize = 8;
@@ -24,11 +26,19 @@ pub(super) struct Node {
     /// another connection doesn't help.
     throttled: Mutex<HashMap<i16, Instant>>,
     is_silent: AtomicBool,
+    /// Shared by all nodes of the cluster.
+    traffic: Arc<Mutex<Traffic>>,
 }
 
 impl Node {
-    pub(super) fn new(address: String) -> Self {
-        Self { address, idle: Mutex::default(), throttled: Mutex::default(), is_silent: false.into() }
+    pub(super) fn new(address: String, traffic: Arc<Mutex<Traffic>>) -> Self {
+        Self {
+            address,
+            idle: Mutex::default(),
+            throttled: Mutex::default(),
+            is_silent: false.into(),
+            traffic,
+        }
     }
 
     /// Whether the last request got no answer.
@@ -44,7 +54,16 @@ impl Node {
         deadline: Instant,
     ) -> Result<R::Answer, ClientError> {
         let answer = self.try_ask(request, settings, deadline);
-        self.is_silent.store(answer.as_ref().is_err_and(ClientError::is_passing), Ordering::Relaxed);
+        let is_silent = answer.as_ref().is_err_and(ClientError::is_passing);
+        self.is_silent.store(is_silent, Ordering::Relaxed);
+        let mut traffic = self.traffic.lock();
+        traffic.requests += 1;
+        traffic.unanswered += u64::from(is_silent);
+        if let Ok(answer) = &answer {
+            traffic.received_bytes += answer.len as u64;
+            traffic.throttled += answer.throttle;
+        }
+        let answer = answer.map(|answer| answer.message);
         answer.map_err(|error| error.in_request(R::NAME, None).at_broker(&self.address))
     }
 
@@ -53,7 +72,7 @@ impl Node {
         request: &R,
         settings: &Settings,
         deadline: Instant,
-    ) -> Result<R::Answer, ClientError> {
+    ) -> Result<Answer<R::Answer>, ClientError> {
         self.wait_while_throttled(R::KEY, deadline)?;
         let mut connection = match self.idle_connection() {
             Some(connection) => connection,
@@ -73,7 +92,7 @@ impl Node {
         {
             self.throttled.lock().insert(R::KEY, until);
         }
-        Ok(answer.message)
+        Ok(answer)
     }
 
     /// Takes the connection that was used last, without those that the broker has closed meanwhile.

@@ -120,6 +120,7 @@ fn a_throttled_client_waits_with_fetches_alone() {
         assert_eq!(fetch.join().unwrap().unwrap(), "batches");
     });
     assert!(began.elapsed() >= Duration::from_millis(700));
+    assert_eq!(cluster.traffic().throttled, Duration::from_millis(700));
 }
 
 /// An answer to `ListOffsets` that has this offset for each partition.

@@ -75,6 +75,7 @@ pub(super) fn text(fs: &Fs) -> Vec<u8> {
     add_process(&mut text);
     add_appending(fs, &mut text);
     add_problems(fs, &mut text);
+    add_cluster(fs, &mut text);
     text.into_bytes()
 }
 
@@ -250,4 +251,19 @@ fn add_problems(fs: &Fs, text: &mut Exposition) {
     for (kind, count) in counts {
         problems.add(&[("kind", kind.name()), ("severity", kind.severity().name())], count);
     }
+}
+
+fn add_cluster(fs: &Fs, text: &mut Exposition) {
+    let traffic = fs.source.live_cluster().map(|(cluster, _)| cluster.traffic()).unwrap_or_default();
+    text.counter("topicfs_cluster_requests_total", "Requests to the brokers of a live cluster.")
+        .one(traffic.requests);
+    text.counter("topicfs_cluster_unanswered_total", "Requests to brokers that got no answer.")
+        .one(traffic.unanswered);
+    text.counter("topicfs_cluster_received_bytes_total", "Bytes in the answers of brokers.")
+        .one(traffic.received_bytes);
+    text.counter(
+        "topicfs_cluster_throttled_seconds_total",
+        "Pauses that brokers demanded because of a quota.",
+    )
+    .one(traffic.throttled.as_secs_f64());
 }
