@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use kafka_protocol::records::Compression;
 use topicfs::fs::error::FsError;
@@ -10,7 +11,7 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 
 use crate::common::batches::{self, Plan};
-use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SEGMENT_OFFSETS, TOPIC_ID};
+use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SEGMENT_OFFSETS, SILENT_BROKER, TOPIC_ID};
 use crate::common::model::{Model, Segment};
 use crate::common::mounted::{Mounted, has, run, topicfs, wait_until};
 use crate::common::shown::{self, ShownRecord};
@@ -277,7 +278,54 @@ fn a_recreated_topic_without_an_id_does_not_show_the_old_records() {
     assert_eq!(text(&fs, "t/0/log"), lines((14..50).step_by(7)));
     cluster.serve(&log(0..100));
     // A pause of two seconds makes topicfs compare its cache with the cluster.
-    std::thread::sleep(std::time::Duration::from_millis(2100));
+    std::thread::sleep(Duration::from_millis(2100));
     wait_until("the new offsets are known", || text(&fs, "t/0/offsets/latest") == lines([100]));
     assert_eq!(text(&fs, "t/0/log"), lines(0..100));
+}
+
+#[test]
+fn readers_of_other_partitions_send_nothing_to_a_silent_broker() {
+    let cluster = FakeCluster::start(&log(0..100));
+    cluster.lead_last_by(SILENT_BROKER);
+    let fs = open(&cluster, None);
+    assert_eq!(text(&fs, "t/0/log"), lines(0..100));
+    assert!(text(&fs, "t/0/info").contains("last record             99, "));
+    assert_eq!(run(&["ls", "-l", &cluster.spec()]).0, 0);
+    // A busy machine may delay an answer so long that the next broker is asked too.
+    assert!(cluster.silent_connections() <= 1, "{} connections", cluster.silent_connections());
+}
+
+#[test]
+fn a_new_reader_waits_for_a_leader_until_the_time_limit() {
+    let cluster = FakeCluster::start(&log(0..10));
+    cluster.lead_last_by(-1);
+    let path = format!("t/{}/log", PARTITIONS - 1);
+    let options = Options { cluster_timeout: Some(Duration::from_secs(2)), ..Options::default() };
+    let error = shown::open(&cluster.spec(), options).resolve(&path).unwrap_err();
+    assert_eq!(error.errno(), libc::ETIMEDOUT, "{error}");
+    assert!(error.to_string().contains("LEADER_NOT_AVAILABLE"), "{error}");
+
+    let fs = open(&cluster, None);
+    std::thread::scope(|scope| {
+        let reader = scope.spawn(|| text(&fs, &path));
+        // An overview gives the partition up after five seconds, but the reader doesn't.
+        let overview = text(&open(&cluster, None), "topics.tsv");
+        assert!(overview.starts_with("t\t0\t0\t10\t") && overview.ends_with("\t-\t-\t-\t-\n"), "{overview}");
+        std::thread::sleep(Duration::from_secs(1));
+        cluster.lead_last_by(1);
+        assert_eq!(reader.join().unwrap(), lines(0..10));
+    });
+}
+
+#[test]
+fn summaries_have_the_times_of_records_that_were_never_read() {
+    let cluster = FakeCluster::start(&Model { checkpoint: Some(3), ..log(0..4000) });
+    let fs = open(&cluster, None);
+    let overview = text(&fs, "topics.tsv");
+    assert_eq!(overview.matches("\t2023-11-14T23:19:59.000Z\n").count(), PARTITIONS as usize, "{overview}");
+    assert_eq!(cluster.take_fetches(), 0);
+    let info: serde_json::Value = serde_json::from_str(&text(&fs, "t/0/info.json")).unwrap();
+    let fields = ["first_offset", "last_offset", "last_timestamp", "high_watermark"];
+    assert_eq!(fields.map(|field| info[field].as_i64()), [3, 3999, FIRST_TIME + 3_999_000, 4000].map(Some));
+    assert!(cluster.take_fetches() < 10, "the log has 500 segments");
 }

@@ -2,14 +2,21 @@
 //! clients say.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::common::kafka::{Broker, Kafka, classes, free_ports};
+use crate::common::shown;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use topicfs::client::{
     At, Cluster, Config, ConfigSource, ErrorKind, FetchOptions, Fetched, Isolation, Partial, Settings,
 };
+use topicfs::fs::mounted::Fs;
+use topicfs::fs::options::Options;
 use topicfs::units::{Offset, Timestamp, TopicPartition};
 
 /// A broker whose internal topics have few partitions and one replica.
@@ -182,7 +189,9 @@ fn kafkas_mechanisms_and_certificates_are_accepted() {
          listener.name.ssl.ssl.client.auth=required\nconnections.max.reauth.ms=60000\n\
          listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL\n\
          sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER\n\
-         listener.name.sasl_ssl.plain.sasl.jaas.config={module}.plain.PlainLoginModule required user_alice=\"a secret\";\n\
+         listener.name.sasl_ssl.plain.sasl.jaas.config={module}.plain.PlainLoginModule required user_alice=\"a secret\" user_bob=b;\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+         super.users=User:ANONYMOUS;User:CN=topicfs;User:alice\n\
          listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config={module}.scram.ScramLoginModule required;\n\
          listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={module}.scram.ScramLoginModule required;\n\
          listener.name.sasl_ssl.oauthbearer.sasl.jaas.config={module}.oauthbearer.OAuthBearerLoginModule required;\n",
@@ -237,7 +246,52 @@ fn kafkas_mechanisms_and_certificates_are_accepted() {
     assert_eq!(unknown.unwrap_err().kind(), ErrorKind::Authentication);
     let without = connect(sasl_ssl, "").unwrap_err();
     assert!(without.to_string().contains("expects TLS"), "{without}");
+
+    std::fs::create_dir(directory.join("certs")).unwrap();
+    std::fs::copy(directory.join("broker.pem"), directory.join("certs/0a1b2c3d.0")).unwrap();
+    assert_eq!(connect(sasl_ssl, &java("PLAIN", alice).replace(trust, "ssl.ca.location=certs\n")), Ok(0));
+    let provider = format!("sasl.oauthbearer.token.endpoint.url={}\n", identity_provider());
+    assert_eq!(
+        connect(sasl_ssl, &(java("OAUTHBEARER", "clientId=a clientSecret=b extension_pool=7") + &provider)),
+        Ok(0)
+    );
+
+    let command = ["-cp", &jars, "org.apache.kafka.tools.AclCommand", "--bootstrap-server", &boot];
+    let acl = ["--add", "--allow-principal", "User:bob", "--operation", "Describe", "--topic", "orders"];
+    run("java", directory, &[&command[..], &acl].concat());
+    kafka.run(&["produce", &boot, "orders", "3"]);
+    let open = |user: &str| {
+        let file = directory.join("client.properties");
+        std::fs::write(&file, format!("bootstrap.servers=127.0.0.1:{sasl_ssl}\n{}", java("PLAIN", user)))
+            .unwrap();
+        shown::open(file.to_str().unwrap(), Options::default())
+    };
+    missing_rights_are_no_damage(&open(alice), &open("username=bob password=b"));
     broker.stop(&mut kafka);
+}
+
+/// `restricted` may only describe the topic.
+fn missing_rights_are_no_damage(unrestricted: &Fs, restricted: &Fs) {
+    assert_eq!(shown::read(restricted, "orders/0/offsets/latest"), b"3\n");
+    let refused = shown::try_read(restricted, "orders/0/log").unwrap_err();
+    assert!(refused.to_string().contains("Fetch of orders-0: TOPIC_AUTHORIZATION_FAILED"), "{refused}");
+    assert_eq!(restricted.resolve("orders/0/by-offset/1").unwrap_err().errno(), libc::EACCES);
+    let sees_all = |fs: &Fs| fs.source.live_cluster().unwrap().0.sees_all_transactions();
+    assert_eq!([unrestricted, restricted].map(sees_all), [Ok(true), Ok(false)]);
+}
+
+/// Starts a server that gives one unsigned token for alice, valid until 2100. Returns its URL.
+fn identity_provider() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/token", listener.local_addr().unwrap());
+    let [header, claims] =
+        [r#"{"alg":"none"}"#, r#"{"sub":"alice","exp":4102444800}"#].map(|json| URL_SAFE_NO_PAD.encode(json));
+    std::thread::spawn(move || {
+        let mut stream = listener.accept().unwrap().0;
+        assert!(stream.read(&mut [0; 4096]).unwrap() > 0);
+        write!(stream, "HTTP/1.1 200 OK\r\n\r\n{{\"access_token\":\"{header}.{claims}.\"}}").unwrap();
+    });
+    url
 }
 
 #[test]

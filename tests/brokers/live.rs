@@ -60,7 +60,8 @@ fn a_live_cluster_has_the_files_of_its_brokers_directory() {
         &mut kafka,
         "transaction.state.log.num.partitions=1\ntransaction.state.log.replication.factor=1\n\
          transaction.state.log.min.isr=1\noffsets.topic.num.partitions=1\noffsets.topic.replication.factor=1\n\
-         log.flush.start.offset.checkpoint.interval.ms=200\nlog.initial.task.delay.ms=100\n",
+         log.flush.start.offset.checkpoint.interval.ms=200\nlog.initial.task.delay.ms=100\n\
+         replica.high.watermark.checkpoint.interval.ms=200\n",
     );
     broker.start(&mut kafka);
     let boot = broker.boot.clone();
@@ -76,9 +77,11 @@ fn a_live_cluster_has_the_files_of_its_brokers_directory() {
     send(&boot, "deleted", "lz4", 12_000);
     kafka.run(&["delete-records", &boot, "deleted", "9000"]);
 
-    wait_until("the broker saves the log start", || {
+    wait_until("the broker saves the log start and the high watermark", || {
         let directory = shown::open(broker.data().to_str().expect("UTF-8"), Options::default());
         shown::read(&directory, "deleted/0/offsets/earliest") == b"9000\n"
+            && shown::try_read(&directory, "deleted/0/offsets/high-watermark")
+                .is_ok_and(|end| end == b"12000\n")
     });
     for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
         let options = || Options::from(TopicOptions { isolation, ..TopicOptions::default() });
@@ -102,6 +105,8 @@ fn a_live_cluster_has_the_files_of_its_brokers_directory() {
                 "by-key/key 3",
                 "offsets/earliest",
                 "offsets/latest",
+                "offsets/high-watermark",
+                "offsets/last-stable",
                 "offsets/last-5",
                 "offsets/2023-11-14T22:13:20",
                 "offsets/max-timestamp",
@@ -110,6 +115,11 @@ fn a_live_cluster_has_the_files_of_its_brokers_directory() {
         }
         assert!(compared > 150, "{compared} files");
     }
+    let cluster = shown::open(&format!("kafka://{boot}"), Options::default());
+    assert_eq!(shown::read(&cluster, "long/0/offsets/epoch-0"), b"50000\n");
+    assert!(cluster.resolve("long/0/offsets/epoch-1").is_err());
+    let received = cluster.source.live_cluster().unwrap().0.traffic().received_bytes;
+    assert!((1..100_000).contains(&received), "{received} bytes: the end of an epoch needs no records");
     read_through_a_crash(kafka, &broker);
 }
 
@@ -151,6 +161,7 @@ fn single_replicas_can_be_read_compared_and_verified() {
     wait_until("the follower has all records", || {
         run(&["cat", &follower, "both/0/log"]) == (0, values.clone())
     });
+    assert_eq!(run(&["cat", &follower, "both/0/offsets/epoch-0"]), (0, "20\n".to_owned()));
     assert_eq!(run(&["cat", &follower, "both/0@committed/log"]), (0, values.clone()));
     let report = "both/0: the same: 20 records, offsets 0 to 19\nfirst/0: only in A\n";
     assert_eq!(run(&["diff", &leader, &follower]), (1, report.to_owned()));

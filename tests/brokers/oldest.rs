@@ -89,9 +89,12 @@ fn the_oldest_broker_can_be_read_and_appended_to() {
         "by-time/2020..2090",
         "by-key/key 3",
         "offsets/max-timestamp",
+        "offsets/epoch-0",
     ];
     assert!(compare(&cluster, &directory, "t/0", &names) > 20);
     assert_eq!(compare(&cluster, &directory, "t/0@committed", &["tail"]), 5);
+    let transactions = String::from_utf8(shown::read(&cluster, "transactions.tsv")).unwrap();
+    assert_eq!(transactions, "# Not searched for open transactions, because that would take long: t-0.\n");
     let (code, summary) = run(&["verify", &format!("{source}/broker-0")]);
     assert!(code == 0 && summary.contains("10001 records") && summary.contains("0 notes"), "{summary}");
 }

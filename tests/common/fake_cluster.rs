@@ -1,6 +1,6 @@
 //! A broker in this process that serves a [`Model`] as each partition of the topic `t`.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -27,10 +27,13 @@ pub const PARTITIONS: i32 = 8;
 pub const SEGMENT_OFFSETS: i64 = 8;
 /// The id of the topic, as Kafka prints it.
 pub const TOPIC_ID: &str = "AAAAAAAAAAAAAAAAAAAAAg";
+pub const SILENT_BROKER: i32 = 2;
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 
 pub struct FakeCluster {
     broker: FakeBroker,
+    /// Accepts connections and never answers.
+    silent: FakeBroker,
     served: Arc<ServedLog>,
 }
 
@@ -38,6 +41,9 @@ struct ServedLog {
     model: RwLock<Model>,
     metadata_version: i16,
     port: OnceLock<i32>,
+    silent_port: i32,
+    /// The leader of the last partition. Broker 1 leads all others.
+    last_leader: AtomicI32,
     fetches: AtomicUsize,
 }
 
@@ -49,16 +55,19 @@ impl FakeCluster {
     /// Before version 10, topics have no ids.
     pub fn with_metadata_version(model: &Model, metadata_version: i16) -> Self {
         let model = RwLock::new(model.clone());
+        let silent = FakeBroker::start(|_| Reply::Silence);
         let served = Arc::new(ServedLog {
             model,
             metadata_version,
             port: OnceLock::new(),
+            silent_port: silent.port(),
+            last_leader: AtomicI32::new(1),
             fetches: AtomicUsize::new(0),
         });
         let answering = served.clone();
         let broker = FakeBroker::start(move |request| answering.answer(request));
         served.port.set(broker.port()).expect("it is set once");
-        Self { broker, served }
+        Self { broker, silent, served }
     }
 
     pub fn spec(&self) -> String {
@@ -68,6 +77,16 @@ impl FakeCluster {
     /// Serves another log from now on.
     pub fn serve(&self, model: &Model) {
         model.clone_into(&mut self.served.model.write());
+    }
+
+    /// Gives the last partition another leader: 1, [`SILENT_BROKER`], or -1 for none.
+    pub fn lead_last_by(&self, broker: i32) {
+        self.served.last_leader.store(broker, Ordering::SeqCst);
+    }
+
+    /// Returns the number of connections that were made to the silent broker.
+    pub fn silent_connections(&self) -> usize {
+        self.silent.count(ApiKey::ApiVersions)
     }
 
     /// Returns the number of fetches since the last call.
@@ -86,7 +105,11 @@ impl ServedLog {
                 (ApiKey::DescribeLogDirs, 1, 4),
             ])),
             ApiKey::Metadata => {
-                let mut answer = metadata(&[(1, *self.port.wait())], &[1; PARTITIONS as usize]);
+                let mut leaders = [1; PARTITIONS as usize];
+                leaders[PARTITIONS as usize - 1] = self.last_leader.load(Ordering::SeqCst);
+                let brokers = [(SILENT_BROKER, self.silent_port), (1, *self.port.wait())];
+                let brokers: Vec<_> = brokers.into_iter().filter(|(id, _)| leaders.contains(id)).collect();
+                let mut answer = metadata(&brokers, &leaders);
                 answer.topics[0].name = Some(topic());
                 answer.topics[0].topic_id = "00000000-0000-0000-0000-000000000002".parse().unwrap();
                 request.answer(&answer.with_cluster_id(Some("fake".into())))
