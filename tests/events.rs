@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use crate::common::events::{Log, OpenFile, assert_descriptors_given_back, assert_shown, inode, now};
-use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
+use crate::common::mounted::{self, Mounted, Volume, has, is_root, wait_until};
 use crate::common::salvaged::scratch_for;
 use crate::common::shown;
 use tempfile::TempDir;
@@ -681,28 +681,6 @@ fn unreadable_files_appear_again_when_permissions_return() {
     assert!([Some(libc::EACCES), Some(libc::ESTALE)].contains(&error.raw_os_error()), "{error}");
     mode(&segment, 0o600);
     assert_shown(&mounted, &log, 0);
-}
-
-/// A mounted file system. It is unmounted when dropped.
-struct Volume {
-    point: PathBuf,
-}
-
-impl Volume {
-    fn mount(words: &[&str], point: &Path) -> Option<Self> {
-        let output = Command::new("mount").args(words).arg(point).output().expect("mount can be started");
-        if !output.status.success() {
-            mounted::skip(&format!("mount {words:?}: {}", String::from_utf8_lossy(&output.stderr)));
-            return None;
-        }
-        Some(Self { point: point.to_owned() })
-    }
-}
-
-impl Drop for Volume {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("--lazy").arg(&self.point).output();
-    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ use topicfs::fs::options::Options;
 use crate::common::batches::{self, Plan};
 use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SEGMENT_OFFSETS, SILENT_BROKER, TOPIC_ID};
 use crate::common::model::{Model, Segment};
-use crate::common::mounted::{Mounted, has, run, topicfs, wait_until};
+use crate::common::mounted::{Mounted, Volume, has, is_root, run, topicfs, wait_until};
 use crate::common::shown::{self, ShownRecord};
 
 /// 2023-11-14T22:13:20Z, in milliseconds.
@@ -328,4 +328,29 @@ fn summaries_have_the_times_of_records_that_were_never_read() {
     let fields = ["first_offset", "last_offset", "last_timestamp", "high_watermark"];
     assert_eq!(fields.map(|field| info[field].as_i64()), [3, 3999, FIRST_TIME + 3_999_000, 4000].map(Some));
     assert!(cluster.take_fetches() < 10, "the log has 500 segments");
+}
+
+#[test]
+fn a_log_that_is_larger_than_the_disk_can_be_read_and_leaves_space_free() {
+    if !(is_root() && has("mount")) {
+        return;
+    }
+    let disk = tempfile::tempdir().unwrap();
+    let Some(_volume) = Volume::mount(&["-t", "tmpfs", "-o", "size=12m", "tmpfs"], disk.path()) else {
+        return;
+    };
+    let value = |offset: i64| format!("{offset:020000}");
+    let cluster = FakeCluster::start(&log_of((0..1000).map(|offset| {
+        let mut records = timed(offset, 0).records;
+        records[0].value = Some(value(offset).into_bytes());
+        Plan::of(records, Compression::None)
+    })));
+    let expected: String = (0..1000).map(|offset| value(offset) + "\n").collect();
+    let cache = disk.path().join("cache");
+    assert!(text(&open(&cluster, Some(&cache)), "t/0/log") == expected);
+    // Another program takes the rest.
+    let mut filler = std::fs::File::create(disk.path().join("filler")).unwrap();
+    std::io::copy(&mut std::io::repeat(1), &mut filler).unwrap_err();
+    assert!(filler.metadata().unwrap().len() > 5 << 20);
+    assert!(text(&open(&cluster, Some(&cache)), "t/1/by-offset/7") == value(7));
 }

@@ -249,7 +249,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     },
     Key {
         name: "unpack_limit",
-        about: "room in cache_dir for unpacked .log.gz and .log.zst",
+        about: "room in cache_dir for fetched and unpacked segments",
         kind: of_mount!(Size, options.unpack_limit),
     },
     Key {

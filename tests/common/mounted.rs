@@ -246,3 +246,25 @@ pub fn names(path: &Path) -> Vec<String> {
     names.sort();
     names
 }
+
+/// A mounted file system. It is unmounted when dropped.
+pub struct Volume {
+    point: PathBuf,
+}
+
+impl Volume {
+    pub fn mount(words: &[&str], point: &Path) -> Option<Self> {
+        let output = Command::new("mount").args(words).arg(point).output().expect("mount can be started");
+        if !output.status.success() {
+            skip(&format!("mount {words:?}: {}", String::from_utf8_lossy(&output.stderr)));
+            return None;
+        }
+        Some(Self { point: point.to_owned() })
+    }
+}
+
+impl Drop for Volume {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("--lazy").arg(&self.point).output();
+    }
+}

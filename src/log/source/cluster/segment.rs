@@ -265,7 +265,7 @@ impl FetchedSegment {
         }
         filled.is_complete |= filled.next >= self.bounds.end;
         let new = bytes.get(new).unwrap_or_default();
-        self.cached.write_at(new, position).map_err(|error| context.error("cache", error))?;
+        context.store.write(&self.cached, new, position).map_err(|error| context.error("cache", error))?;
         if filled.is_complete {
             context.store.finish(&self.cached, filled.first.max(self.bounds.start), filled.len);
         }

@@ -79,7 +79,7 @@ impl CachedFile {
         Ok(Self { file, whole_from, partial, created })
     }
 
-    pub(super) fn write_at(&self, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
+    fn write_at(&self, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
         // This is faster than reserving each block during the write.
         disk::DiskFile::allocate(&self.file, position, bytes.len() as u64);
         while !bytes.is_empty() {
@@ -122,12 +122,16 @@ impl Store {
         PartitionStore { store: self.clone(), directory, whole: Mutex::new(whole), distance }
     }
 
-    /// Counts new bytes, and deletes the segments that were opened longest ago if the cache is full.
+    /// Counts new bytes, and checks the size of the cache from time to time.
     fn add(&self, bytes: u64) {
         let count = |left: u64| left.checked_sub(bytes);
-        if self.unchecked.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count).is_ok() {
-            return;
+        if self.unchecked.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count).is_err() {
+            self.trim();
         }
+    }
+
+    /// Deletes the segments that were opened longest ago, until the cache is within its limit.
+    fn trim(&self) {
         let Room { directories, limit_bytes } = self.room.lock().clone();
         self.unchecked.store(limit_bytes / CHECKS, Ordering::Relaxed);
         for directory in directories.iter().filter(|directory| is_private(directory)) {
@@ -135,6 +139,10 @@ impl Store {
             find_segments(&directory.join("clusters"), &mut files);
             files.sort_by_key(|(used, ..)| *used);
             let mut total: u64 = files.iter().map(|(_, len, _)| len).sum();
+            // The cache leaves as much space free as it takes, since other programs need the disk too.
+            let share = free_bytes(directory).map_or(u64::MAX, |free| total.saturating_add(free) / 2);
+            let limit_bytes = limit_bytes.min(share);
+            self.unchecked.fetch_min(limit_bytes / CHECKS, Ordering::Relaxed);
             for (_, len, path) in files {
                 if total <= limit_bytes {
                     break;
@@ -217,6 +225,22 @@ impl PartitionStore {
         }
     }
 
+    /// Writes batches to a segment's file. If other programs have filled the disk, older segments make room.
+    pub(super) fn write(&self, cached: &CachedFile, bytes: &[u8], position: u64) -> io::Result<()> {
+        let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
+        let mut written = cached.write_at(bytes, position);
+        if written.as_ref().is_err_and(is_full) {
+            self.store.trim();
+            written = cached.write_at(bytes, position);
+        }
+        written.map_err(|error| {
+            let directory = self.directory.clone().unwrap_or_else(std::env::temp_dir);
+            let cause =
+                format!("{}: {error}; the option cache_dir chooses another place", directory.display());
+            io::Error::new(error.kind(), cause)
+        })
+    }
+
     /// Counts bytes that were added to a segment.
     pub(super) fn count(&self, bytes: u64) {
         self.store.add(bytes);
@@ -236,6 +260,12 @@ fn is_at(file: &File, path: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
     let same = |own: fs::Metadata, named: fs::Metadata| (own.dev(), own.ino()) == (named.dev(), named.ino());
     file.metadata().ok().zip(fs::symlink_metadata(path).ok()).is_some_and(|(own, named)| same(own, named))
+}
+
+/// Returns the space that an ordinary user can still fill. `None` if the file system doesn't report its size.
+fn free_bytes(directory: &Path) -> Option<u64> {
+    let space = rustix::fs::statvfs(directory).ok().filter(|space| space.f_blocks > 0)?;
+    Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
 /// The directory for temporary files is shared with other users, so no segment is stored or deleted there by name.
