@@ -131,11 +131,9 @@ impl TlsFiles {
 pub(super) fn explain(error: &rustls::Error) -> String {
     let rustls::Error::InvalidCertificate(cause) = error else { return error.to_string() };
     let hint = match cause {
-        CertificateError::UnknownIssuer => {
-            "Set ssl.truststore.location or ssl.ca.location to the issuer's certificate"
-        }
+        CertificateError::UnknownIssuer => "The trust store lacks the issuer's certificate",
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "Only subjectAltName counts, not the CN. ssl.endpoint.identification.algorithm=none skips this check"
+            "Only subjectAltName counts, not the CN. For brokers, ssl.endpoint.identification.algorithm=none skips this check"
         }
         // The library has no variants of its own for these two.
         _ if format!("{cause:?}").contains("UnsupportedCertVersion") => {

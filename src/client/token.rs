@@ -164,7 +164,7 @@ mod tests {
             let (token, extensions) = token_of(&settings.replace("KEY", key).replace("URL", &url));
             assert_eq!(extensions, [("logicalCluster".to_owned(), "lkc-1".to_owned())]);
             assert_eq!(get(&token).unwrap(), "one");
-            // Kafka's Java client sends this header and this body.
+            // Kafka's Java client sends this header, too. It leaves the blank in the form unencoded.
             let request = requests.recv().unwrap();
             assert!(request.starts_with("POST /token HTTP/1.1\r\n"), "{request}");
             assert!(request.contains("\r\nAuthorization: Basic b3BzOmh1bnRlcisy\r\n"), "{request}");

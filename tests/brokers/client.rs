@@ -5,10 +5,11 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::common::kafka::{Broker, Kafka, classes, free_ports};
+use crate::common::mounted::{has, wait_until};
 use crate::common::shown;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -256,28 +257,52 @@ fn kafkas_mechanisms_and_certificates_are_accepted() {
         Ok(0)
     );
 
-    let command = ["-cp", &jars, "org.apache.kafka.tools.AclCommand", "--bootstrap-server", &boot];
-    let acl = ["--add", "--allow-principal", "User:bob", "--operation", "Describe", "--topic", "orders"];
-    run("java", directory, &[&command[..], &acl].concat());
-    kafka.run(&["produce", &boot, "orders", "3"]);
+    let by_name = format!("bootstrap.servers=localhost:{sasl_ssl}\n");
+    let misnamed = connect(sasl_ssl, &(java("PLAIN", alice) + &by_name)).unwrap_err().to_string();
+    let unchecked = "ssl.endpoint.identification.algorithm=none";
+    assert!(misnamed.contains(unchecked), "{misnamed}");
+    assert_eq!(connect(sasl_ssl, &(java("PLAIN", alice) + &by_name + unchecked)), Ok(0));
+
+    let allow_bob = |operation: &str| {
+        let command = ["-cp", &jars, "org.apache.kafka.tools.AclCommand", "--bootstrap-server", &boot];
+        let acl = ["--add", "--allow-principal", "User:bob", "--operation", operation, "--topic", "orders"];
+        run("java", directory, &[&command[..], &acl].concat());
+    };
     let open = |user: &str| {
         let file = directory.join("client.properties");
         std::fs::write(&file, format!("bootstrap.servers=127.0.0.1:{sasl_ssl}\n{}", java("PLAIN", user)))
             .unwrap();
         shown::open(file.to_str().unwrap(), Options::default())
     };
-    missing_rights_are_no_damage(&open(alice), &open("username=bob password=b"));
+    kafka.run(&["produce", &boot, "orders", "3"]);
+    allow_bob("Describe");
+    let bob = open("username=bob password=b");
+    wait_until("bob sees the topic", || bob.resolve("orders").is_ok());
+    assert_eq!(shown::read(&bob, "orders/0/offsets/latest"), b"3\n");
+    let refused = bob.resolve("orders/0/by-offset/1").unwrap_err();
+    assert!(refused.to_string().contains("Fetch of orders-0: TOPIC_AUTHORIZATION_FAILED"), "{refused}");
+    assert_eq!(refused.errno(), libc::EACCES);
+    allow_bob("Read");
+    check_hidden_transaction(&boot, &open(alice), &bob);
     broker.stop(&mut kafka);
 }
 
-/// `restricted` may only describe the topic.
-fn missing_rights_are_no_damage(unrestricted: &Fs, restricted: &Fs) {
-    assert_eq!(shown::read(restricted, "orders/0/offsets/latest"), b"3\n");
-    let refused = shown::try_read(restricted, "orders/0/log").unwrap_err();
-    assert!(refused.to_string().contains("Fetch of orders-0: TOPIC_AUTHORIZATION_FAILED"), "{refused}");
-    assert_eq!(restricted.resolve("orders/0/by-offset/1").unwrap_err().errno(), libc::EACCES);
-    let sees_all = |fs: &Fs| fs.source.live_cluster().unwrap().0.sees_all_transactions();
-    assert_eq!([unrestricted, restricted].map(sees_all), [Ok(true), Ok(false)]);
+/// A running transaction isn't reported as hanging to a user who may read its topic, but not describe its id.
+fn check_hidden_transaction(boot: &str, unrestricted: &Fs, restricted: &Fs) {
+    if !has("kcat") {
+        return;
+    }
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-P", "-b", boot, "-t", "orders", "-p", "0", "-X", "transactional.id=running"]);
+    let mut kcat = kcat.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    // kcat sends nothing before its input buffer is full, and commits when the input ends.
+    kcat.stdin.as_mut().unwrap().write_all("record\n".repeat(2000).as_bytes()).unwrap();
+    let text = |fs: &Fs| String::from_utf8(shown::read(fs, "transactions.tsv")).unwrap();
+    wait_until("the transaction is open", || text(restricted).contains("\torders-0\t"));
+    assert!(text(restricted).ends_with("\torders-0\t-\t-\n"), "{}", text(restricted));
+    assert!(text(unrestricted).ends_with("\torders-0\tno\t-\n"), "{}", text(unrestricted));
+    assert_eq!(unrestricted.source.live_cluster().unwrap().0.sees_all_transactions(), Ok(true));
+    assert!(kcat.wait().unwrap().success());
 }
 
 /// Starts a server that gives one unsigned token for alice, valid until 2100. Returns its URL.

@@ -68,7 +68,7 @@ impl<'a> Keys<'a> {
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         // librdkafka's files have no escapes: a backslash in a password is a backslash.
         let plain: BTreeMap<_, _> = String::from_utf8_lossy(text)
-            .lines()
+            .split(['\n', '\r'])
             .filter_map(|line| line.trim().split_once('='))
             .filter(|(key, _)| !key.starts_with('#'))
             .map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()))

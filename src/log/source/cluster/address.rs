@@ -113,6 +113,7 @@ mod tests {
             ("client.properties", "\u{feff}bootstrap.servers=a:1\r\n"),
             ("kcat.conf", "\u{feff}metadata.broker.list=a:1\r\n"),
             ("kcat.conf", "bootstrap.servers=a:1\nsasl.password=a\\user\\\n"),
+            ("kcat.conf", "metadata.broker.list=a:1\rclient.id=b\r"),
             ("kafka-secret", "bootstrap.servers : \\\n  a:1"),
         ] {
             assert_eq!(of_file(name, text.as_bytes()), Ok(Some(vec!["a:1".to_owned()])), "{text}");
