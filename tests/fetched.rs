@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::records::Compression;
 use topicfs::fs::error::FsError;
@@ -315,6 +315,10 @@ fn a_new_reader_waits_for_a_leader_until_the_time_limit() {
         cluster.lead_last_by(1);
         assert_eq!(reader.join().unwrap(), lines(0..10));
     });
+    // The long wait doesn't make the offsets last longer than a second.
+    cluster.serve(&log(0..12));
+    std::thread::sleep(Duration::from_millis(1100));
+    assert_eq!(text(&fs, &path), lines(0..12));
 }
 
 #[test]
@@ -353,4 +357,24 @@ fn a_log_that_is_larger_than_the_disk_can_be_read_and_leaves_space_free() {
     std::io::copy(&mut std::io::repeat(1), &mut filler).unwrap_err();
     assert!(filler.metadata().unwrap().len() > 5 << 20);
     assert!(text(&open(&cluster, Some(&cache)), "t/1/by-offset/7") == value(7));
+}
+
+#[test]
+fn merged_partitions_share_requests_for_offsets_and_still_see_changes() {
+    let cluster = FakeCluster::start(&log(0..5));
+    let fs = open(&cluster, None);
+    let merged = |end| lines((0..end).flat_map(|offset| [offset; PARTITIONS as usize]));
+    let begun = Instant::now();
+    // Listings alone share three requests each second.
+    wait_until("readers share requests", || {
+        assert_eq!(text(&fs, "t/all/log"), merged(5));
+        cluster.shared_requests() as u64 > 3 * (begun.elapsed().as_secs() + 2)
+    });
+    // The log grows, and then loses records, while the walk goes on.
+    for end in [7, 3] {
+        cluster.serve(&log(0..end));
+        wait_until("the change is seen", || {
+            shown::try_read(&fs, "t/all/log").is_ok_and(|read| read == merged(end).as_bytes())
+        });
+    }
 }

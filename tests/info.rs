@@ -398,7 +398,7 @@ fn info_of_a_large_partition_reads_little() {
 fn a_last_record_that_was_not_looked_for_is_unknown() {
     let (directory, _) = large();
     fs::remove_file(directory.file(14_000, "index")).unwrap();
-    let text = shown::read(&shown::open(&directory.spec(), Options::default()), "t/0/info");
+    let text = shown::read(&shown::open(directory.spec(), Options::default()), "t/0/info");
     let text = String::from_utf8(text).unwrap();
     assert!(text.contains("\nlast record             unknown\n"), "{text}");
 }

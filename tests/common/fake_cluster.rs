@@ -44,6 +44,7 @@ struct ServedLog {
     silent_port: i32,
     /// The leader of the last partition. Broker 1 leads all others.
     last_leader: AtomicI32,
+    shared_requests: AtomicUsize,
     fetches: AtomicUsize,
 }
 
@@ -62,6 +63,7 @@ impl FakeCluster {
             port: OnceLock::new(),
             silent_port: silent.port(),
             last_leader: AtomicI32::new(1),
+            shared_requests: AtomicUsize::new(0),
             fetches: AtomicUsize::new(0),
         });
         let answering = served.clone();
@@ -82,6 +84,11 @@ impl FakeCluster {
     /// Gives the last partition another leader: 1, [`SILENT_BROKER`], or -1 for none.
     pub fn lead_last_by(&self, broker: i32) {
         self.served.last_leader.store(broker, Ordering::SeqCst);
+    }
+
+    /// Returns the number of requests for the offsets of several partitions.
+    pub fn shared_requests(&self) -> usize {
+        self.served.shared_requests.load(Ordering::SeqCst)
     }
 
     /// Returns the number of connections that were made to the silent broker.
@@ -114,7 +121,12 @@ impl ServedLog {
                 answer.topics[0].topic_id = "00000000-0000-0000-0000-000000000002".parse().unwrap();
                 request.answer(&answer.with_cluster_id(Some("fake".into())))
             }
-            ApiKey::ListOffsets => request.answer(&offsets(&self.model.read(), &request.decode())),
+            ApiKey::ListOffsets => {
+                let wanted: ListOffsetsRequest = request.decode();
+                self.shared_requests
+                    .fetch_add(usize::from(wanted.topics[0].partitions.len() > 1), Ordering::SeqCst);
+                request.answer(&offsets(&self.model.read(), &wanted))
+            }
             ApiKey::DescribeLogDirs => request.answer(&sizes(&self.model.read())),
             _ => request.answer(&self.fetch(&request.decode())),
         }

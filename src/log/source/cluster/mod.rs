@@ -8,7 +8,8 @@
 //! | `address` | recognises a SOURCE that names a cluster |
 //! | `topics` | the list of partitions |
 //! | `partition` | the offsets of one partition, and the list of its segments |
-//! | `offsets`, `sizes` | requests for the offsets and sizes of many partitions at once |
+//! | `offsets` | requests for offsets, and their time limits |
+//! | `walks`, `sizes` | requests for the offsets and sizes of many partitions at once |
 //! | `reported` | decides when reported offsets and cached segments can still be trusted |
 //! | `distance` | chooses the size of segments |
 //! | `segments` | opens a partition's segments, and notices truncation and compaction |
@@ -34,6 +35,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod walks;
 
 pub use address::{CLUSTER_SCHEME, settings_of};
 

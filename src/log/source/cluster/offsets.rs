@@ -1,27 +1,17 @@
-//! Asks a cluster for offsets: of one partition, or of all at once.
-//!
-//! A walk such as `ls -lR` looks at each partition for a moment. A request for each of them would take minutes on a slow network. So when a
-//! program looks at several partitions in a row, the next request is for all of them, and its answers are good for a second.
+//! Asks a cluster for the offsets of one partition, or uses an answer about many.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::{At, BrokerId, ClientError, Cluster, Partition};
+use crate::client::{At, BrokerId, ClientError, Cluster};
 use crate::log::source::TimeAnswer;
-use crate::units::TopicPartition;
-
-/// How long answers about all partitions are used.
-const LASTING: Duration = Duration::from_secs(1);
-/// A program walks if it looks at so many partitions one after the other, each within this time after the one before.
-const WALKED: u32 = 4;
-const PAUSE: Duration = Duration::from_millis(500);
+use crate::log::source::cluster::walks::{Reach, Walks};
+use crate::units::{Offset, TopicPartition};
 
 /// The time limit of [`Patience::Short`].
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a request about all partitions waits for the slowest broker. Its partitions are then requested one by one.
-const WALK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long other listings fail at once after a broker didn't answer one.
 const SILENCE: Duration = Duration::from_secs(2);
 /// How long a broker that has exceeded the full time limit gets only the short one. A walk would otherwise wait the
@@ -50,11 +40,12 @@ pub(super) enum Patience {
 #[derive(Debug)]
 pub(super) struct Offsets {
     cluster: Cluster,
-    walk: Mutex<Walk>,
+    /// Shares answers among the partitions of a listing such as `ls -lR`.
+    listings: Walks,
+    /// Shares answers among the partitions that a reader of `all/` compares.
+    reads: Walks,
     /// The brokers that have not answered their last request. `None` stands for partitions without a leader.
     failed: Mutex<HashMap<Option<BrokerId>, Failure>>,
-    /// The last answers about all partitions, one for each place.
-    all: Mutex<Vec<Answers>>,
 }
 
 #[derive(Debug, Clone)]
@@ -65,24 +56,16 @@ struct Failure {
     waited: Patience,
 }
 
-/// The offsets of one place in all partitions.
-#[derive(Debug)]
-struct Answers {
-    place: At,
-    received: Instant,
-    found: HashMap<TopicPartition, TimeAnswer>,
-}
-
-/// The partitions that were looked at in a row.
-#[derive(Debug, Default)]
-struct Walk {
-    last: Option<(TopicPartition, Instant)>,
-    others: u32,
-}
-
 impl Offsets {
     pub(super) fn new(cluster: Cluster) -> Self {
-        Self { cluster, walk: Mutex::default(), failed: Mutex::default(), all: Mutex::default() }
+        let [listings, reads] = [Reach::Cluster, Reach::Topic].map(|reach| Walks::new(&cluster, reach));
+        Self { cluster, listings, reads, failed: Mutex::default() }
+    }
+
+    /// Returns an offset with [`Precision::Now`], if a current answer about the partition's whole topic has it.
+    pub(super) fn of_topic_walk(&self, partition: &TopicPartition, at: At) -> Option<Offset> {
+        let (offset, _) = self.reads.find(partition, at)??;
+        Some(offset)
     }
 
     /// Returns the offset of a place in a partition, and how precise the answer is.
@@ -124,63 +107,13 @@ impl Offsets {
         patience: Patience,
     ) -> Result<(TimeAnswer, Precision), ClientError> {
         // Searching a time makes a broker read its disk, so it is never requested for all partitions.
-        if self.walk.lock().goes_on(partition)
-            && !matches!(at, At::Time(_))
-            && let Some(found) = self.recent(partition, at)
+        if !matches!(at, At::Time(_))
+            && let Some(found) = self.listings.find(partition, at)
         {
             return Ok((found, Precision::Recent));
         }
         let full = self.cluster.settings().timeout;
         let timeout = if patience == Patience::Short { SHORT_TIMEOUT.min(full) } else { full };
         Ok((self.cluster.with_timeout(timeout).offset(partition, at)?, Precision::Now))
-    }
-
-    /// Looks a partition up in a recent answer about all partitions.
-    fn recent(&self, partition: &TopicPartition, at: At) -> Option<TimeAnswer> {
-        // Locked while the cluster is asked, so that other threads wait for the same answer.
-        let mut all = self.all.lock();
-        all.retain(|answers| answers.received.elapsed() < LASTING);
-        if let Some(answers) = all.iter().find(|answers| answers.place == at) {
-            return answers.found.get(partition).copied();
-        }
-        let metadata = self.cluster.last_metadata();
-        let topics = metadata.topics.iter();
-        // A partition without a leader, or on a silent broker, would delay the answer about all others.
-        let answering = metadata.brokers.iter().filter(|broker| !self.cluster.is_silent(broker));
-        let answering: HashSet<_> = answering.map(|broker| broker.id).collect();
-        let is_served = |one: &&Partition| {
-            let broker = self.cluster.settings().replica.or(one.leader);
-            broker.is_some_and(|id| {
-                answering.contains(&id) && (one.leader == broker || one.replicas.contains(&id))
-            })
-        };
-        let names: Vec<_> = topics
-            .flat_map(|topic| {
-                topic.partitions.iter().filter(is_served).map(|partition| (topic.name.clone(), partition.id))
-            })
-            .map(|(topic, partition)| TopicPartition { topic, partition })
-            .collect();
-        let answers = self.cluster.with_timeout(WALK_TIMEOUT).offsets(&names, at);
-        let found: HashMap<_, _> =
-            names.into_iter().zip(answers).filter_map(|(name, answer)| Some((name, answer.ok()?))).collect();
-        let own = found.get(partition).copied();
-        all.push(Answers { place: at, received: Instant::now(), found });
-        own
-    }
-}
-
-impl Walk {
-    /// Notes that a program looks at a partition. Returns whether it has come from others.
-    fn goes_on(&mut self, partition: &TopicPartition) -> bool {
-        let now = Instant::now();
-        match &mut self.last {
-            Some((last, at)) if last == partition => *at = now,
-            last => {
-                let is_soon = last.as_ref().is_some_and(|(_, at)| now.duration_since(*at) < PAUSE);
-                self.others = if is_soon { self.others.saturating_add(1) } else { 0 };
-                *last = Some((partition.clone(), now));
-            }
-        }
-        self.others >= WALKED
     }
 }

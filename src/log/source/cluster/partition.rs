@@ -14,16 +14,13 @@ use crate::log::LogError;
 use crate::log::source::cluster::ahead::{self, Ahead};
 use crate::log::source::cluster::gaps::EmptySegment;
 use crate::log::source::cluster::offsets::{Patience, Precision};
-use crate::log::source::cluster::reported::{FRESH, ReportedOffsets};
+use crate::log::source::cluster::reported::{FRESH, ReportedOffsets, fresh_until};
 use crate::log::source::cluster::segment::{self, OpenSegment};
 use crate::log::source::cluster::segments::Segments;
 use crate::log::source::cluster::{Shared, failure};
 use crate::log::source::{Cost, FileState, OpenFile, PartitionInfo, SegmentInfo};
 use crate::log::watch::Watched;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
-
-/// On a slow network, offsets stay fresh for this many times the duration of their request.
-const FRESH_REQUESTS: u32 = 10;
 
 /// A partition that a program has looked at.
 #[derive(Debug)]
@@ -112,10 +109,18 @@ impl ClusterPartition {
         produced: u64,
     ) -> Result<ReportedOffsets, LogError> {
         let begun = Instant::now();
-        let (mut start, start_precision) = self.offset(At::Start, wanted, patience)?;
-        let (mut end, end_precision) = self.offset(At::End, wanted, patience)?;
+        let offset = |at, known: Option<Offset>| {
+            let shared =
+                (wanted == Precision::Now).then(|| self.shared.offsets.of_topic_walk(&self.info.name, at));
+            // A smaller offset is outdated, or shows a truncation. Only a new request can tell.
+            match shared.flatten().filter(|shared| known.is_some_and(|known| *shared >= known)) {
+                Some(shared) => Ok((shared, Precision::Now)),
+                None => self.offset(at, wanted, patience),
+            }
+        };
+        let (mut start, start_precision) = offset(At::Start, old.map(|old| old.start))?;
+        let (mut end, end_precision) = offset(At::End, old.map(|old| old.end))?;
         let precision = if start_precision == end_precision { end_precision } else { Precision::Recent };
-        let fresh_until = begun + FRESH.max(begun.elapsed().saturating_mul(FRESH_REQUESTS));
         if let Some(old) = old.filter(|_| precision == Precision::Recent) {
             // The answer may be older than the last one.
             (start, end) = (start.max(old.start), end.max(old.end));
@@ -127,7 +132,7 @@ impl ClusterPartition {
             epoch: self.epoch(),
             has_topic_id: self.info.id.is_some(),
             requested: begun,
-            fresh_until,
+            fresh_until: fresh_until(begun),
             precision,
             produced,
         };

@@ -7,6 +7,10 @@ use crate::units::{LeaderEpoch, Offset};
 
 /// Offsets that are younger than this are not requested again.
 pub(super) const FRESH: Duration = Duration::from_millis(10);
+/// On a slow network, offsets stay fresh for this many times the duration of their request.
+const FRESH_REQUESTS: u32 = 10;
+/// The limit for that, since a request may have waited for a broker's restart.
+pub(super) const LONGEST_FRESH: Duration = Duration::from_secs(1);
 /// Brokers without topic ids don't show that a topic was deleted, created again and filled beyond its old end. That may
 /// have happened in any pause of this length between two requests.
 const RECREATION_TIME: Duration = Duration::from_secs(2);
@@ -30,6 +34,12 @@ pub(super) struct FetchedOffsets {
     pub(super) start: Offset,
     pub(super) end: Offset,
     pub(super) requested: Instant,
+}
+
+/// Returns the time until which the answer to a request is fresh. The answer has just arrived.
+pub(super) fn fresh_until(requested: Instant) -> Instant {
+    let took = requested.elapsed();
+    requested + took.saturating_mul(FRESH_REQUESTS).clamp(FRESH, took + LONGEST_FRESH)
 }
 
 impl ReportedOffsets {
