@@ -21,6 +21,7 @@ TOPICFS = os.environ.get("TOPICFS", "topicfs")
 BOOT = "127.0.0.1:" + os.environ.get("PORT", "29392")
 SOURCE = f"kafka://{BOOT}"
 READERS = 32
+WARM_UP_ROUNDS = 10
 
 
 def main(directory, topic="kib", rounds="9"):
@@ -32,6 +33,7 @@ def main(directory, topic="kib", rounds="9"):
         times[name].append(time.monotonic() - begun)
 
     log = f"{topic}/0/log"
+    warm_up(directory, topic)
     for _ in range(int(rounds)):
         timed("kcat", "kcat", "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e", "-q")
         with mounted(directory) as (point, _):
@@ -59,6 +61,14 @@ def main(directory, topic="kib", rounds="9"):
         median = statistics.median(seconds)
         print(f"| {name} | {median:.3f} | {min(seconds):.3f} | {max(seconds):.3f} | {kcat / median:.2f} |")
     read_side_by_side(directory, spread(directory, topic))
+
+
+def warm_up(directory, topic):
+    """Lets the broker compile its code for both clients. Until then its compiler takes one of the processors."""
+    for _ in range(WARM_UP_ROUNDS):
+        subprocess.run(["kcat", "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e", "-q"], stdout=subprocess.DEVNULL, check=True)
+        with tempfile.TemporaryDirectory(dir=directory) as cache:
+            subprocess.run([TOPICFS, "cat", "-o", f"cache_dir={cache}", SOURCE, f"{topic}/0/log"], stdout=subprocess.DEVNULL, check=True)
 
 
 @contextlib.contextmanager
