@@ -107,7 +107,7 @@ impl OptionArgs {
 #[derive(Debug, Args)]
 #[command(after_help = mount_examples())]
 pub struct MountArgs {
-    /// A data directory, several separated by commas, a server.properties, a partition directory, a segment file, or a live cluster: kafka://HOST:PORT
+    /// A data directory, several separated by commas, a server.properties, a partition directory, a segment file, or a live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf
     pub source: String,
     /// Where to mount: an empty directory
     pub mountpoint: PathBuf,
