@@ -12,14 +12,15 @@ use parking_lot::{Condvar, Mutex};
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::units::Offset;
 
-/// How many segments are fetched before the reader comes to them.
+/// How many segments are fetched before the reader comes to them: at first, and after it has read that many in a row.
 const SEGMENTS: i64 = 4;
+const LATER_SEGMENTS: i64 = 8;
 /// How many are fetched at the same time. While one answer is written to the cache, the broker sends another.
 const THREADS: usize = 2;
 /// How long a thread waits for more work. A fast reader would otherwise start a thread for each segment.
 const IDLE_TIME: Duration = Duration::from_millis(20);
 /// The length of each list of segments. It is enough for four readers of one partition.
-const REMEMBERED: usize = 16;
+const REMEMBERED: usize = 32;
 
 /// The segments of a partition that are fetched ahead.
 #[derive(Debug, Default)]
@@ -62,7 +63,9 @@ impl Ahead {
         if !opened.add(base) || !opened.0.contains(&base.plus(-distance)) {
             return 0;
         }
-        let following = (1..=SEGMENTS).map(|count| base.plus(distance.saturating_mul(count)));
+        let nth = |count: i64| base.plus(distance.saturating_mul(count));
+        let is_long_read = (1..SEGMENTS).all(|count| opened.0.contains(&nth(-count)));
+        let following = (1..=if is_long_read { LATER_SEGMENTS } else { SEGMENTS }).map(nth);
         for next in following.filter(|next| requested.add(*next)) {
             waiting.add(next);
             self.added.notify_one();
@@ -119,6 +122,12 @@ mod tests {
     #[test]
     fn jumps_and_backward_reads_fetch_nothing_ahead() {
         assert_eq!(fetched_after(&[10, 500, 490, 500, 480, 490, 30]), [0; 0]);
+    }
+
+    #[test]
+    fn a_long_read_fetches_further_ahead() {
+        assert_eq!(fetched_after(&[0, 10, 20]).last(), Some(&60));
+        assert_eq!(fetched_after(&[0, 10, 20, 30]).last(), Some(&110));
     }
 
     #[test]
