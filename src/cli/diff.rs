@@ -86,7 +86,7 @@ fn partitions(source: &Catalog, selection: &[String]) -> Partitions {
 /// Pairs the partitions of both sources by name.
 fn pairs<'a>(a: &'a Partitions, b: &'a Partitions) -> Vec<Pair<'a>> {
     let mut names: Vec<&String> = a.keys().chain(b.keys()).collect();
-    names.sort();
+    names.sort_unstable();
     names.dedup();
     let of = |name: &String| [a, b].map(|all| all.get(name).map(|partition| &**partition));
     names.into_iter().map(|name| (name.clone(), of(name))).collect()

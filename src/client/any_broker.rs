@@ -3,37 +3,56 @@
 //! A broker that hangs looks like a slow one until the time limit. So after a short wait the next broker gets the
 //! request too, and the first answer counts. The broker that has answered is asked first from then on.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::api::Api;
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorKind};
+use super::groups::unanswered;
 
 /// How long the first broker is waited for alone. The time doubles for each further one, so that a slow cluster gets
 /// few additional requests.
 const HEAD_START: Duration = Duration::from_millis(250);
 
+/// Sends a request to an address, and keeps the answer for the caller.
+type Ask = Arc<dyn Fn(&str) -> Result<(), ClientError> + Send + Sync>;
+
 impl Cluster {
-    /// Returns the first answer that `accept` takes. Several brokers may get the request, so repeating it must be harmless.
-    pub(super) fn ask_any<R, T>(
+    /// Returns an answer that `accept` takes. Several brokers may get the request, so repeating it must be harmless.
+    pub(super) fn ask_any<R, T: Send + 'static>(
         &self,
         request: &R,
         deadline: Instant,
-        accept: impl Fn(R::Answer) -> Result<T, ClientError>,
+        accept: fn(R::Answer) -> Result<T, ClientError>,
     ) -> Result<T, ClientError>
     where
-        R: Api<Answer: Send> + Clone + Send + 'static,
+        R: Api + Clone + Send + Sync + 'static,
     {
+        let accepted = Arc::new(Mutex::new(None));
+        let (cluster, request, slot) = (self.clone(), request.clone(), accepted.clone());
+        let ask = move |address: &str| {
+            let answer = accept(cluster.ask_at(address, &request, deadline)?)?;
+            *slot.lock() = Some(answer);
+            Ok(())
+        };
+        self.race(&(Arc::new(ask) as Ask), deadline)?;
+        accepted.lock().take().ok_or_else(unanswered)
+    }
+
+    /// Calls `ask` for one broker after the other, until one call succeeds or fails for good.
+    fn race(&self, ask: &Ask, deadline: Instant) -> Result<(), ClientError> {
         let mut addresses = self.addresses().into_iter();
         let (sender, answers) = mpsc::channel();
         let (mut head_start, mut under_way) = (HEAD_START, 0_usize);
         let mut failure = ClientError::new(ErrorKind::TimedOut, "no broker has answered in time");
         loop {
             if let Some(address) = addresses.next().filter(|_| Instant::now() < deadline) {
-                let (cluster, request, sender) = (self.clone(), request.clone(), sender.clone());
+                let (ask, sender) = (ask.clone(), sender.clone());
                 let ask = move || {
-                    let answer = cluster.ask_at(&address, &request, deadline);
+                    let answer = ask(&address).map_err(|error| error.at_broker(&address));
                     // Another broker may have been faster.
                     let _ = sender.send((address, answer));
                 };
@@ -48,9 +67,9 @@ impl Cluster {
                 continue;
             };
             under_way -= 1;
-            match answer.and_then(&accept).map_err(|error| error.at_broker(&address)) {
+            match answer {
                 Err(error) if error.is_passing() => failure = error,
-                result => return result.inspect(|_| self.prefer(address)),
+                result => return result.inspect(|()| self.prefer(address)),
             }
         }
     }

@@ -92,7 +92,7 @@ impl Metadata {
             Some(Broker { id: broker.node_id.0, host: broker.host.to_string(), port, rack })
         });
         let mut topics: Vec<_> = answer.topics.into_iter().filter_map(topic).collect();
-        topics.sort_by(|one, other| one.name.cmp(&other.name));
+        topics.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         Self {
             cluster_id: answer.cluster_id.map(|id| id.to_string()),
             controller: known(answer.controller_id.0),
@@ -120,7 +120,7 @@ fn known(number: i32) -> Option<i32> {
 
 fn topic(topic: MetadataResponseTopic) -> Option<Topic> {
     let mut partitions: Vec<_> = topic.partitions.iter().map(partition).collect();
-    partitions.sort_by_key(|partition| partition.id);
+    partitions.sort_unstable_by_key(|partition| partition.id);
     Some(Topic {
         name: topic.name?.to_string(),
         id: (!topic.topic_id.is_nil()).then(|| Uuid(topic.topic_id.into_bytes())),

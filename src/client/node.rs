@@ -53,46 +53,60 @@ impl Node {
         settings: &Settings,
         deadline: Instant,
     ) -> Result<R::Answer, ClientError> {
-        let answer = self.try_ask(request, settings, deadline);
-        let is_silent = answer.as_ref().is_err_and(ClientError::is_passing);
-        self.is_silent.store(is_silent, Ordering::Relaxed);
-        let mut traffic = self.traffic.lock();
-        traffic.requests += 1;
-        traffic.unanswered += u64::from(is_silent);
-        if let Ok(answer) = &answer {
-            traffic.received_bytes += answer.len as u64;
-            traffic.throttled += answer.throttle;
+        let answer = self.connection(R::KEY, settings, deadline).and_then(|mut connection| {
+            let answer = connection.ask(request, settings, deadline);
+            if !answer.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unsupported) {
+                self.keep(connection);
+            }
+            answer
+        });
+        match answer {
+            Ok(Answer { message, len, throttle }) => {
+                self.note_answer(R::KEY, len, throttle);
+                Ok(message)
+            }
+            Err(error) => Err(self.note_error(R::NAME, error)),
         }
-        let answer = answer.map(|answer| answer.message);
-        answer.map_err(|error| error.in_request(R::NAME, None).at_broker(&self.address))
     }
 
-    fn try_ask<R: Api>(
+    /// Returns a connection for a request, once the broker no longer throttles its API.
+    fn connection(
         &self,
-        request: &R,
+        api_key: i16,
         settings: &Settings,
         deadline: Instant,
-    ) -> Result<Answer<R::Answer>, ClientError> {
-        self.wait_while_throttled(R::KEY, deadline)?;
-        let mut connection = match self.idle_connection() {
-            Some(connection) => connection,
-            None => Connection::open(&self.address, settings, deadline)?,
-        };
-        let answer = connection.ask(request, settings, deadline);
-        let is_usable = !matches!(&answer, Err(error) if error.kind() != ErrorKind::Unsupported);
-        if is_usable {
-            let mut idle = self.idle.lock();
-            if idle.len() < MAX_IDLE {
-                idle.push(connection);
-            }
+    ) -> Result<Connection, ClientError> {
+        self.wait_while_throttled(api_key, deadline)?;
+        self.idle_connection().map_or_else(|| Connection::open(&self.address, settings, deadline), Ok)
+    }
+
+    fn keep(&self, connection: Connection) {
+        let mut idle = self.idle.lock();
+        if idle.len() < MAX_IDLE {
+            idle.push(connection);
         }
-        let answer = answer?;
-        if !answer.throttle.is_zero()
-            && let Some(until) = Instant::now().checked_add(answer.throttle)
+    }
+
+    fn note_answer(&self, api_key: i16, len: usize, throttle: Duration) {
+        self.is_silent.store(false, Ordering::Relaxed);
+        if !throttle.is_zero()
+            && let Some(until) = Instant::now().checked_add(throttle)
         {
-            self.throttled.lock().insert(R::KEY, until);
+            self.throttled.lock().insert(api_key, until);
         }
-        Ok(answer)
+        let mut traffic = self.traffic.lock();
+        traffic.requests += 1;
+        traffic.received_bytes += len as u64;
+        traffic.throttled += throttle;
+    }
+
+    /// Returns the error with the names of the request and the broker.
+    fn note_error(&self, api: &str, error: ClientError) -> ClientError {
+        self.is_silent.store(error.is_passing(), Ordering::Relaxed);
+        let mut traffic = self.traffic.lock();
+        traffic.requests += 1;
+        traffic.unanswered += u64::from(error.is_passing());
+        error.in_request(api, None).at_broker(&self.address)
     }
 
     /// Takes the connection that was used last, without those that the broker has closed meanwhile.

@@ -83,7 +83,7 @@ impl Views {
         let mut all: Vec<_> =
             views.iter().map(|((topic, label), view)| (format!("{topic}/{label}"), view.clone())).collect();
         drop(views);
-        all.sort_by(|(a, _), (b, _)| a.cmp(b));
+        all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         all
     }
 

@@ -184,7 +184,7 @@ fn list_directory(directory: &Path, links: Links, items: &mut Vec<Item>) {
         Ok(names) => names,
         Err(error) => return items.push(unlistable(directory, &error)),
     };
-    names.sort();
+    names.sort_unstable();
     let begun = items.len();
     for name in names {
         let path = directory.join(name);

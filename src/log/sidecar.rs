@@ -200,7 +200,7 @@ impl Sidecars {
             entries.push((meta.modified()?, meta.len(), entry.path()));
         }
         let mut total: u64 = entries.iter().map(|(_, len, _)| len).sum();
-        entries.sort();
+        entries.sort_unstable();
         for (_, len, path) in entries {
             if total <= self.limit_bytes {
                 break;

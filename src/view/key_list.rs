@@ -80,7 +80,7 @@ impl Snapshot {
                 _ => latest.push(entry),
             }
         }
-        latest.sort_by_key(Entry::offset);
+        latest.sort_unstable_by_key(Entry::offset);
         let mut keys = self.of_entries(at, &latest).map_err(|failure| match failure {
             Failure::Index(error) => index_error(error),
             Failure::View(error) => error,

@@ -113,7 +113,7 @@ impl Fs {
     /// Returns the names of all groups, sorted.
     pub(super) fn group_names(&self) -> Result<Vec<Arc<[u8]>>, FsError> {
         let mut names = self.known_names()?.found;
-        names.sort();
+        names.sort_unstable();
         names.dedup();
         Ok(names)
     }

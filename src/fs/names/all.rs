@@ -335,7 +335,7 @@ pub(in crate::fs) fn numbers_of(tree: &Tree, topic: &str) -> Vec<Arc<str>> {
     let labels = tree.topics.get(topic).into_iter().flatten().map(|partition| &partition.label);
     let mut numbers: Vec<(PartitionId, Arc<str>)> =
         labels.filter_map(|label| Some((label.parse().ok()?, label.as_str().into()))).collect();
-    numbers.sort();
+    numbers.sort_unstable();
     numbers.into_iter().map(|(_, label)| label).collect()
 }
 

@@ -234,7 +234,7 @@ impl Request<'_> {
             .map_err(|source| FsError::Source { path: directory.display().to_string(), source })?;
         let names = entries.flatten().map(|entry| entry.file_name());
         let mut names: Vec<_> = names.filter(|name| belongs(&view.partition.origin, name)).collect();
-        names.sort();
+        names.sort_unstable();
         Ok(names)
     }
 }

@@ -74,7 +74,7 @@ impl Fs {
             .filter_map(|entry| entry.name.into_string().ok())
             .filter(|name| matcher.is_match(name) && (component.starts_with('.') || !name.starts_with('.')))
             .collect();
-        names.sort();
+        names.sort_unstable();
         for name in names {
             next.push(ExistingPath { path: join(&name), node: self.child(&at.node, OsStr::new(&name))? });
         }
@@ -88,7 +88,7 @@ impl Fs {
     pub fn list_sorted(&self, node: &Node) -> Result<Vec<Entry>, FsError> {
         let mut entries = self.list(0, node)?;
         entries.retain(|entry| entry.name != "." && entry.name != "..");
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
     }
 

@@ -213,7 +213,7 @@ pub fn partitions(directory: &Path) -> Result<Vec<(TopicPartition, PathBuf)>, Lo
             (is_loaded && !is_metadata).then(|| (parsed.partition, entry.path()))
         })
         .collect();
-    found.sort();
+    found.sort_unstable();
     Ok(found)
 }
 

@@ -164,7 +164,7 @@ impl MetadataLog {
         let names = files::read_dir(&self.directory).into_iter().flatten().flatten();
         let names = names.filter_map(|entry| KraftSnapshot::parse(entry.file_name().to_str()?));
         let mut snapshots: Vec<_> = names.filter(|name| name.state == FileState::Live).collect();
-        snapshots.sort_by_key(|name| std::cmp::Reverse((name.end_offset, name.epoch)));
+        snapshots.sort_unstable_by_key(|name| std::cmp::Reverse((name.end_offset, name.epoch)));
         let mut problems = Vec::new();
         for name in snapshots {
             let path = self.directory.join(name.to_string());

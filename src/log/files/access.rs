@@ -108,7 +108,7 @@ pub fn copy_to_files(from: &Path, to: &Path) -> Result<(), LogError> {
         let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
         let mut paths: Vec<_> =
             entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
-        paths.sort();
+        paths.sort_unstable();
         Ok(paths)
     };
     let known = files(from)?;

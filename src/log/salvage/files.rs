@@ -147,7 +147,7 @@ impl SmallFiles {
         });
         let mut found = self.names();
         found.retain(|name| KraftSnapshot::parse(name).is_some_and(|file| file.state == FileState::Live));
-        found.sort();
+        found.sort_unstable();
         for name in found {
             match fault_of_batches(&self.directory.join(&name)) {
                 Ok(None) => self.kraft_snapshots.push(name),

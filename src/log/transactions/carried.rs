@@ -80,6 +80,6 @@ fn snapshots(directory: &Path) -> Vec<(Offset, PathBuf)> {
         is_snapshot.then_some((file.base, path))
     };
     let mut found: Vec<_> = entries.flatten().filter_map(|entry| snapshot(entry.path())).collect();
-    found.sort();
+    found.sort_unstable();
     found
 }

@@ -105,7 +105,7 @@ impl TxnEvents {
     /// The events. Those of the same producer are in order.
     pub fn iter(&self) -> impl Iterator<Item = TxnEvent> {
         let mut open: Vec<_> = self.producers.values().filter_map(|txn| txn.open).collect();
-        open.sort_by_key(|event| (event.offset, event.producer));
+        open.sort_unstable_by_key(|event| (event.offset, event.producer));
         self.kept.iter().copied().chain(open)
     }
 

@@ -78,7 +78,7 @@ impl TransactionOutcomes {
             ranges.iter().map(|(first, last)| Aborted { producer: *producer, first: *first, last: *last })
         });
         let mut touching: Vec<_> = all.filter(|txn| txn.first <= to && txn.last >= from).collect();
-        touching.sort_by_key(|txn| (txn.last, txn.producer));
+        touching.sort_unstable_by_key(|txn| (txn.last, txn.producer));
         touching
     }
 
@@ -90,7 +90,7 @@ impl TransactionOutcomes {
     /// The open transactions, oldest first.
     pub fn open(&self) -> Vec<OpenTxn> {
         let mut open: Vec<_> = self.open.values().copied().collect();
-        open.sort_by_key(|txn| (txn.first, txn.producer));
+        open.sort_unstable_by_key(|txn| (txn.first, txn.producer));
         open
     }
 

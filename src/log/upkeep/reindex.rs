@@ -330,7 +330,7 @@ impl<'a> Rebuild<'a> {
         };
         let mut others: Vec<String> =
             found.filter(|name| is_ours(name) && !self.names.contains(name)).collect();
-        others.sort();
+        others.sort_unstable();
         for path in others.iter().map(|name| directory.join(name)) {
             if let Output::Disk(disk) = self.to {
                 disk::remove_if_there(disk, &path)?;

@@ -51,8 +51,8 @@ impl Listing {
                 Err(error) => listing.problems.push(to_problem(error)),
             }
         }
-        listing.snapshots.sort();
-        listing.kraft_snapshots.sort();
+        listing.snapshots.sort_unstable();
+        listing.kraft_snapshots.sort_unstable();
         listing.conclude();
         listing
     }

@@ -156,7 +156,7 @@ fn assigned(
             partitions.iter().map(move |partition| (name.clone(), *partition))
         })
         .collect();
-    all.sort();
+    all.sort_unstable();
     all
 }
 

@@ -326,7 +326,7 @@ fn last_producers(summary: &Summary) -> Vec<Producer> {
             last_timestamp: time(last.timestamp),
         })
         .collect();
-    all.sort_by_key(|producer| std::cmp::Reverse(producer.last_offset));
+    all.sort_unstable_by_key(|producer| std::cmp::Reverse(producer.last_offset));
     all.truncate(MAX_PRODUCERS);
     all
 }

@@ -137,7 +137,7 @@ impl Store {
         for directory in directories.iter().filter(|directory| is_private(directory)) {
             let mut files = Vec::new();
             find_segments(&directory.join("clusters"), &mut files);
-            files.sort_by_key(|(used, ..)| *used);
+            files.sort_unstable_by_key(|(used, ..)| *used);
             let mut total: u64 = files.iter().map(|(_, len, _)| len).sum();
             // The cache leaves as much space free as it takes, since other programs need the disk too.
             let share = free_bytes(directory).map_or(u64::MAX, |free| total.saturating_add(free) / 2);

@@ -98,7 +98,7 @@ impl Archived {
 
 /// Returns the longest copy, or the first by name among equals, and the others.
 fn best(mut copies: Vec<SegmentInfo>) -> Option<(SegmentInfo, Vec<SegmentInfo>)> {
-    copies.sort_by(|a, b| b.len.cmp(&a.len).then_with(|| a.path.cmp(&b.path)));
+    copies.sort_unstable_by(|a, b| b.len.cmp(&a.len).then_with(|| a.path.cmp(&b.path)));
     let others = copies.split_off(1.min(copies.len()));
     Some((copies.pop()?, others))
 }

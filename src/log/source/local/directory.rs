@@ -233,7 +233,7 @@ fn partitions_in(path: &Path, follow_symlinks: bool, list: &mut PartitionList) -
         }
     };
     let mut names: Vec<OsString> = entries.flatten().map(|entry| entry.file_name()).collect();
-    names.sort();
+    names.sort_unstable();
     let mut found = Vec::with_capacity(names.len());
     for (name, classified) in names.iter().zip(classify_all(path, &names, follow_symlinks)) {
         match classified {

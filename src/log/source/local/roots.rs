@@ -248,7 +248,7 @@ fn better_source(path: &Path) -> Option<String> {
         path.join(names::META_PROPERTIES).is_file() || entries(path).any(|entry| is_partition(&entry.path()))
     };
     let mut found: Vec<PathBuf> = entries(path).map(|entry| entry.path()).filter(is_data_directory).collect();
-    found.sort();
+    found.sort_unstable();
     let found: Vec<String> = found.iter().map(|path| path.display().to_string()).collect();
     match &found[..] {
         [one] => return Some(format!("this is not a data directory, but {one} is one: name that")),
