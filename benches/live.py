@@ -22,6 +22,7 @@ BOOT = "127.0.0.1:" + os.environ.get("PORT", "29392")
 SOURCE = f"kafka://{BOOT}"
 READERS = 32
 WARM_UP_ROUNDS = 10
+IDLE_SECONDS = 3
 
 
 def main(directory, topic="kib", rounds="9"):
@@ -32,26 +33,31 @@ def main(directory, topic="kib", rounds="9"):
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
         times[name].append(time.monotonic() - begun)
 
+    def copy(name):
+        with tempfile.TemporaryDirectory(dir=directory) as copied:
+            timed(name, "cp", "-r", "--reflink=never", f"{directory}/data/{topic}-0", copied)
+
     log = f"{topic}/0/log"
     warm_up(directory, topic)
     for _ in range(int(rounds)):
         timed("kcat", "kcat", "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e", "-q")
+        # Some virtual machines hand idle memory back to their host, and take long to get it again. The cache needs
+        # as much page cache as a copy of the log, so both are measured with idle memory and with memory just freed.
+        time.sleep(IDLE_SECONDS)
+        copy("cp of the broker's files, idle memory")
+        time.sleep(IDLE_SECONDS)
         with mounted(directory) as (point, _):
             timed("cat tail-10.jsonl", "cat", f"{point}/{topic}/0/tail-10.jsonl")
-            timed("cat log, first", "cat", f"{point}/{log}")
+            timed("cat log, first, idle memory", "cat", f"{point}/{log}")
             timed("cat log, again", "cat", f"{point}/{log}")
-        # Some virtual machines hand idle memory back to their host, and take long to get it again. Here the cache
-        # gets the pages that the last one has just freed.
         with mounted(directory) as (point, _):
-            timed("cat log, first, into memory that was just freed", "cat", f"{point}/{log}")
+            timed("cat log, first", "cat", f"{point}/{log}")
         with tempfile.TemporaryDirectory(dir=directory) as cache:
             arguments = ["-o", f"cache_dir={cache}", SOURCE, log]
             timed("topicfs tail -n 10", TOPICFS, "tail", "-n", "10", *arguments)
             timed("topicfs cat, first", TOPICFS, "cat", *arguments)
             timed("topicfs cat, again", TOPICFS, "cat", *arguments)
-        # Two limits: the cache has to store the log once, and is then read like a data directory.
-        with tempfile.TemporaryDirectory(dir=directory) as copy:
-            timed("cp of the broker's files", "cp", "-r", "--reflink=never", f"{directory}/data/{topic}-0", copy)
+        copy("cp of the broker's files")
         with mounted(directory, f"{directory}/data") as (point, _):
             timed("cat log of the directory, first", "cat", f"{point}/{log}")
             timed("cat log of the directory, again", "cat", f"{point}/{log}")
