@@ -230,7 +230,7 @@ impl Partition {
                 && let Some(next) = segments.iter().find(|segment| segment.base > gone.base)
             {
                 // A fetched segment raises its bound to the end of its last batch.
-                gone.set_next_segment_offset(if self.shared.source.has_loose_bounds() {
+                gone.set_next_segment_offset(if self.is_live() {
                     gone.base
                 } else {
                     gone.end().map_or(next.min_offset(), |end| end.next_offset)
@@ -375,9 +375,9 @@ impl Partition {
         self.shared.source.last_stable(&self.info)
     }
 
-    /// Whether the partition is in a live cluster. Reading its records may download them, and it has no segment files.
+    /// Whether the source makes its segments itself, as a live cluster does. Reading records may then download them.
     pub fn is_live(&self) -> bool {
-        self.shared.source.live_cluster().is_some()
+        self.shared.source.has_loose_bounds()
     }
 
     /// Returns the smallest offset that may still be on disk.
