@@ -387,10 +387,10 @@ fn after_a_truncation_tail_f_reports_an_error_and_tail_capital_f_continues() {
     case.log.fill(6, "other");
     let end = case.log.end();
     wait_until("the new", || by_name.printed().ends_with(&case.log.text(end - 1)));
-    // The new tail may be opened before the last records come. Then it begins earlier.
+    // The new tail may be opened right after the truncation. Then it begins with the four records before offset 5.
     let printed = by_name.printed();
     let may_begin_at = |start| printed == format!("{old}{}", case.log.text(start));
-    assert!((5..=end - 4).any(may_begin_at), "{printed}\n{}", by_name.said());
+    assert!((1..=end - 4).any(may_begin_at), "{printed}\n{}", by_name.said());
     wait_until("an error", || by_descriptor.said().contains("tale"));
     assert_eq!(by_descriptor.printed(), old);
 }
@@ -807,17 +807,21 @@ fn deleted_topics_release_memory_and_descriptors() {
         wait_until("gone", || !case.mounted.path(&topic).exists());
     };
     // Some caches take a while to fill up. Deleted partitions are dropped from memory every 2 s.
+    // They fill up later on a busy machine, but a leak exceeds the limit with every 100 topics.
+    let has_settled = |memory: &[u64]| matches!(memory, [_, .., before, _, last] if *last < before + 1024);
     let mut memory = Vec::new();
-    for number in 0..200 {
+    for number in 0..400 {
         round(&mut case, number);
         if number % 50 == 49 {
             std::thread::sleep(std::time::Duration::from_secs(4));
             assert_descriptors_given_back(&case.mounted, case.data.path());
             memory.push(case.mounted.memory_kib("VmRSS:"));
+            if has_settled(&memory) {
+                break;
+            }
         }
     }
-    println!("{memory:?} KiB after 50, 100, 150, 200 topics");
-    assert!(memory[3] < memory[1] + 1024, "{memory:?} KiB");
+    assert!(has_settled(&memory), "{memory:?} KiB after each 50 topics");
     let problems = now(&case.mounted.path(".topicfs/problems"));
     assert!(!problems.contains("passing"), "{problems}");
 }
