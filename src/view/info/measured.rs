@@ -240,7 +240,7 @@ pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, 
     Ok(found.map(|timestamp| (offset.0, timestamp)))
 }
 
-/// Whether a segment is opened quickly. An archived one may have a gigabyte, but those of a live cluster are small.
+/// Whether a segment is opened quickly. An archived segment may have a gigabyte, but a live cluster's are small.
 fn is_quick(snapshot: &Snapshot, segment: &Segment) -> bool {
     segment.is_local() || snapshot.partition.is_live()
 }
