@@ -208,11 +208,12 @@ impl Source for ClusterSource {
     }
 
     fn find_time(&self, partition: &PartitionInfo, time: TimeQuery) -> Result<Option<TimeAnswer>, LogError> {
-        let at = match time {
-            TimeQuery::AtOrAfter(time) => At::Time(time),
-            TimeQuery::Largest => At::MaxTimestamp,
+        let (at, patience) = match time {
+            TimeQuery::AtOrAfter(time) => (At::Time(time), Patience::Full),
+            // `topics.tsv` needs this time, and has to answer during an outage.
+            TimeQuery::Largest => (At::MaxTimestamp, Patience::Short),
         };
-        match self.shared.offsets.find(&partition.name, at, Precision::Recent, Patience::Full) {
+        match self.shared.offsets.find(&partition.name, at, Precision::Recent, patience) {
             Ok((found, _)) => Ok(Some(found)),
             // Only the records can tell.
             Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
