@@ -87,7 +87,7 @@ impl Cluster {
             .map_err(|error| error.in_request("DescribeConfigs", Some(&topic)))
     }
 
-    /// The replicas on a broker, with their sizes. Those in a directory that is offline are missing.
+    /// The replicas on a broker, with their sizes. Replicas in offline directories are missing.
     ///
     /// # Errors
     /// If the broker doesn't answer, or the user may not describe the cluster.

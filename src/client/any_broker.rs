@@ -13,7 +13,7 @@ use super::cluster::Cluster;
 use super::error::{ClientError, ErrorKind};
 use super::groups::unanswered;
 
-/// How long the first broker is waited for alone. The time doubles for each further one, so that a slow cluster gets
+/// The wait before a second broker gets the request. It doubles for each further broker, so that a slow cluster gets
 /// few additional requests.
 const HEAD_START: Duration = Duration::from_millis(250);
 

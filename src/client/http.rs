@@ -1,7 +1,7 @@
 //! One HTTP request: the POST to an identity provider.
 //!
-//! It uses the brokers' [`Stream`], and so has their time limits and reads the same trust stores. It follows no
-//! redirect and uses no proxy.
+//! The request uses [`Stream`], so it ends at the same deadline as the request to the broker. Redirects and proxies
+//! are not supported.
 
 use std::fmt;
 use std::io::Write;

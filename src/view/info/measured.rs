@@ -240,7 +240,7 @@ pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, 
     Ok(found.map(|timestamp| (offset.0, timestamp)))
 }
 
-/// Whether a segment is opened quickly. An archived segment may have a gigabyte, but a live cluster's are small.
+/// `info` may fetch a segment of a live cluster, which is small. It doesn't unpack an archive, which may have a gigabyte.
 fn is_quick(snapshot: &Snapshot, segment: &Segment) -> bool {
     segment.is_local() || snapshot.partition.is_live()
 }

@@ -53,14 +53,14 @@ fn settings_of_cluster(spec: &str) -> Result<Option<Settings>, LogError> {
     settings.map(Some).map_err(|error| not_a_source(path, &error.to_string()))
 }
 
-/// Whether a file has settings of a client, and is neither a broker's configuration nor a segment.
+/// Tells a client's settings from a broker's configuration and from a segment.
 fn is_client_file(bytes: &[u8]) -> bool {
     let is_utf16 = bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]);
     // Every segment has zero bytes, and its records may contain any text.
     if bytes.contains(&0) && !is_utf16 {
         return false;
     }
-    // Only the keys matter here. Without the other bytes, no encoding and no escape in a value can hide them.
+    // Only the keys matter here. Dropping byte-order marks, zeros and backslashes lets any such file be parsed.
     let is_plain = |byte: &u8| byte.is_ascii() && !matches!(byte, 0 | b'\\');
     let plain: Vec<u8> = bytes.iter().copied().filter(is_plain).collect();
     let properties = Properties::parse(&plain).unwrap_or_default();

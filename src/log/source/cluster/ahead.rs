@@ -12,8 +12,9 @@ use parking_lot::{Condvar, Mutex};
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::units::Offset;
 
-/// How many segments are fetched before the reader comes to them: at first, and after it has read that many in a row.
+/// How many segments are fetched before the reader comes to them.
 const SEGMENTS: i64 = 4;
+/// Replaces [`SEGMENTS`] once the reader has read that many segments in a row.
 const LATER_SEGMENTS: i64 = 8;
 /// How many are fetched at the same time. While one answer is written to the cache, the broker sends another.
 const THREADS: usize = 2;
