@@ -79,6 +79,26 @@ fn another_encoding_or_separator_is_refused_before_anything_is_appended() {
 }
 
 #[test]
+fn backslashes_of_plain_text_are_refused_until_they_are_doubled() {
+    for (line, column) in [
+        ("k\tC:\\Users\\Docs", "column 2 of 2 (value): `\\Users\\Docs`"),
+        ("CORP\\alice\tv", "column 1 of 2 (key): `\\alice`"),
+        ("k\tC:\\xampp", "`\\xampp`"),
+        ("k\tD:\\2024", "`\\2024`"),
+        ("k\t(\\w+) \\1", "`\\w+) \\1`"),
+        ("k\tC:\\New", "`\\New`"),
+        ("C:\\\tv", "column 1 of 2 (key): a backslash at its end"),
+    ] {
+        let (output, shown) = append("t/0.tsv", format!("{TSV}{line}\n").as_bytes());
+        let said = stderr_of(&output);
+        assert_eq!((output.status.code(), &*shown), (Some(2), TSV), "{said}");
+        assert!(said.contains("line 3: ") && said.contains(column), "{said}");
+        let doubled = line.replace('\\', "\\\\") + "\n";
+        assert_eq!(append("t/0.tsv", doubled.as_bytes()).1, doubled);
+    }
+}
+
+#[test]
 fn plain_lines_are_kept_and_likely_mistakes_are_reported_once() {
     let (output, shown) = append("t/0", b"\xef\xbb\xbfone\r\ntwo\r\n\r\n");
     assert!(output.status.success());

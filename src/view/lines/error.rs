@@ -37,6 +37,16 @@ pub enum LineError {
         /// The column.
         column: Column,
     },
+    /// A column of `.tsv` has a backslash that begins no escape.
+    #[error(
+        "{column}: `{got}` begins with no escape; `\\\\` is a backslash, and `sed 's/\\\\/&&/g'` doubles those of plain text"
+    )]
+    UnknownEscape {
+        /// The column.
+        column: Column,
+        /// The text from the backslash on.
+        got: String,
+    },
     /// The offset or the timestamp in `.tsv` is not a number.
     #[error("{column}: `{got}` is no whole number, and not `\\N`")]
     Number {

@@ -9,12 +9,13 @@
 //! |---|---|
 //! | `\N` as a whole column | null |
 //! | `\t` `\n` `\r` `\b` `\f` `\v` | tab, newline, carriage return, backspace, form feed, vertical tab |
-//! | `\x` and one or two hexadecimal digits | the byte with this number |
-//! | `\` and one to three octal digits | the byte with the lowest eight bits of this number |
-//! | `\` and any other byte | that byte. So a tab after a backslash is part of the column |
+//! | `\\` | backslash |
+//! | `\x` and two hexadecimal digits | the byte with this number |
+//! | `\0`, or `\000` to `\377`, unless another digit follows | the byte with this octal number |
 //!
-//! COPY reads lines in the same way, except that here a column can't end with a single backslash. A carriage
-//! return at the end of a line is removed, see [`super::input`].
+//! Any other backslash makes the line invalid. COPY drops it instead, or reads a shorter number. But no program writes
+//! such escapes: they show that the text wasn't escaped at all, like `C:\Users` from a spreadsheet. A carriage return at
+//! the end of a line is removed, see [`super::input`].
 
 use std::borrow::Cow;
 
@@ -81,13 +82,10 @@ impl<'a> Iterator for Fields<'a> {
 
     fn next(&mut self) -> Option<Field<'a>> {
         let text = self.rest.take()?;
-        let (mut has_escapes, mut escaped) = (false, None);
+        let mut has_escapes = false;
         for at in memchr::memchr2_iter(b'\t', b'\\', text) {
-            if escaped == Some(at) {
-                continue;
-            }
             if text.get(at) == Some(&b'\\') {
-                (has_escapes, escaped) = (true, Some(at + 1));
+                has_escapes = true;
                 continue;
             }
             let (text, after) = text.split_at(at);
@@ -106,8 +104,7 @@ impl<'a> Field<'a> {
         if self.text == NULL {
             return Ok(None);
         }
-        let bytes = unescape(self.text).ok_or(LineError::CutEscape { column })?;
-        Ok(Some(Cow::Owned(bytes)))
+        Ok(Some(Cow::Owned(unescape(self.text, column)?)))
     }
 
     fn number(self, column: Column) -> Result<Option<i64>, LineError> {
@@ -132,50 +129,49 @@ fn integer(text: &[u8]) -> Option<i64> {
     if digits.is_empty() { None } else { digits.iter().try_fold(0, add) }
 }
 
-/// Replaces the escapes in a field. Returns `None` if it ends with a single backslash.
-fn unescape(text: &[u8]) -> Option<Vec<u8>> {
+/// Replaces the escapes in a field.
+fn unescape(text: &[u8], column: Column) -> Result<Vec<u8>, LineError> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = memchr::memchr(b'\\', rest) {
         let (plain, escape) = rest.split_at(at);
         out.extend_from_slice(plain);
-        let [_, first, after @ ..] = escape else { return None };
-        let (byte, after) = escaped(*first, after);
+        let [_, first, after @ ..] = escape else { return Err(LineError::CutEscape { column }) };
+        let unknown = || LineError::UnknownEscape { column, got: quote(escape) };
+        let (byte, after) = escaped(*first, after).ok_or_else(unknown)?;
         out.push(byte);
         rest = after;
     }
     out.extend_from_slice(rest);
-    Some(out)
+    Ok(out)
 }
 
 /// Returns the byte that an escape stands for, and the bytes after the escape. `first` is the byte after the
-/// backslash.
-fn escaped(first: u8, after: &[u8]) -> (u8, &[u8]) {
-    let byte = match first {
-        b'b' => 0x08,
-        b'f' => 0x0c,
-        b'n' => b'\n',
-        b'r' => b'\r',
-        b't' => b'\t',
-        b'v' => 0x0b,
-        b'0'..=b'7' => return number(8, first - b'0', 2, after),
-        b'x' if after.first().is_some_and(u8::is_ascii_hexdigit) => return number(16, 0, 2, after),
-        other => other,
+/// backslash. `None` if this is no escape.
+fn escaped(first: u8, after: &[u8]) -> Option<(u8, &[u8])> {
+    let ends_number = |rest: &[u8]| !rest.first().is_some_and(u8::is_ascii_digit);
+    let byte = match (first, after) {
+        (b'\\', _) => b'\\',
+        (b'b', _) => 0x08,
+        (b'f', _) => 0x0c,
+        (b'n', _) => b'\n',
+        (b'r', _) => b'\r',
+        (b't', _) => b'\t',
+        (b'v', _) => 0x0b,
+        (b'x', [high, low, rest @ ..]) => return Some((byte_of(16, &[*high, *low])?, rest)),
+        (b'0', rest) if ends_number(rest) => 0,
+        (_, [second, third, rest @ ..]) if ends_number(rest) => {
+            return Some((byte_of(8, &[first, *second, *third])?, rest));
+        }
+        _ => return None,
     };
-    (byte, after)
+    Some((byte, after))
 }
 
-/// Reads up to `most` more digits of a number whose first digit is `first`. Returns the lowest eight bits of
-/// the number, and the bytes after it.
-fn number(radix: u8, first: u8, most: usize, after: &[u8]) -> (u8, &[u8]) {
-    let (mut value, mut rest) = (first, after);
-    for _ in 0..most {
-        let Some((byte, behind)) = rest.split_first() else { break };
-        let digit = char::from(*byte).to_digit(u32::from(radix)).and_then(|digit| u8::try_from(digit).ok());
-        let Some(digit) = digit else { break };
-        (value, rest) = (value.wrapping_mul(radix).wrapping_add(digit), behind);
-    }
-    (value, rest)
+/// Parses digits as one byte. `None` if one is no digit, or if the number is above 255.
+fn byte_of(radix: u32, digits: &[u8]) -> Option<u8> {
+    let add = |number: u32, digit: &u8| Some(number * radix + char::from(*digit).to_digit(radix)?);
+    u8::try_from(digits.iter().try_fold(0, add)?).ok()
 }
 
 #[cfg(test)]
@@ -219,29 +215,32 @@ mod tests {
     }
 
     #[test]
-    fn escapes_are_the_same_as_in_copy() {
-        let cases: [(&[u8], &[u8]); 16] = [
+    fn escapes_mean_the_same_as_in_copy() {
+        let cases: [(&[u8], &[u8]); 7] = [
             (b"\\t\\n\\r\\\\", b"\t\n\r\\"),
             (b"\\b\\f\\v", b"\x08\x0c\x0b"),
-            (b"\\x41\\x4a\\X", b"AJX"),
-            (b"\\x4g", b"\x04g"),
+            (b"\\x41\\x4a\\xFf", b"AJ\xff"),
             (b"\\x414", b"A4"),
-            (b"\\xg", b"xg"),
-            (b"\\x", b"x"),
-            (b"\\101\\60\\0", b"A0\0"),
-            (b"\\1018", b"A8"),
-            (b"\\18", b"\x018"),
-            (b"\\400\\777", b"\x00\xff"),
-            (b"\\8\\q\\\"", b"8q\""),
-            (b"a\\\tb", b"a\tb"),
-            (b"\\\\\\N", b"\\N"),
-            (b"\\NN", b"NN"),
-            (b"a\\N", b"aN"),
+            (b"\\101\\060\\0\\377x", b"A0\0\xffx"),
+            (b"\\\\N", b"\\N"),
+            (b"C:\\\\Users\\\\", b"C:\\Users\\"),
         ];
         for (field, expected) in cases {
             assert_eq!(value(field).as_deref(), Some(expected), "{}", field.escape_ascii());
         }
         assert_eq!(pair(b"a\\\\\tb").unwrap(), (Some(b"a\\".to_vec()), Some(b"b".to_vec())));
+    }
+
+    #[test]
+    fn a_backslash_that_begins_no_escape_is_refused() {
+        let wrong = r#"\U \q \" \. \X41 \x \xg \x4 \xampp \1 \60 \18 \8 \400 \1018 \2024 \01 \NN a\N \é"#;
+        for field in wrong.split(' ') {
+            for line in [format!("k\t{field}"), format!("{field}\tv"), format!("1\t2\t{field}\tv")] {
+                assert!(matches!(parse(line.as_bytes()), Err(LineError::UnknownEscape { .. })), "{line}");
+            }
+        }
+        assert!(matches!(parse(b"C:\\\tv"), Err(LineError::CutEscape { .. })));
+        assert!(matches!(parse(b"k\tC:\\\tv"), Err(LineError::ColumnCount { got: 3, .. })));
     }
 
     #[test]
