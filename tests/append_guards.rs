@@ -27,16 +27,16 @@ fn append(data: &Path, words: &[&str], lines: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-fn assert_appended(data: &Path, words: &[&str], lines: &str) {
+pub fn assert_appended(data: &Path, words: &[&str], lines: &str) {
     let output = append(data, words, lines);
     assert!(output.status.success(), "{}", stderr_of(&output));
 }
 
-fn stderr_of(output: &Output) -> String {
+pub fn stderr_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-fn numbers(name: &str, count: usize) -> String {
+pub fn numbers(name: &str, count: usize) -> String {
     (0..count).map(|number| format!("{name} {number}\n")).collect()
 }
 
@@ -57,7 +57,7 @@ fn errno(result: std::io::Result<()>) -> Option<i32> {
     result.unwrap_err().raw_os_error()
 }
 
-fn umount(mount: &Mounted) -> Output {
+pub fn umount(mount: &Mounted) -> Output {
     topicfs().arg("umount").arg(mount.point()).output().unwrap()
 }
 
@@ -330,7 +330,7 @@ fn kill(mount: &Mounted) {
 }
 
 /// The partition's values, read without a mount.
-fn values(data: &Path) -> String {
+pub fn values(data: &Path) -> String {
     String::from_utf8(topicfs().arg("cat").arg(data).arg("t/0/log").output().unwrap().stdout).unwrap()
 }
 

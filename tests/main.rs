@@ -19,6 +19,7 @@ mod append_guards;
 mod append_inputs;
 mod append_kill;
 mod append_lock;
+mod append_losses;
 mod append_mount;
 mod brokers;
 mod by_key;

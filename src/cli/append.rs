@@ -1,12 +1,12 @@
 //! `topicfs append`: appends lines from standard input to a partition.
 
-use std::io::{IsTerminal, Read};
+use std::io::{ErrorKind, IsTerminal, Read};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::anyhow;
 
 use super::args::AppendArgs;
 use super::own::Configs;
@@ -38,13 +38,13 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     if let Some(settings) = own::live_cluster(&args.source, &config)? {
         let cluster = RemoteCluster::new(Cluster::new(settings));
         let producer = open_in_cluster(&args.source, &cluster, &name, args.create, &config)?;
-        eprintln!("{}", append_all(&mut LineWriter::new(format, Sink::Cluster(producer)))?);
+        eprintln!("{}", append_all(format, Sink::Cluster(producer))?);
         return Ok(ExitCode::SUCCESS);
     }
     let owned = own::lock_and_recover(&args.source, &config)?;
     owned.iter().for_each(own::warn_about_cluster);
     let appender = open(&args.source, &owned, &name, args.create, &config);
-    let appended = appender.and_then(|appender| append_all(&mut LineWriter::new(format, appender)));
+    let appended = appender.and_then(|appender| append_all(format, appender.into()));
     // Close the logs cleanly even after an error.
     let closed = owned.iter().try_for_each(OwnedDirectory::close);
     let text = appended?;
@@ -143,7 +143,8 @@ fn open_in_cluster(
 }
 
 /// Appends all lines of standard input. Returns a summary for the user.
-fn append_all(writer: &mut LineWriter) -> anyhow::Result<String> {
+fn append_all(format: LineFormat, sink: Sink) -> anyhow::Result<String> {
+    let writer = &mut LineWriter::new(format, sink);
     let mut input = std::io::stdin().lock();
     if input.is_terminal() {
         eprintln!("topicfs: lines from the terminal; ^D ends them");
@@ -152,17 +153,19 @@ fn append_all(writer: &mut LineWriter) -> anyhow::Result<String> {
     let (bar, begun) = (progress::bar(len), Instant::now());
     let (mut piece, mut bytes, mut lines) = (vec![0; PIECE], 0_u64, 0);
     loop {
-        let read = input.read(&mut piece).context("standard input")?;
-        if read == 0 {
-            break;
-        }
+        let read = match input.read(&mut piece) {
+            Ok(0) => break,
+            Ok(read) => read,
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Err(error) => return Err(refused(writer, lines, &format!("standard input: {error}"))),
+        };
         let mut rest = piece.get(..read).unwrap_or_default();
         while !rest.is_empty() {
             let written = writer.write(rest, now());
             let (taken, left) = rest.split_at(written.bytes);
             rest = left;
             bytes += taken.len() as u64;
-            lines += memchr::memchr_iter(b'\n', taken).count();
+            lines += format.terminator().map_or(0, |end| memchr::memchr_iter(end, taken).count());
             warn(writer);
             if let Some(error) = written.refused {
                 return Err(refused(writer, lines, &error));

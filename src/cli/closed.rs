@@ -1,4 +1,4 @@
-//! Checks whether an unmounted file system has closed its logs cleanly.
+//! Checks whether an unmounted file system has stored all input, and has closed its logs cleanly.
 //!
 //! The process of the mount closes the logs after unmounting, when it can no longer report errors through the
 //! mount. So `topicfs umount` looks for errors in two ways: with a sync through the mount before unmounting,
@@ -15,6 +15,7 @@ use anyhow::anyhow;
 use super::own;
 use crate::format::names;
 use crate::log::append::lock::DirectoryLock;
+use crate::log::problem::Kind;
 use crate::log::source;
 use crate::mount::FS_TYPE;
 use crate::mount::mountinfo::Mounts;
@@ -22,12 +23,20 @@ use crate::mount::mountinfo::Mounts;
 /// How long the sync may take. After that time the file system is unmounted without it.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// What a mount has failed to store.
+pub(super) enum NotStored {
+    /// The records can't be made durable, or the data directory was moved.
+    Unsynced(io::Error),
+    /// Input is lost or unfinished. Each text names a partition and the cause.
+    Input(Vec<String>),
+}
+
 /// Syncs all appended records of a writable topicfs mount. Does nothing for other mounts.
 ///
 /// # Errors
-/// If records can't be made durable, or the data directory was moved.
-pub(super) fn sync(mountpoint: &Path) -> io::Result<()> {
-    let point = mountpoint.canonicalize()?;
+/// If anything that was written is not durable.
+pub(super) fn sync(mountpoint: &Path) -> Result<(), NotStored> {
+    let point = mountpoint.canonicalize().map_err(NotStored::Unsynced)?;
     let is_ours =
         |mounts: Mounts| mounts.at(&point).is_some_and(|mount| mount.fs_type == FS_TYPE && mount.is_writable);
     if !Mounts::read().is_ok_and(is_ours) {
@@ -35,22 +44,73 @@ pub(super) fn sync(mountpoint: &Path) -> io::Result<()> {
     }
     let (sender, receiver) = mpsc::channel();
     // Use a separate thread, since the sync hangs if the mount doesn't answer.
-    std::thread::spawn(move || sender.send(File::open(point).and_then(|root| root.sync_all())));
-    receiver.recv_timeout(SYNC_TIMEOUT).unwrap_or(Ok(()))
+    std::thread::spawn(move || sender.send(sync_through(&point)));
+    receiver
+        .recv_timeout(SYNC_TIMEOUT)
+        .unwrap_or_else(|_| Err(NotStored::Unsynced(io::ErrorKind::TimedOut.into())))
+}
+
+fn sync_through(point: &Path) -> Result<(), NotStored> {
+    let sync = |path: &Path| File::open(path)?.sync_all();
+    // A topic can be named `.topicfs`, but not like this.
+    let control = point.join("@topicfs");
+    if sync(&control).is_ok() {
+        return Ok(());
+    }
+    // Unlike `.topicfs`, the root doesn't fail again for input that was lost earlier.
+    sync(point).map_err(NotStored::Unsynced)?;
+    let problems = std::fs::read(control.join("problems")).unwrap_or_default();
+    let refusal = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+        [partition, _, _, _, kind, cause] if kind == Kind::Refused.name() => {
+            Some(format!("{partition}: {cause}"))
+        }
+        _ => None,
+    };
+    let mut refusals: Vec<_> = String::from_utf8_lossy(&problems).lines().filter_map(refusal).collect();
+    refusals.dedup();
+    Err(NotStored::Input(refusals))
+}
+
+/// Reports the result of [`sync`] after the file system was unmounted.
+///
+/// # Errors
+/// If the sync has failed.
+pub(super) fn report(source: &str, synced: Result<(), NotStored>) -> anyhow::Result<()> {
+    match synced {
+        Ok(()) => Ok(()),
+        Err(NotStored::Unsynced(error)) => Err(anyhow!(
+            "unmounted, but not all that was written to {source} could be synced ({error}); the mount's log says why"
+        )),
+        Err(NotStored::Input(refusals)) if refusals.is_empty() => Err(anyhow!(
+            "unmounted, but not all that was written to {source} is stored: a file was still open with an unfinished record, or input \
+             was refused; the mount's log says more"
+        )),
+        Err(NotStored::Input(refusals)) => {
+            refusals.iter().for_each(|refusal| eprintln!("topicfs: not appended: {refusal}"));
+            Err(anyhow!(
+                "unmounted, but not all that was written to {source} is stored; the mount's log has every refusal"
+            ))
+        }
+    }
 }
 
 /// Waits until the process of an unmounted file system has closed its logs. Then a broker may start. `synced`
 /// is the result of [`sync`].
 ///
 /// # Errors
-/// If the logs were not closed cleanly.
-pub(super) fn wait(source: &str, synced: io::Result<()>) -> anyhow::Result<()> {
+/// If the sync has failed, or the logs were not closed cleanly.
+pub(super) fn wait(source: &str, synced: Result<(), NotStored>) -> anyhow::Result<()> {
     own::wait_until_closed(source);
-    if let Err(error) = synced {
-        return Err(anyhow!(
-            "unmounted, but not all that was written to {source} could be synced ({error}); the mount's log says why"
-        ));
+    match (report(source, synced), check_closed(source)) {
+        (Err(first), Err(second)) => {
+            eprintln!("topicfs: {first}");
+            Err(second)
+        }
+        (first, second) => first.and(second),
     }
+}
+
+fn check_closed(source: &str) -> anyhow::Result<()> {
     for directory in source::data_directories(source).unwrap_or_default() {
         // If another process has locked the directory, it has removed the clean-shutdown file.
         let is_closed = directory.join(names::CLEAN_SHUTDOWN).exists() || DirectoryLock::is_taken(&directory);

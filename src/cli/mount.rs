@@ -3,7 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 
@@ -17,6 +18,7 @@ use crate::config::{Caller, Config, MountOptions};
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
+use crate::log::append::appender::AppendError;
 use crate::log::append::remote::RemoteCluster;
 use crate::log::source::cluster::CLUSTER_SCHEME;
 use crate::mount::MountError;
@@ -74,7 +76,7 @@ pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
 /// Runs `topicfs umount`.
 ///
 /// # Errors
-/// If unmounting fails, or the logs were not closed cleanly.
+/// If unmounting fails, input was not stored, or the logs were not closed cleanly.
 pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
     let how = if args.lazy { UnmountMode::Detach } else { UnmountMode::IfUnused };
     let found = std::fs::symlink_metadata(&args.mountpoint);
@@ -83,8 +85,10 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
     }
     let synced = closed::sync(&args.mountpoint);
     let mount = unmount::unmount(&args.mountpoint, how, is_follow)?;
-    if mount.is_writable && how == UnmountMode::IfUnused {
-        closed::wait(&mount.source, synced)?;
+    match how {
+        _ if !mount.is_writable => {}
+        UnmountMode::IfUnused => closed::wait(&mount.source, synced)?,
+        UnmountMode::Detach => closed::report(&mount.source, synced)?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -171,14 +175,34 @@ fn serve(job: MountJob, reporter: Reporter) -> anyhow::Result<ExitCode> {
     match start(job, &reporter) {
         Ok((mounted, fs)) => {
             let ended = until_unmounted(mounted, reporter);
-            if let Err(error) = fs.stop_writing() {
-                tracing::error!(%error, "the logs could not be closed; the next mount recovers them");
-                return Ok(ExitCode::from(COULD_NOT_RUN));
-            }
-            ended
+            if is_all_stored(&fs, fs.stop_writing()) { ended } else { Ok(ExitCode::from(COULD_NOT_RUN)) }
         }
         Err(error) if reporter.report_failure(&with_causes(&error)) => Ok(ExitCode::from(COULD_NOT_RUN)),
         Err(error) => Err(error),
+    }
+}
+
+/// Whether a mount that has ended has stored all input. If not, logs why. `closed` is the result of closing its logs.
+fn is_all_stored(fs: &Fs, closed: Result<(), AppendError>) -> bool {
+    if let Err(error) = &closed {
+        tracing::error!(%error, "the logs could not be closed; the next mount recovers them");
+    }
+    if fs.has_lost_input() {
+        tracing::error!(
+            "not all that was written is stored: see the messages that begin with \"not appended\""
+        );
+    }
+    closed.is_ok() && !fs.has_lost_input()
+}
+
+/// Closes the logs when a signal ends the process while programs still use the mount. Exits if input is lost.
+fn stop_while_open(fs: &Arc<Fs>) {
+    /// The process has to end even if its source doesn't answer.
+    const TIMEOUT: Duration = Duration::from_secs(5);
+    let (closing, (sender, closed)) = (fs.clone(), mpsc::channel());
+    std::thread::spawn(move || sender.send(closing.stop_writing_while_open()));
+    if !closed.recv_timeout(TIMEOUT).is_ok_and(|closed| is_all_stored(fs, closed)) {
+        std::process::exit(COULD_NOT_RUN.into());
     }
 }
 
@@ -204,7 +228,9 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
         Reporter::Background(_) => Hangup::Reopens(log.file.as_ref().map(LogFile::of).transpose()?),
     };
     let logs = start_logging(log, reporter)?;
-    let signals = Signals::take_with(hangup, || ())?;
+    let serving = Arc::new(OnceLock::new());
+    let served = serving.clone();
+    let signals = Signals::take_with(hangup, move || served.get().into_iter().for_each(stop_while_open))?;
     let has_directories = config.mount.append && own::live_cluster(&source, &config)?.is_none();
     let owned = if has_directories { own::lock_and_recover(&source, &config)? } else { Vec::new() };
     for directory in &owned {
@@ -224,6 +250,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
             Some((cluster, _)) => fs.produce_to(RemoteCluster::new(cluster.clone())),
             None => fs.write_to(owned),
         }
+        let _ = serving.set(fs.clone());
     }
     let MountOptions { allow_other, append: is_writable, .. } = config.mount;
     let plan = MountPlan { path: mountpoint, source_name: source, allow_other, is_writable };

@@ -220,6 +220,14 @@ impl Fs {
         Ok((self.open_files.handles.add(handle), read_mode))
     }
 
+    /// Notes the thread that has opened a handle, or that writes to it. 0 stands for one in another container.
+    pub(crate) fn note_caller(&self, number: u64, thread: u32) {
+        let Ok(handle) = self.open_files.handles.get(number) else { return };
+        if let Content::Append(file) = &handle.content {
+            file.note_caller(thread);
+        }
+    }
+
     /// Closes a handle.
     pub fn release(&self, number: u64) {
         let Some(handle) = self.open_files.handles.remove(number) else { return };

@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `requests` | answers callers that are killed while their request is running |
+//! | `calls` | counts requests, logs errors, and catches panics |
 //! | `replies` | converts results to fuser's types |
 //! | `threads` | chooses the thread for a request, so that a source that hangs only affects its own readers |
 //! | `followers` | reads of `follow` that wait for records |
@@ -13,6 +14,7 @@
 //! would unmount the file system, since fuser joins its threads.
 
 mod backing;
+mod calls;
 mod followers;
 pub mod forget;
 mod replies;
@@ -22,7 +24,6 @@ pub mod touch;
 
 use std::ffi::OsStr;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -36,11 +37,11 @@ use fuser::{
 };
 
 use crate::fs::attributes::caching::ReadMode;
-use crate::fs::error::FsError;
-use crate::fs::metrics::requests::{Operation, Requests};
+use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::{Fs, Read};
 use crate::fs::open_files::handles::Entry;
 use backing::Backing;
+use calls::{call, count_error, count_request, guard};
 use followers::Followers;
 use replies::{look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_xattr};
 use requests::{Answer, Reply, Requests as RunningRequests};
@@ -116,47 +117,6 @@ impl Adapter {
     /// Counts a refused change to a read-only file, and returns the error for it.
     fn refuse_change(&self, operation: Operation) -> Errno {
         count_error(operation, if self.fs.is_writable() { Errno::EPERM } else { Errno::EROFS })
-    }
-}
-
-/// Serves a request. After a panic the reply is dropped, which answers EIO.
-fn guard(operation: Operation, ino: INodeNo, work: impl FnOnce()) {
-    let _ = call(operation.name(), ino.0, || {
-        work();
-        Ok(())
-    });
-}
-
-fn count_request(operation: Operation) {
-    Requests::of_process().count_request(operation);
-}
-
-/// Counts a request that fails without a call of the file system, and returns its error.
-fn count_error(operation: Operation, errno: Errno) -> Errno {
-    Requests::of_process().count_error(operation, errno.code());
-    errno
-}
-
-/// Calls the file system. An error is logged at its own level and becomes an errno, a panic becomes EIO.
-fn call<T>(name: &'static str, ino: u64, work: impl FnOnce() -> Result<T, FsError>) -> Result<T, Errno> {
-    match catch_unwind(AssertUnwindSafe(work)) {
-        Ok(Ok(value)) => Ok(value),
-        Ok(Err(error)) => {
-            match error.level() {
-                tracing::Level::WARN => tracing::warn!(ino, %error, "{name} failed"),
-                tracing::Level::INFO => tracing::info!(ino, %error, "{name} failed"),
-                _ => tracing::debug!(ino, %error, "{name} failed"),
-            }
-            let errno = error.errno();
-            Requests::of_process().count_error_by_name(name, errno);
-            Err(Errno::from_i32(errno))
-        }
-        Err(_) => {
-            Requests::of_process().count_panic();
-            Requests::of_process().count_error_by_name(name, libc::EIO);
-            tracing::error!(ino, "{name} panicked; this is a bug in topicfs, the mount goes on");
-            Err(Errno::EIO)
-        }
     }
 }
 
@@ -240,10 +200,11 @@ impl Filesystem for Adapter {
             count_request(Operation::Open);
             return reply.error(count_error(Operation::Open, Errno::EACCES));
         }
-        let backing = self.backing.clone();
+        let (backing, caller) = (self.backing.clone(), request.pid());
         self.serve(request, Operation::Open, ino, reply, move |fs, answer| {
             let opened = call("open", ino.0, || {
                 let (handle, read_mode) = fs.open_node(ino.0)?;
+                fs.note_caller(handle, caller);
                 Ok((handle, read_mode, fs.open_files.source_file(handle)))
             });
             match (opened, answer.take()) {
@@ -251,7 +212,10 @@ impl Filesystem for Adapter {
                     backing.opened(ino, FileHandle(handle), &file, read_mode == ReadMode::Source, reply);
                 }
                 (Ok((handle, read_mode, None)), Some(reply)) => {
-                    reply.opened(FileHandle(handle), open_flags(read_mode));
+                    let mut flags = open_flags(read_mode);
+                    // Only append files have something to do, or to report, when a descriptor is closed.
+                    flags.set(FopenFlags::FOPEN_NOFLUSH, !fs.is_append(ino.0));
+                    reply.opened(FileHandle(handle), flags);
                 }
                 (Ok((handle, ..)), None) => fs.release(handle),
                 (Err(errno), Some(reply)) => reply.error(errno),
@@ -310,9 +274,10 @@ impl Filesystem for Adapter {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let is_durable = flags.0 & libc::O_DSYNC != 0;
+        let (is_durable, caller) = (flags.0 & libc::O_DSYNC != 0, request.pid());
         let write = move |fs: &Fs, answer: &Answer<ReplyWrite>, data: &[u8]| {
             let written = call("write", ino.0, || {
+                fs.note_caller(handle.0, caller);
                 let written = fs.write(handle.0, data)?;
                 if is_durable {
                     fs.sync_written(handle.0)?;
@@ -429,13 +394,16 @@ impl Filesystem for Adapter {
         reply.error(count_error(Operation::Fallocate, Errno::EOPNOTSUPP));
     }
 
-    fn flush(&self, _: &Request, ino: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        count_request(Operation::Flush);
-        let _ = call("flush", ino.0, || {
-            self.fs.flush(handle.0);
-            Ok(())
+    fn flush(&self, request: &Request, ino: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        // Kernels before 5.16 send this for every file. Closing the others must not wait for a thread.
+        if !self.is_append(ino.0) {
+            count_request(Operation::Flush);
+            return reply.ok();
+        }
+        let caller = request.pid();
+        self.serve(request, Operation::Flush, ino, reply, move |fs, answer| {
+            reply_done(call("flush", ino.0, || fs.close_descriptor(handle.0, caller)), &answer);
         });
-        reply.ok();
     }
 
     fn release(
@@ -604,6 +572,7 @@ mod tests {
     use super::*;
     use crate::fs::attributes::Attributes;
     use crate::fs::attributes::caching::Validity;
+    use crate::fs::error::FsError;
 
     /// A file system whose look-ups panic. It makes its calls like the adapter.
     struct Panics;

@@ -233,7 +233,9 @@ const SIGTERM: u64 = 1 << 14;
 /// its data was written.
 const fn deadly_signals(operation: Operation) -> u64 {
     match operation {
-        Operation::Write | Operation::Fsync | Operation::Mkdir | Operation::Rmdir => SIGKILL,
+        Operation::Write | Operation::Flush | Operation::Fsync | Operation::Mkdir | Operation::Rmdir => {
+            SIGKILL
+        }
         _ => SIGHUP | SIGINT | SIGQUIT | SIGKILL | SIGTERM,
     }
 }

@@ -5,7 +5,7 @@
 //! | SIGINT (^C), SIGTERM | unmounts | unmounts |
 //! | SIGHUP | unmounts, since the terminal was closed | reopens the log file |
 //!
-//! A second signal during unmounting ends the process at once.
+//! A second signal during unmounting ends the process without waiting for the programs that use the mount.
 
 use std::io;
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::client::ClientError;
+use crate::fs::appending::refusals::Loss;
 use crate::fs::appending::topics::refused;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -29,8 +30,7 @@ pub fn chosen_config(configs: &TopicConfigs) -> ChosenConfig {
 }
 
 impl Fs {
-    /// Opens a partition for appending, if that wasn't done before. If the cluster doesn't answer, that is reported like a
-    /// refused record.
+    /// Opens a partition for appending, if that wasn't done before.
     pub(super) fn producer(
         &self,
         cluster: &RemoteCluster,
@@ -39,11 +39,7 @@ impl Fs {
     ) -> Result<Arc<PartitionProducer>, FsError> {
         let path = partition.origin.path();
         let chosen = chosen_config(&self.configs_of(&key.topic));
-        let opened = cluster.producer(&partition.name, path, chosen);
-        opened.map_err(|error| {
-            self.appending.report_refused(path, &error.to_string());
-            WriteError::from(error).into()
-        })
+        Ok(cluster.producer(&partition.name, path, chosen).map_err(WriteError::from)?)
     }
 
     /// Creates a topic if `parent` is the root, and waits until the mount shows it.
@@ -73,7 +69,7 @@ impl Fs {
         if error.code().is_some_and(|code| code.0 == TOPIC_ALREADY_EXISTS) {
             return FsError::Exists;
         }
-        self.appending.report_refused(Path::new(&self.source.spec), &error.to_string());
+        self.appending.report_refused(Path::new(&self.source.spec), &error.to_string(), Loss::Nothing);
         WriteError::from(AppendError::Cluster(error.clone())).into()
     }
 }

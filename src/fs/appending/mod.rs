@@ -13,19 +13,19 @@
 //! | write | [`Fs::write`]; with `O_SYNC` or `O_DSYNC` [`Fs::sync_written`] after it |
 //! | fsync | [`Fs::fsync`] |
 //! | fsyncdir | [`Fs::fsync_directory`] |
-//! | flush | [`Fs::flush`]: it comes at each close of a descriptor, also of one that a child process had, so it ends no record |
+//! | flush | `Fs::close_descriptor`: it comes at each close of a descriptor, also of one that a child process had, so it ends no record |
 //! | release | [`Fs::release`]: comes once, a moment after the last close |
 
 pub(in crate::fs) mod cleaner;
+mod closing;
 mod cluster;
 pub mod due;
+mod refusals;
 pub mod topics;
 
 pub use cluster::chosen_config;
 
-use std::collections::VecDeque;
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
@@ -35,8 +35,9 @@ use parking_lot::Mutex;
 
 use crate::format::names;
 use crate::fs::appending::cleaner::Cleaner;
+use crate::fs::appending::closing::{Progress, SkippedInput};
+use crate::fs::appending::refusals::{Fingerprint, Loss, Refusals};
 use crate::fs::error::FsError;
-use crate::fs::metrics::topics::TopicCounts;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{Item, Node, PartitionKey};
 use crate::fs::open_files::handles::{Content, Handle};
@@ -48,21 +49,15 @@ use crate::log::append::remote::RemoteCluster;
 use crate::log::append::sink::Sink;
 use crate::log::cluster::Cluster;
 use crate::log::counter::Counter;
-use crate::log::problem::{Kind, Problem};
+use crate::log::problem::Problem;
 use crate::units::TopicPartition;
 use crate::view::lines::LineFormat;
-use crate::view::lines::writer::{LineWriter, WriteError};
+use crate::view::lines::writer::{LineWriter, WriteError, Written};
 
-/// How many refused lines `.topicfs/problems` shows.
-const KEPT_REFUSALS: usize = 100;
 /// How often `flush.ms` is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often checkpoint files are written. Brokers use the same interval.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-
-/// How long an fsync waits for a file that was closed just before, whose last record is appended a moment after the
-/// close.
-const MAX_CLOSE_WAIT: Duration = Duration::from_secs(2);
 
 /// The state of a mount with `--rw`.
 #[derive(Debug, Default)]
@@ -75,13 +70,15 @@ pub(super) struct Appending {
 /// The data directories, or the live cluster, that a mount appends to.
 #[derive(Debug)]
 pub struct Writing {
-    /// Files that had an unfinished record when one of their descriptors was closed.
-    closing: Mutex<Vec<Arc<AppendFile>>>,
+    /// The open files that were written to, with the paths of their partitions.
+    written: Mutex<Vec<(Arc<AppendFile>, PathBuf)>>,
     /// Empty if the source is a live cluster.
     pub(in crate::fs) directories: Vec<Arc<OwnedDirectory>>,
     cluster: Option<RemoteCluster>,
-    refused: Mutex<VecDeque<Problem>>,
+    refusals: Refusals,
     upkeep: Mutex<Option<(Sender<()>, JoinHandle<()>)>>,
+    /// Whether the logs were closed in order. A signal may ask for that while another thread is closing them.
+    is_closed: Mutex<bool>,
     pub(in crate::fs) cleaner: Cleaner,
 }
 
@@ -92,8 +89,8 @@ pub struct AppendFile {
     format: LineFormat,
     /// Created by the first write, so that opening the file is cheap and never fails.
     writer: Mutex<Option<LineWriter>>,
-    /// Whether a descriptor was closed since the last write. It may have been the last one.
-    is_closing: AtomicBool,
+    /// If both are locked, this is locked after `writer`.
+    progress: Mutex<Progress>,
 }
 
 impl Appending {
@@ -102,46 +99,57 @@ impl Appending {
         self.writing.get()
     }
 
-    /// Appends the unfinished line of a handle after the last close. An error can only be logged, since no program
-    /// waits for the answer.
-    pub(in crate::fs) fn finish(&self, file: &AppendFile, counts: &TopicCounts) {
-        if let Some(mut writer) = file.writer.lock().take() {
-            let before = writer.records();
-            if let Err(error) = writer.end_record(now()) {
-                self.report_refusal(&writer, &error);
-            }
-            writer.drop_unfinished();
-            counts.appended_records.add(writer.records() - before);
-        }
-        file.is_closing.store(false, Ordering::Release);
-    }
-
     /// Returns the most recently refused lines.
     pub(in crate::fs) fn refused_lines(&self) -> Vec<Problem> {
-        self.writing().map(|writing| writing.refused.lock().iter().cloned().collect()).unwrap_or_default()
+        self.writing().map(|writing| writing.refusals.problems()).unwrap_or_default()
     }
 
     /// Reports in the mount's log and in `.topicfs/problems` why a record isn't appended.
-    fn report_refusal(&self, writer: &LineWriter, error: &WriteError) {
+    fn report_refusal(&self, writer: &LineWriter, error: &WriteError, loss: Loss) {
         let text = match writer.records() {
             0 => error.to_string(),
             records => format!("{error}. Of the same file, {records} records before it were appended"),
         };
-        self.report_refused(writer.sink().path(), &text);
+        self.report_refused(writer.sink().path(), &text, loss);
     }
 
-    fn report_refused(&self, partition: &Path, text: &str) {
+    fn report_refused(&self, partition: &Path, text: &str, loss: Loss) {
         tracing::warn!(partition = %partition.display(), "not appended: {text}");
         self.refusals.add(1);
         if let Some(writing) = self.writing() {
-            writing.remember_refusal(partition, text);
+            writing.refusals.add(partition, text, loss);
         }
+    }
+
+    /// Notes the result of writing `bytes` to a file.
+    fn note_write(&self, file: &AppendFile, writer: &LineWriter, bytes: &[u8], written: &Written) {
+        let (taken, left) = bytes.split_at(written.bytes.min(bytes.len()));
+        if let Some(writing) = self.writing() {
+            writing.refusals.note_stored(writer.sink().path(), taken);
+        }
+        let mut progress = file.progress.lock();
+        let was_begun = std::mem::replace(&mut progress.has_unfinished, writer.has_unfinished());
+        progress.closed = None;
+        progress.skipped.take_if(|skipped| skipped.line.begins(bytes));
+        let Some(error) = &written.refused else { return };
+        let line = Fingerprint::of(file.format, left);
+        if was_begun || !taken.is_empty() {
+            let skipped = SkippedInput { line, cause: error.to_string(), has_failed: taken.is_empty() };
+            progress.skipped.get_or_insert(skipped);
+        }
+        drop(progress);
+        let may_pass_later = matches!(error, WriteError::Append(_)) && !left.is_empty();
+        self.report_refusal(
+            writer,
+            error,
+            if may_pass_later { Loss::UntilRepeated(line) } else { Loss::Final },
+        );
     }
 }
 
 impl AppendFile {
-    pub(in crate::fs) const fn new(key: PartitionKey, format: LineFormat) -> Self {
-        Self { key, format, writer: Mutex::new(None), is_closing: AtomicBool::new(false) }
+    pub(in crate::fs) fn new(key: PartitionKey, format: LineFormat) -> Self {
+        Self { key, format, writer: Mutex::new(None), progress: Mutex::default() }
     }
 }
 
@@ -167,18 +175,20 @@ impl Writing {
         }
         let upkeep = thread.ok().map(|thread| (stop, thread));
         let cleaner = Cleaner::start(directories.clone(), options, cluster);
-        let (closing, refused) = (Mutex::default(), Mutex::default());
-        Self { closing, directories, cluster: None, refused, upkeep: Mutex::new(upkeep), cleaner }
+        let (written, refusals) = (Mutex::default(), Refusals::default());
+        let (upkeep, is_closed) = (Mutex::new(upkeep), Mutex::default());
+        Self { written, directories, cluster: None, refusals, upkeep, is_closed, cleaner }
     }
 
     /// Appends to a live cluster from now on. Its brokers look after the logs, so no thread is needed.
     fn to_cluster(cluster: RemoteCluster) -> Self {
         Self {
-            closing: Mutex::default(),
+            written: Mutex::default(),
             directories: Vec::new(),
             cluster: Some(cluster),
-            refused: Mutex::default(),
+            refusals: Refusals::default(),
             upkeep: Mutex::default(),
+            is_closed: Mutex::default(),
             cleaner: Cleaner::idle(),
         }
     }
@@ -189,37 +199,10 @@ impl Writing {
         self.directories.iter().find(|directory| directory.path() == parent)
     }
 
-    /// Waits until files of this partition that were just closed have appended their last records.
-    fn wait_for_closing(&self, key: &PartitionKey) {
-        let begun = Instant::now();
-        loop {
-            let mut closing = self.closing.lock();
-            closing.retain(|file| file.is_closing.load(Ordering::Acquire));
-            let is_awaited = closing.iter().any(|file| file.key == *key);
-            if is_awaited && begun.elapsed() >= MAX_CLOSE_WAIT {
-                // These files stay open through other descriptors, such as those of a shell.
-                closing.retain(|file| file.key != *key);
-            }
-            if !is_awaited || begun.elapsed() >= MAX_CLOSE_WAIT {
-                return;
-            }
-            drop(closing);
-            std::thread::sleep(Duration::from_millis(1));
-        }
-    }
-
     /// Returns the partitions of a topic, or of all topics, that are open for appending.
     fn appenders(&self, topic: Option<&str>) -> Vec<Arc<Appender>> {
         let all = self.directories.iter().flat_map(|directory| directory.appenders());
         all.filter(|appender| topic.is_none_or(|topic| appender.name().topic == topic)).collect()
-    }
-
-    fn remember_refusal(&self, partition: &Path, text: &str) {
-        let mut refused = self.refused.lock();
-        if refused.len() == KEPT_REFUSALS {
-            refused.pop_front();
-        }
-        refused.push_back(Problem::of_file(partition, Kind::Refused, text.to_owned()));
     }
 
     /// Closes all logs, and marks the data directories as cleanly stopped. Waits for records that are on their way to a
@@ -228,6 +211,10 @@ impl Writing {
     /// # Errors
     /// The first error. All other directories are closed nevertheless.
     fn close(&self) -> Result<(), AppendError> {
+        let mut is_closed = self.is_closed.lock();
+        if *is_closed {
+            return Ok(());
+        }
         self.cleaner.stop();
         if let Some(cluster) = &self.cluster {
             cluster.close();
@@ -238,6 +225,7 @@ impl Writing {
         }
         // Collected first, so that an error doesn't keep the other directories open.
         let closed: Vec<_> = self.directories.iter().map(|directory| directory.close()).collect();
+        *is_closed = closed.iter().all(Result::is_ok);
         closed.into_iter().collect()
     }
 }
@@ -283,7 +271,17 @@ impl Fs {
     /// # Errors
     /// If some of it could not be written. The logs are recovered when they are next opened for writing.
     pub fn stop_writing(&self) -> Result<(), AppendError> {
-        self.appending.writing().map_or(Ok(()), Writing::close)
+        self.finish_closed_files();
+        self.stop_writing_while_open()
+    }
+
+    /// Like [`Self::stop_writing`], while programs still have files open. Their unfinished records are lost.
+    pub(crate) fn stop_writing_while_open(&self) -> Result<(), AppendError> {
+        self.give_up_open_files();
+        let closed = self.appending.writing().map_or(Ok(()), Writing::close);
+        // A program may have begun a record while the logs were being closed.
+        self.give_up_open_files();
+        closed
     }
 
     /// Writes to an append file. Returns the number of bytes taken: all, or those before a refused line. Every complete
@@ -299,9 +297,8 @@ impl Fs {
         let mut writer = file.writer.lock();
         let writer = match &mut *writer {
             Some(writer) => writer,
-            none => none.insert(LineWriter::new(file.format, self.sink(&file.key)?)),
+            none => none.insert(self.new_writer(file, bytes)?),
         };
-        file.is_closing.store(false, Ordering::Release);
         let before = writer.records();
         let written = writer.write(bytes, now());
         counts.appended_records.add(writer.records() - before);
@@ -309,13 +306,24 @@ impl Fs {
         for warning in writer.take_warnings() {
             tracing::warn!(partition = %writer.sink().path().display(), "{warning}");
         }
-        if let Some(error) = written.refused {
-            self.appending.report_refusal(writer, &error);
-            if written.bytes == 0 {
-                return Err(error.into());
-            }
+        self.appending.note_write(file, writer, bytes, &written);
+        match written.refused {
+            Some(error) if written.bytes == 0 => Err(error.into()),
+            _ => Ok(written.bytes),
         }
-        Ok(written.bytes)
+    }
+
+    /// Makes the writer of a file, for its first write of `bytes`.
+    fn new_writer(&self, file: &Arc<AppendFile>, bytes: &[u8]) -> Result<LineWriter, FsError> {
+        let writing = self.appending.writing().ok_or(FsError::ReadOnly)?;
+        let sink = self.sink(&file.key).inspect_err(|error| {
+            let path = self.view(&file.key).map(|view| view.partition.origin.path().to_owned());
+            let path = path.unwrap_or_else(|_| Path::new(&*file.key.topic).join(&*file.key.label));
+            let loss = Loss::UntilRepeated(Fingerprint::of(file.format, bytes));
+            self.appending.report_refused(&path, &error.to_string(), loss);
+        })?;
+        writing.written.lock().push((file.clone(), sink.path().to_owned()));
+        Ok(LineWriter::new(file.format, sink))
     }
 
     /// Makes the complete lines durable that were written to the file's partition. An unfinished line stays unfinished,
@@ -331,70 +339,6 @@ impl Fs {
             None => self.opened_appender(&file.key)?.map(Sink::Log),
         };
         Ok(sink.map_or(Ok(()), |sink| sink.flush()).map_err(WriteError::from)?)
-    }
-
-    /// Makes everything durable that was written to the file's partition, through any descriptor. An unfinished line of
-    /// this handle becomes a record. Unfinished lines of other handles stay as they are, since ending them here would
-    /// cut a record in two.
-    ///
-    /// # Errors
-    /// If the unfinished line is refused, or if the log can't be synced.
-    pub fn fsync(&self, handle: u64) -> Result<(), FsError> {
-        let open = self.open_files.handles.get(handle)?;
-        let Content::Append(file) = &open.content else { return Ok(()) };
-        if let Some(writer) = &mut *file.writer.lock() {
-            let before = writer.records();
-            let ended = writer.end_record(now());
-            open.counts.appended_records.add(writer.records() - before);
-            if let Err(error) = ended {
-                self.appending.report_refusal(writer, &error);
-                return Err(error.into());
-            }
-        }
-        file.is_closing.store(false, Ordering::Release);
-        if let Some(writing) = self.appending.writing() {
-            writing.wait_for_closing(&file.key);
-        }
-        self.sync_written(handle)
-    }
-
-    /// Makes everything durable that was written below a directory of the mount, and checks that this process still
-    /// holds the locks of the data directories.
-    ///
-    /// # Errors
-    /// The first error.
-    pub fn fsync_directory(&self, ino: u64) -> Result<(), FsError> {
-        let Some(writing) = self.appending.writing() else { return Ok(()) };
-        let node = self.names.inodes.get(ino)?;
-        // Collected first, so that an error doesn't keep the other logs from being flushed.
-        let appenders = writing.appenders(node.topic().map(|topic| &**topic));
-        let flushed: Vec<_> = appenders.iter().map(|appender| appender.flush()).collect();
-        flushed.into_iter().collect::<Result<(), _>>().map_err(WriteError::from)?;
-        match writing.directories.iter().find_map(|directory| directory.lock().lost()) {
-            Some(path) => Err(WriteError::from(AppendError::LockLost { path: path.to_owned() }).into()),
-            None => Ok(()),
-        }
-    }
-
-    /// Notes that a descriptor of the handle was closed, perhaps the last one.
-    pub fn flush(&self, handle: u64) {
-        let Ok(handle) = self.open_files.handles.get(handle) else { return };
-        let (Content::Append(file), Some(writing)) = (&handle.content, self.appending.writing()) else {
-            return;
-        };
-        let writer = match &writing.cluster {
-            None => file.writer.lock(),
-            // A write may wait for a broker. Closing the file must not wait for it.
-            Some(_) => match file.writer.try_lock() {
-                Some(writer) => writer,
-                None => return,
-            },
-        };
-        let has_unfinished = writer.as_ref().is_some_and(LineWriter::has_unfinished);
-        drop(writer);
-        if has_unfinished && !file.is_closing.swap(true, Ordering::AcqRel) {
-            writing.closing.lock().push(file.clone());
-        }
     }
 
     /// Whether `ino` is an append file.

@@ -139,7 +139,12 @@ pub struct PendingWrite<'a> {
     first_end: LineEnd,
 }
 
-impl PendingWrite<'_> {
+impl<'a> PendingWrite<'a> {
+    /// Returns the bytes of this write after the lines up to `done`.
+    pub(super) fn after(&self, done: LineEnd) -> &'a [u8] {
+        self.bytes.get(done.0..).unwrap_or_default()
+    }
+
     /// Returns the complete lines, in order.
     pub fn lines(&self) -> Lines<'_> {
         let LineAssembler { format, rest, kept, .. } = &*self.assembler;
@@ -159,7 +164,7 @@ impl PendingWrite<'_> {
     /// Returns the length that the unfinished line will have after [`Self::commit`] of `done`. Returns 0 if a
     /// complete line follows `done`.
     pub fn rest_after(&self, done: LineEnd) -> usize {
-        let behind = self.bytes.get(done.0..).unwrap_or_default();
+        let behind = self.after(done);
         let terminator = self.assembler.format.terminator();
         if terminator.is_some_and(|terminator| memchr::memchr(terminator, behind).is_some()) {
             return 0;

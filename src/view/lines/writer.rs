@@ -132,8 +132,12 @@ impl LineWriter {
             false => (LineEnd::NONE, None),
         };
         let rest = pending.rest_after(done);
-        if refused.is_none() && rest > 0 && rest <= max_bytes {
+        if refused.is_none() && (1..=max_bytes).contains(&rest) {
             refused = self.to.reserve(format, rest, &mut self.reserved).err();
+        }
+        if refused.is_none() && rest > max_bytes {
+            let line = pending.after(done);
+            refused = Some(WriteError::of_line(line, LineError::TooLong { len: rest, most: max_bytes }));
         }
         let taken = if refused.is_some() { Ok(pending.commit_lines(done)) } else { pending.commit(done) };
         let taken = taken.unwrap_or_else(|error| {
@@ -177,6 +181,22 @@ impl LineWriter {
         Ok(())
     }
 
+    /// Checks whether [`Self::end_record`] would refuse the unfinished record, as far as that is known without appending it.
+    pub(crate) fn check_unfinished(&self) -> Result<(), WriteError> {
+        let (format, rest) = (self.assembler.format(), self.assembler.rest());
+        // Other formats are checked while they are written.
+        if !matches!(format, LineFormat::Tsv | LineFormat::Jsonl) || input::is_blank(format, rest) {
+            return Ok(());
+        }
+        let record = parse(format, rest).map_err(|error| WriteError::of_line(rest, error))?;
+        let len: usize = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len()).sum();
+        let limit = self.to.sink.max_batch_bytes();
+        if len > BatchBuilder::longest_value(limit) {
+            return Err(AppendError::TooLarge { limit }.into());
+        }
+        Ok(self.to.sink.reserve(self.reserved, self.reserved, record.key.is_some())?)
+    }
+
     /// Drops the unfinished record, and releases its disk space.
     pub fn drop_unfinished(&mut self) {
         self.assembler.take_rest();
@@ -198,22 +218,26 @@ impl Target {
         let mut appending = sink.begin(now);
         appending.use_reserved(std::mem::take(reserved));
         let (mut done, mut before, mut refused) = (LineEnd::NONE, LineEnd::NONE, None);
+        let mut pushed = 0;
         for line in pending.lines() {
             let known = appending.appended();
-            let pushed = self.push(format, line.bytes, &mut appending, now);
+            let records = self.push(format, line.bytes, &mut appending, now);
             // The line didn't fit into the batch, so the batch was appended with all lines before it.
             if appending.appended() > known {
                 done = before;
             }
-            if let Err(error) = pushed {
-                refused = Some(error);
-                break;
+            match records {
+                Ok(records) => pushed += records,
+                Err(error) => {
+                    refused = Some(error);
+                    break;
+                }
             }
             before = line.end;
         }
-        let known = appending.appended();
         let (in_log, finished) = appending.finish();
-        if in_log > known || finished.is_ok() {
+        // A batch that can't be appended is dropped, also when a line is added. Then finishing succeeds without it.
+        if in_log == pushed {
             done = before;
         }
         self.records += in_log;
@@ -237,26 +261,26 @@ impl Target {
         Ok(finished?)
     }
 
-    /// Reads a line, and adds its record to the batch. Skips a blank line.
+    /// Reads a line, and adds its record to the batch. Returns the number of records, which is 0 for a blank line.
     fn push(
         &mut self,
         format: LineFormat,
         line: &[u8],
         to: &mut SinkAppending<'_>,
         now: Timestamp,
-    ) -> Result<(), WriteError> {
+    ) -> Result<u64, WriteError> {
         let of_line = |error| WriteError::of_line(line, error);
         if !self.is_encoding_checked {
             input::check_first(format, line).map_err(of_line)?;
         }
         if input::is_blank(format, line) {
-            return Ok(());
+            return Ok(0);
         }
         let record = parse(format, line).map_err(of_line)?;
         to.push(&record.as_new(&record.headers(), now))?;
         self.is_encoding_checked = true;
         self.check_for_mistakes(format, &record);
-        Ok(())
+        Ok(1)
     }
 
     /// Adds warnings about probable mistakes in a record.
@@ -293,6 +317,24 @@ impl WriteError {
         /// The number of bytes that are shown.
         const SHOWN: usize = 40;
         Self::Line { line: line.get(..SHOWN).unwrap_or(line).to_vec(), error }
+    }
+
+    /// Whether an unfinished line with this error stays invalid, whatever is written after it.
+    pub(crate) fn is_final(&self, format: LineFormat) -> bool {
+        /// The length of `\377`.
+        const LONGEST_ESCAPE: usize = 4;
+        match self {
+            Self::Line { error: LineError::ColumnCount { got, .. }, .. } => *got > 4,
+            Self::Line { error: LineError::UnknownEscape { got, .. }, .. } => got.len() >= LONGEST_ESCAPE,
+            Self::Line {
+                error: LineError::Syntax { .. } | LineError::NotUtf8 { .. } | LineError::CutEscape { .. },
+                ..
+            } => false,
+            // Two more columns would make another one the key.
+            Self::Append(AppendError::NoKey) => format == LineFormat::Jsonl,
+            Self::Line { .. } | Self::Append(AppendError::TooLarge { .. }) => true,
+            Self::Append(_) => false,
+        }
     }
 
     /// Returns the error if the record is too long.
