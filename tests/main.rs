@@ -21,6 +21,7 @@ mod append_kill;
 mod append_lock;
 mod append_losses;
 mod append_mount;
+mod broker_epoch;
 mod brokers;
 mod by_key;
 mod cases;

@@ -171,6 +171,7 @@ fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
 
 /// Mounts, reports that, and serves until the mount ends.
 fn serve(job: MountJob, reporter: Reporter) -> anyhow::Result<ExitCode> {
+    let _closing = own::ClosingAtExit;
     sys::on_closed_pipe(ClosedPipe::Fails);
     match start(job, &reporter) {
         Ok((mounted, fs)) => {
@@ -202,6 +203,7 @@ fn stop_while_open(fs: &Arc<Fs>) {
     let (closing, (sender, closed)) = (fs.clone(), mpsc::channel());
     std::thread::spawn(move || sender.send(closing.stop_writing_while_open()));
     if !closed.recv_timeout(TIMEOUT).is_ok_and(|closed| is_all_stored(fs, closed)) {
+        own::close_all();
         std::process::exit(COULD_NOT_RUN.into());
     }
 }
@@ -230,9 +232,12 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     let logs = start_logging(log, reporter)?;
     let serving = Arc::new(OnceLock::new());
     let served = serving.clone();
-    let signals = Signals::take_with(hangup, move || served.get().into_iter().for_each(stop_while_open))?;
+    let signals = Signals::take_with(hangup, move || {
+        served.get().into_iter().for_each(stop_while_open);
+        own::close_all();
+    })?;
     let has_directories = config.mount.append && own::live_cluster(&source, &config)?.is_none();
-    let owned = if has_directories { own::lock_and_recover(&source, &config)? } else { Vec::new() };
+    let owned = if has_directories { own::lock_for_mount(&source, &config)? } else { Vec::new() };
     for directory in &owned {
         own::warn_about_cluster(directory);
     }

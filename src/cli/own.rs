@@ -2,7 +2,7 @@
 //! live cluster, which has no directories.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::fs::appending::topics::cluster_of;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::log::append::closing::close_before_exit;
 use crate::log::append::lock::DirectoryLock;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::recovery::{Plan, RecoveryError};
@@ -23,8 +24,11 @@ use crate::log::files::disk::SystemDisk;
 use crate::log::source;
 use crate::log::source::cluster::settings_of;
 use crate::log::upkeep::destination;
-use crate::mount::sys::{self, ClosedPipe};
+use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::units::TopicPartition;
+
+/// How long closing logs may take: longer than a disk needs to write its cache.
+const CLOSING_TIME: Duration = Duration::from_secs(60);
 
 /// The configs of the topics in a SOURCE: the user's options take precedence over the cluster's metadata.
 pub(super) struct Configs<'a> {
@@ -63,13 +67,43 @@ pub(super) fn live_cluster(source: &str, config: &Config) -> anyhow::Result<Opti
     }
 }
 
-/// Locks the data directories of a SOURCE, and recovers them after an unclean shutdown. Recovery may only cut
+/// Closes all data directories that are still open. The process must end next. It does so even if a disk doesn't answer.
+pub(super) fn close_all() {
+    let (running, ended) = mpsc::channel::<()>();
+    let close = move || {
+        close_before_exit();
+        drop(running);
+    };
+    if std::thread::Builder::new().spawn(close).is_ok() {
+        let _ = ended.recv_timeout(CLOSING_TIME);
+    }
+}
+
+/// Calls [`close_all`] when it is dropped. The threads of a mount may still hold the directories after an error or a panic.
+pub(super) struct ClosingAtExit;
+
+impl Drop for ClosingAtExit {
+    fn drop(&mut self) {
+        close_all();
+    }
+}
+
+/// Locks the data directories of a SOURCE like [`lock`], and recovers them after an unclean shutdown. Recovery may only cut
 /// torn and zero tails here.
 ///
 /// # Errors
 /// If another process has locked a directory, or recovery would cut more than such tails.
 pub(super) fn lock_and_recover(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
-    let owned = lock(source, config)?;
+    close_on_signals()?;
+    lock_for_mount(source, config)
+}
+
+/// Like [`lock_and_recover`], for a mount, which handles signals itself.
+///
+/// # Errors
+/// If another process has locked a directory, or recovery would cut more than torn and zero tails.
+pub(super) fn lock_for_mount(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
+    let owned = open_all(source, config)?;
     let configs = Configs::new(source, config);
     for directory in owned.iter().filter(|directory| !directory.is_sound()) {
         let mut refused = Vec::new();
@@ -89,11 +123,29 @@ pub(super) fn lock_and_recover(source: &str, config: &Config) -> anyhow::Result<
     Ok(owned)
 }
 
-/// Locks the data directories of a SOURCE.
+/// Locks the data directories of a SOURCE. From now on, a signal closes them before it ends the process. Call this before the
+/// process has other threads, since they would receive the signal.
 ///
 /// # Errors
 /// If another process has locked a directory.
 pub(super) fn lock(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
+    close_on_signals()?;
+    open_all(source, config)
+}
+
+fn close_on_signals() -> anyhow::Result<()> {
+    let signals = SignalSet::block(&sys::ending_signals()).context("blocking signals")?;
+    let close = move || {
+        if let Some(signal) = signals.wait(None) {
+            close_all();
+            sys::end_by(signal);
+        }
+    };
+    std::thread::Builder::new().name("signals".to_owned()).spawn(close).context("starting a thread")?;
+    Ok(())
+}
+
+fn open_all(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
     let limits = config.options.of_source().limits;
     let directories = source::data_directories(source)?;
     let open = |path: &PathBuf| OwnedDirectory::open(path, Arc::new(SystemDisk), limits);
@@ -102,13 +154,11 @@ pub(super) fn lock(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDir
 
 /// Waits until the process of an unmounted file system has closed its logs. Then a broker may start.
 pub(super) fn wait_until_closed(source: &str) {
-    /// Longer than a disk needs to write its cache.
-    const TIMEOUT: Duration = Duration::from_secs(60);
     const CHECK_INTERVAL: Duration = Duration::from_millis(5);
     let begun = Instant::now();
     for directory in source::data_directories(source).unwrap_or_default() {
         while DirectoryLock::is_taken(&directory) {
-            if begun.elapsed() > TIMEOUT {
+            if begun.elapsed() > CLOSING_TIME {
                 eprintln!("topicfs: {}: logs are still being closed", directory.display());
                 return;
             }

@@ -2,7 +2,7 @@
 //!
 //! | signal | in the foreground | in the background |
 //! |---|---|---|
-//! | SIGINT (^C), SIGTERM | unmounts | unmounts |
+//! | SIGINT (^C), SIGTERM, and others that would end the process | unmounts | unmounts |
 //! | SIGHUP | unmounts, since the terminal was closed | reopens the log file |
 //!
 //! A second signal during unmounting ends the process without waiting for the programs that use the mount.
@@ -59,7 +59,7 @@ impl Signals {
             // A mount in the background has no terminal, so nobody else sends this signal.
             sys::stop_ignoring(libc::SIGHUP);
         }
-        let signals = SignalSet::block(&[libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
+        let signals = SignalSet::block(&sys::ending_signals())?;
         let mounted = Arc::new(Mutex::new(None));
         let shared = Arc::clone(&mounted);
         let body = move || {

@@ -136,6 +136,25 @@ pub fn unmount(path: &Path, detach: bool) -> io::Result<()> {
     check(unsafe { libc::umount2(path.as_ptr(), detach | libc::UMOUNT_NOFOLLOW) })
 }
 
+/// The signals that other programs send, and that end a process unless it handles them.
+pub(crate) fn ending_signals() -> Vec<i32> {
+    use libc::{SIGABRT, SIGALRM, SIGHUP, SIGINT, SIGIO, SIGPWR, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+    let usual = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGABRT, SIGALRM, SIGIO, SIGPWR, SIGUSR1, SIGUSR2];
+    let timers = [libc::SIGXCPU, libc::SIGVTALRM, libc::SIGPROF];
+    usual.into_iter().chain(timers).chain(libc::SIGRTMIN()..=libc::SIGRTMAX()).collect()
+}
+
+/// Ends the process by a signal that [`SignalSet::wait`] has returned, so that a shell sees why it ended.
+pub(crate) fn end_by(signal: i32) -> ! {
+    if let Ok(SignalSet(set)) = SignalSet::block(&[signal]) {
+        // SAFETY: `set` is initialised; a null old set is allowed.
+        unsafe { libc::pthread_sigmask(libc::SIG_UNBLOCK, &raw const set, std::ptr::null_mut()) };
+        // SAFETY: raise takes a number, and no handler is installed for these signals.
+        unsafe { libc::raise(signal) };
+    }
+    std::process::exit(128 + signal)
+}
+
 /// Signals that are received with [`SignalSet::wait`] instead of interrupting the process.
 #[derive(Clone, Copy)]
 pub struct SignalSet(libc::sigset_t);

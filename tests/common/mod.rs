@@ -32,6 +32,7 @@ pub mod recovering;
 pub mod retaining;
 pub mod salvaged;
 pub mod sample;
+pub mod script;
 pub mod shown;
 pub mod stopped_source;
 pub mod story;

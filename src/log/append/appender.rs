@@ -321,6 +321,25 @@ impl Appender {
         Ok(())
     }
 
+    /// Leaves a log that [`Self::close`] couldn't close in a state that is safe with a clean-shutdown mark. If the active segment
+    /// can't be completed and synced, its indexes are removed, so that the next start recovers it.
+    ///
+    /// # Errors
+    /// If an index can't be removed, or the directory can't be synced.
+    pub(super) fn abandon(&self) -> Result<(), LogError> {
+        let LogState { active, health, .. } = &mut *self.state.lock();
+        if matches!(health, Health::Closed | Health::Gone) || !active.is_in_place() {
+            return Ok(());
+        }
+        if *health == Health::Broken || active.close().and_then(|()| active.unsynced().sync()).is_err() {
+            *health = Health::Broken;
+            for file_type in [FileType::OffsetIndex, FileType::TimeIndex] {
+                disk::remove_if_there(&*self.disk, &path(&self.directory, active.base, file_type))?;
+            }
+        }
+        self.sync_names().map(|()| *health = Health::Closed)
+    }
+
     /// Appends the records in the builder as one batch.
     fn append_batch(&self, state: &mut LogState) -> Result<(), AppendError> {
         self.check(state)?;

@@ -4,6 +4,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`owned`] | a data directory that we have locked: open, checkpoint, close |
+//! | `closing` | closes data directories however the process ends, and keeps the broker's epoch |
 //! | [`lock`] | the lock on a data directory, which brokers respect |
 //! | `guarded` | a disk that refuses changes once the lock is lost |
 //! | [`written_down`] | the directory's offset checkpoints and its `.kafka_cleanshutdown` mark |
@@ -21,6 +22,7 @@
 
 pub(in crate::log) mod active;
 pub mod appender;
+pub(crate) mod closing;
 pub mod config;
 pub(in crate::log) mod cut_bytes;
 mod guarded;

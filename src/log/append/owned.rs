@@ -1,10 +1,9 @@
 //! A data directory that we have locked, and may write to. Opening, using and closing it changes the same files as a broker's start,
 //! run and stop.
 
-use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -14,51 +13,33 @@ use crate::format::names;
 use crate::log::LogError;
 use crate::log::append::active::ActiveSegment;
 use crate::log::append::appender::{AppendError, Appender, OpenedLog};
+use crate::log::append::closing::OpenDirectory;
 use crate::log::append::config::LogConfig;
-use crate::log::append::guarded::GuardedDisk;
 use crate::log::append::lock::{DirectoryLock, LockError};
 use crate::log::append::recovery::files::{read_epochs, segments_of};
 use crate::log::append::recovery::{CutKind, Plan, RecoveryError, RecoveryInput};
 use crate::log::append::replay::state_at;
 use crate::log::append::resume::resume;
-use crate::log::append::written_down::{self, CheckpointFileError, Checkpoints, UNKNOWN_EPOCH};
+use crate::log::append::written_down::{self, CheckpointFileError, Checkpoints};
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::Producers;
 use crate::log::files::disk::{self, Disk};
-use crate::log::upkeep::removal::{Due, SetAside};
+use crate::log::upkeep::removal::Due;
 use crate::log::upkeep::survey::Bounds;
 use crate::units::{Offset, TopicPartition};
 
 /// A data directory whose lock we hold.
 #[derive(Debug)]
 pub struct OwnedDirectory {
-    path: PathBuf,
-    disk: Arc<GuardedDisk>,
+    open: Arc<OpenDirectory>,
     lock: Arc<DirectoryLock>,
     limits: Limits,
-    /// Whether opening the directory removed its clean-shutdown mark. If nothing is changed, the mark is put back.
-    is_mark_taken: AtomicBool,
-    /// The broker epoch from the removed mark, or [`UNKNOWN_EPOCH`] once it must not be written again.
-    broker_epoch: AtomicI64,
-    state: Mutex<DirectoryState>,
     /// Locked while a partition's directory is being made.
     creation: Mutex<()>,
     /// Locked during retention and compaction of a partition.
     upkeep: Mutex<()>,
     /// Asks retention and compaction to stop.
     stop_upkeep: AtomicBool,
-}
-
-#[derive(Debug)]
-struct DirectoryState {
-    checkpoints: Checkpoints,
-    appenders: HashMap<TopicPartition, Arc<Appender>>,
-    /// Whether no closed partition needs recovery.
-    is_sound: bool,
-    /// Partitions whose last compaction was interrupted. They are recovered before the next retention or compaction.
-    half_done: HashSet<TopicPartition>,
-    /// Files that were renamed to `.deleted` and will be removed.
-    set_aside: SetAside,
 }
 
 /// Why a data directory can't be written to.
@@ -105,30 +86,17 @@ impl OwnedDirectory {
     /// Locks a directory and removes its clean-shutdown mark. Call [`Self::recover`] for all partitions next if [`Self::is_sound`]
     /// says no.
     ///
-    /// If nothing is changed before the result is dropped, the mark is put back.
+    /// When the result is dropped, the mark is put back if nothing was changed, or if it has a broker epoch and no record was cut.
     ///
     /// # Errors
     /// If another process has the lock, or a checkpoint is malformed or can't be read.
     pub fn open(path: &Path, disk: Arc<dyn Disk>, limits: Limits) -> Result<Self, OwnError> {
         let lock = Arc::new(DirectoryLock::acquire(path)?);
         let checkpoints = Checkpoints::read_for_writing(path)?;
-        written_down::mark_unclean(&*disk, path)?;
-        let (is_mark_taken, broker_epoch) = (checkpoints.is_clean.into(), checkpoints.broker_epoch.into());
-        let state = DirectoryState {
-            is_sound: checkpoints.is_clean,
-            checkpoints,
-            appenders: HashMap::new(),
-            half_done: HashSet::new(),
-            set_aside: SetAside::default(),
-        };
         Ok(Self {
-            path: path.to_owned(),
-            disk: Arc::new(GuardedDisk::new(disk, lock.clone())),
+            open: OpenDirectory::open(path, disk, &lock, checkpoints)?,
             lock,
             limits,
-            is_mark_taken,
-            broker_epoch,
-            state: Mutex::new(state),
             creation: Mutex::new(()),
             upkeep: Mutex::new(()),
             stop_upkeep: AtomicBool::new(false),
@@ -137,7 +105,7 @@ impl OwnedDirectory {
 
     /// The path of the data directory.
     pub fn path(&self) -> &Path {
-        &self.path
+        &self.open.path
     }
 
     /// The lock on the data directory.
@@ -146,7 +114,7 @@ impl OwnedDirectory {
     }
 
     pub(in crate::log) fn disk(&self) -> &dyn Disk {
-        &*self.disk
+        &*self.open.disk
     }
 
     /// Limits for the memory that one batch may take.
@@ -156,21 +124,21 @@ impl OwnedDirectory {
 
     /// The offsets that are known of a partition: from the checkpoints, and from its appender if it is open.
     pub(in crate::log) fn bounds(&self, name: &TopicPartition) -> Bounds {
-        let state = self.state.lock();
+        let state = self.open.state.lock();
         let open = state.appenders.get(name).map(|appender| appender.open_log());
         Bounds { open, ..state.checkpoints.bounds(name) }
     }
 
-    /// Notes that a compaction of this partition was interrupted while it replaced segments. The directory then gets no clean-shutdown
-    /// mark, so that the next program that opens it recovers the partition.
+    /// Notes that a compaction of this partition was interrupted while it replaced segments. The next program that opens the
+    /// partition recovers it.
     pub(in crate::log) fn set_half_done(&self, name: &TopicPartition) {
         self.set_sound(false);
-        self.state.lock().half_done.insert(name.clone());
+        self.open.state.lock().half_done.insert(name.clone());
     }
 
     /// Whether [`Self::set_half_done`] was called for this partition.
     pub(in crate::log) fn is_half_done(&self, name: &TopicPartition) -> bool {
-        self.state.lock().half_done.contains(name)
+        self.open.state.lock().half_done.contains(name)
     }
 
     /// Locks the creation of partitions.
@@ -190,7 +158,7 @@ impl OwnedDirectory {
 
     /// Adds a file that was renamed to `.deleted` to the list of files to remove, after `delay`.
     pub(in crate::log) fn set_aside(&self, path: PathBuf, delay: Duration) {
-        self.state.lock().set_aside.add(path, delay);
+        self.open.state.lock().set_aside.add(path, delay);
     }
 
     /// Removes files that were renamed to `.deleted`: those that are due, or all.
@@ -198,9 +166,9 @@ impl OwnedDirectory {
     /// # Errors
     /// If a file can't be removed. It will be removed when the partition is opened again.
     pub fn remove_set_aside(&self, due: Due) -> Result<(), LogError> {
-        let paths = self.state.lock().set_aside.take(due);
+        let paths = self.open.state.lock().set_aside.take(due);
         // One failure doesn't stop the others.
-        let removed: Vec<_> = paths.iter().map(|path| disk::remove_if_there(&*self.disk, path)).collect();
+        let removed: Vec<_> = paths.iter().map(|path| disk::remove_if_there(self.disk(), path)).collect();
         removed.into_iter().collect()
     }
 
@@ -214,7 +182,7 @@ impl OwnedDirectory {
 
     /// Whether no partition needs recovery.
     pub fn is_sound(&self) -> bool {
-        self.state.lock().is_sound
+        self.open.state.lock().is_sound
     }
 
     /// Recovers one partition after an unclean stop. Returns the plan.
@@ -231,7 +199,7 @@ impl OwnedDirectory {
         index_interval_bytes: u64,
         quarantine: Option<&Path>,
     ) -> Result<Result<Plan, RecoveryError>, LogError> {
-        let checkpoints = self.state.lock().checkpoints.clone();
+        let checkpoints = self.open.state.lock().checkpoints.clone();
         let plan = Plan::new(
             directory,
             name,
@@ -241,7 +209,7 @@ impl OwnedDirectory {
             && (quarantine.is_some() || !plan.needs_quarantine())
         {
             self.carry_out(plan, quarantine)?;
-            let checkpoints = &mut self.state.lock().checkpoints;
+            let checkpoints = &mut self.open.state.lock().checkpoints;
             checkpoints.recovery_points.insert(name.clone(), plan.end);
             if let Some(high_watermark) = checkpoints.high_watermarks.get_mut(name) {
                 *high_watermark = plan.end.min(*high_watermark);
@@ -258,29 +226,31 @@ impl OwnedDirectory {
         &self,
         change: impl FnOnce(&mut Checkpoints),
     ) -> Result<(), LogError> {
-        let checkpoints = &mut self.state.lock().checkpoints;
+        let checkpoints = &mut self.open.state.lock().checkpoints;
         let before = checkpoints.clone();
         change(checkpoints);
-        let done = checkpoints.write_changes(&before, &*self.disk, &self.path);
+        let done = checkpoints.write_changes(&before, self.disk(), &self.open.path);
         if done.is_err() {
             *checkpoints = before;
         }
         done
     }
 
-    /// Sets whether no partition needs recovery. `false` also removes the broker epoch from the next clean-shutdown mark, since
-    /// recovery may cut records.
+    /// Sets whether no partition needs recovery.
     pub(in crate::log) fn set_sound(&self, is_sound: bool) {
-        if !is_sound {
-            self.forget_broker_epoch();
-        }
-        self.state.lock().is_sound = is_sound;
+        self.open.state.lock().is_sound = is_sound;
     }
 
-    /// Leaves the broker epoch out of the next clean-shutdown mark, because records were or may be cut from the end of a log. A
-    /// controller that finds the expected epoch there takes the replica for complete and may elect it as leader (KIP-966).
-    pub(in crate::log) fn forget_broker_epoch(&self) {
-        self.broker_epoch.store(UNKNOWN_EPOCH, Ordering::Relaxed);
+    /// Runs `cut`, which cuts records from the log in `partition`. The next clean-shutdown mark then has no broker epoch.
+    ///
+    /// # Errors
+    /// If `cut` fails.
+    pub(in crate::log) fn cutting(
+        &self,
+        partition: &Path,
+        cut: impl FnOnce() -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
+        self.open.cutting(partition, cut)
     }
 
     /// The input for the recovery of a partition that was closed in order.
@@ -289,7 +259,7 @@ impl OwnedDirectory {
         name: &TopicPartition,
         index_interval_bytes: u64,
     ) -> RecoveryInput {
-        let log_start = self.state.lock().checkpoints.log_starts.get(name).copied();
+        let log_start = self.open.state.lock().checkpoints.log_starts.get(name).copied();
         RecoveryInput {
             recovery_point: Offset(i64::MAX),
             log_start,
@@ -303,12 +273,12 @@ impl OwnedDirectory {
     /// # Errors
     /// If a file can't be read or written.
     pub fn recovered(&self) -> Result<(), LogError> {
-        let mut state = self.state.lock();
+        let mut state = self.open.state.lock();
         state.is_sound = true;
         for name in names::OFFSET_CHECKPOINTS {
-            disk::remove_if_there(&*self.disk, &disk::temporary(&self.path.join(name)))?;
+            disk::remove_if_there(self.disk(), &disk::temporary(&self.open.path.join(name)))?;
         }
-        state.checkpoints.write(&*self.disk, &self.path)
+        state.checkpoints.write(self.disk(), &self.open.path)
     }
 
     /// Opens a partition for appending, or returns its appender if it is open already.
@@ -321,12 +291,12 @@ impl OwnedDirectory {
         directory: &Path,
         config: &LogConfig,
     ) -> Result<Arc<Appender>, OpenError> {
-        let mut state = self.state.lock();
+        let mut state = self.open.state.lock();
         if let Some(appender) = state.appenders.get(name) {
             return Ok(appender.clone());
         }
         let opened = self.open_partition(name, directory, config, &state.checkpoints)?;
-        let (disk, lock) = (self.disk.clone(), self.lock.clone());
+        let (disk, lock) = (self.open.disk.clone(), self.lock.clone());
         let appender = Arc::new(Appender::new(name.clone(), disk, directory, lock, *config, opened));
         state.appenders.insert(name.clone(), appender.clone());
         Ok(appender)
@@ -334,12 +304,12 @@ impl OwnedDirectory {
 
     /// The partitions that are open for appending.
     pub fn appenders(&self) -> Vec<Arc<Appender>> {
-        self.state.lock().appenders.values().cloned().collect()
+        self.open.state.lock().appenders.values().cloned().collect()
     }
 
     /// Removes the appender of a partition that will be deleted. It refuses records from now on.
     pub(super) fn retire(&self, name: &TopicPartition) {
-        if let Some(appender) = self.state.lock().appenders.remove(name) {
+        if let Some(appender) = self.open.state.lock().appenders.remove(name) {
             appender.retire();
         }
     }
@@ -350,40 +320,16 @@ impl OwnedDirectory {
     /// # Errors
     /// If a file can't be read or written.
     pub fn checkpoint(&self) -> Result<(), LogError> {
-        let mut state = self.state.lock();
-        let DirectoryState { checkpoints, appenders, .. } = &mut *state;
-        for (name, appender) in appenders.iter() {
-            checkpoints.recovery_points.insert(name.clone(), appender.flushed());
-            checkpoints.high_watermarks.insert(name.clone(), appender.end());
-        }
-        if appenders.is_empty() {
-            return Ok(());
-        }
-        checkpoints.write(&*self.disk, &self.path)
+        self.open.checkpoint(&mut self.open.state.lock())
     }
 
-    /// Closes all partitions. Writes the clean-shutdown mark if that succeeded and no partition needs recovery. The lock is held until
-    /// `self` is dropped.
+    /// Closes all partitions. Writes the clean-shutdown mark if that succeeded and no partition needs recovery. A mark with a broker
+    /// epoch is also put back after a failure, unless records were cut. The lock is held until `self` is dropped.
     ///
     /// # Errors
     /// The first error of closing a partition or writing a checkpoint.
     pub fn close(&self) -> Result<(), AppendError> {
-        let appenders = self.appenders();
-        // One failure doesn't stop the others.
-        let closed: Vec<_> = appenders.iter().map(|appender| appender.close()).collect();
-        let checkpointed = self.checkpoint();
-        closed.into_iter().collect::<Result<(), _>>()?;
-        checkpointed?;
-        if self.is_sound() && self.lock.is_held() {
-            self.mark_clean(&*self.disk)?;
-        }
-        Ok(())
-    }
-
-    fn mark_clean(&self, disk: &dyn Disk) -> Result<(), LogError> {
-        written_down::mark_clean(disk, &self.path, self.broker_epoch.load(Ordering::Relaxed))?;
-        self.is_mark_taken.store(false, Ordering::Relaxed);
-        Ok(())
+        self.open.close()
     }
 
     /// Finds the end of a partition's log, and makes the repairs that lose nothing.
@@ -395,7 +341,7 @@ impl OwnedDirectory {
         checkpoints: &Checkpoints,
     ) -> Result<OpenedLog, OpenError> {
         // The partition's directory may be new and not durable yet. Without its name, all data below it would be lost.
-        disk::sync_directory(&*self.disk, &self.path)?;
+        disk::sync_directory(self.disk(), &self.open.path)?;
         let log_start = checkpoints.log_starts.get(name).copied();
         let mut input = RecoveryInput {
             recovery_point: Offset(i64::MAX),
@@ -409,7 +355,7 @@ impl OwnedDirectory {
         let Some(last) = segments.last() else {
             let builder = IndexBuilder::new(interval);
             let base = log_start.unwrap_or(Offset(0));
-            let active = ActiveSegment::create(&*self.disk, directory, base, builder)?;
+            let active = ActiveSegment::create(self.disk(), directory, base, builder)?;
             let epochs = read_epochs(directory);
             return Ok(OpenedLog { active, end: base, producers: Producers::default(), epochs });
         };
@@ -426,7 +372,7 @@ impl OwnedDirectory {
             cut: format!("{}: its end can't be found", last.path.display()),
         })?;
         let (producers, epochs) = state_at(directory, &segments, end, self.limits)?;
-        let active = ActiveSegment::open(&*self.disk, directory, segment_end)?;
+        let active = ActiveSegment::open(self.disk(), directory, segment_end)?;
         Ok(OpenedLog { active, end, producers, epochs })
     }
 
@@ -444,22 +390,23 @@ impl OwnedDirectory {
         Ok(self.carry_out(&plan, None)?)
     }
 
-    fn carry_out(&self, plan: &Plan, quarantine: Option<&Path>) -> Result<(), LogError> {
+    /// Carries a plan out, and first copies the bytes that it cuts to `quarantine`.
+    ///
+    /// # Errors
+    /// If a file can't be read or written.
+    pub(in crate::log) fn carry_out(&self, plan: &Plan, quarantine: Option<&Path>) -> Result<(), LogError> {
+        plan.save_cuts(self.disk(), quarantine)?;
         // Cutting zeros loses no records.
-        if plan.cuts.iter().any(|cut| cut.kind != CutKind::Zero) {
-            self.forget_broker_epoch();
+        if plan.cuts.iter().all(|cut| cut.kind == CutKind::Zero) {
+            return plan.apply(self.disk(), None);
         }
-        plan.apply(&*self.disk, quarantine)
+        self.cutting(&plan.directory, || plan.apply(self.disk(), None))
     }
 }
 
 impl Drop for OwnedDirectory {
-    /// If nothing was changed, restores the clean-shutdown mark. A broker then starts without checking the logs.
     fn drop(&mut self) {
-        let is_to_be_marked = self.is_mark_taken.load(Ordering::Relaxed) && !self.disk.is_used();
-        if is_to_be_marked && let Err(error) = self.mark_clean(&*self.disk) {
-            tracing::warn!(%error, "the mark of a clean stop could not be restored: the next program that opens the directory checks its logs");
-        }
+        self.open.leave();
     }
 }
 

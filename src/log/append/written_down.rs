@@ -12,7 +12,7 @@ use crate::log::{LogError, files};
 use crate::units::{Offset, TopicPartition};
 
 /// The broker epoch in a clean-shutdown mark that has none.
-pub(super) const UNKNOWN_EPOCH: i64 = -1;
+const UNKNOWN_EPOCH: i64 = -1;
 
 /// The largest checkpoint that is read. It has room for 200,000 partitions with the longest names.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
@@ -39,8 +39,6 @@ pub struct Checkpoints {
     pub cleaned: Offsets,
     /// Whether the directory has a clean-shutdown mark.
     pub is_clean: bool,
-    /// The broker epoch in that mark; [`UNKNOWN_EPOCH`] if it has none.
-    pub(super) broker_epoch: i64,
 }
 
 /// A checkpoint that is malformed or can't be read, so that a broker wouldn't start.
@@ -98,7 +96,6 @@ impl Checkpoints {
             log_starts: read(names::LOG_STARTS)?,
             cleaned: read(names::CLEANER_OFFSETS)?,
             is_clean: directory.join(names::CLEAN_SHUTDOWN).exists(),
-            broker_epoch: broker_epoch(directory),
         })
     }
 
@@ -110,7 +107,6 @@ impl Checkpoints {
             log_starts: checkpoints::read(&directory.join(names::LOG_STARTS)),
             cleaned: checkpoints::read(&directory.join(names::CLEANER_OFFSETS)),
             is_clean: directory.join(names::CLEAN_SHUTDOWN).exists(),
-            broker_epoch: broker_epoch(directory),
         }
     }
 
@@ -170,28 +166,22 @@ impl Checkpoints {
     }
 }
 
-/// The broker epoch in the mark of a clean stop; [`UNKNOWN_EPOCH`] without a mark or an epoch.
-fn broker_epoch(directory: &Path) -> i64 {
-    let bytes = files::read_small(&directory.join(names::CLEAN_SHUTDOWN), MAX_BYTES).unwrap_or_default();
-    serde_json::from_slice(&bytes).map_or(UNKNOWN_EPOCH, |mark: CleanShutdown| mark.broker_epoch)
+/// Whether the clean-shutdown mark has a broker epoch, or may have one because it can't be read.
+pub(super) fn may_have_broker_epoch(directory: &Path) -> bool {
+    let has_none = |bytes: Vec<u8>| {
+        let mark = serde_json::from_slice::<CleanShutdown>(&bytes);
+        bytes.is_empty() || mark.is_ok_and(|mark| mark.broker_epoch == UNKNOWN_EPOCH)
+    };
+    !files::read_small(&directory.join(names::CLEAN_SHUTDOWN), MAX_BYTES).is_ok_and(has_none)
 }
 
-/// Writes the clean-shutdown mark.
+/// Writes a clean-shutdown mark without a broker epoch.
 ///
 /// # Errors
 /// If the mark can't be written.
-pub(super) fn mark_clean(disk: &dyn Disk, directory: &Path, broker_epoch: i64) -> Result<(), LogError> {
-    let mark = format!(r#"{{"version":0,"brokerEpoch":{broker_epoch}}}"#);
+pub(super) fn mark_clean(disk: &dyn Disk, directory: &Path) -> Result<(), LogError> {
+    let mark = format!(r#"{{"version":0,"brokerEpoch":{UNKNOWN_EPOCH}}}"#);
     disk::replace(disk, &directory.join(names::CLEAN_SHUTDOWN), mark.as_bytes())?;
-    disk::sync_directory(disk, directory)
-}
-
-/// Removes the clean-shutdown mark. This comes before any other change, so that a crash can't leave the mark behind (KAFKA-10471).
-///
-/// # Errors
-/// If the mark can't be removed.
-pub(super) fn mark_unclean(disk: &dyn Disk, directory: &Path) -> Result<(), LogError> {
-    disk::remove_if_there(disk, &directory.join(names::CLEAN_SHUTDOWN))?;
     disk::sync_directory(disk, directory)
 }
 
@@ -201,10 +191,10 @@ pub(super) fn mark_unclean(disk: &dyn Disk, directory: &Path) -> Result<(), LogE
 /// # Errors
 /// If the directory can't be listed.
 pub fn partitions(directory: &Path) -> Result<Vec<(TopicPartition, PathBuf)>, LogError> {
-    let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
     let mut found: Vec<(TopicPartition, PathBuf)> = entries
         .flatten()
-        .filter(|entry| entry.file_type().is_ok_and(|of| of.is_dir()))
+        .filter(|entry| entry.file_type().is_ok_and(rustix::fs::FileType::is_dir))
         .filter_map(|entry| {
             let parsed = PartitionDir::parse(entry.file_name().to_str()?)?;
             let is_loaded = matches!(parsed.kind, Kind::Current | Kind::Future { .. });

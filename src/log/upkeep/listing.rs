@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::format::batch::{HEADER_V2_LEN, Header, Limits};
 use crate::format::index::{OffsetIndex, TIME_ENTRY_LEN, TimeEntry};
-use crate::format::names::{FileType, SegmentFile};
+use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::files::{self, SourceFile};
@@ -68,6 +68,16 @@ pub fn segments(directory: &Path) -> Result<Vec<ListedSegment>, LogError> {
     }
     found.sort_by_key(|segment| segment.base);
     Ok(found)
+}
+
+/// Whether an interrupted compaction has left a log under its `.swap` name.
+///
+/// # Errors
+/// If the directory can't be listed.
+pub(in crate::log) fn has_swap(directory: &Path) -> Result<bool, LogError> {
+    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let mut found = entries.flatten().filter_map(|entry| SegmentFile::parse(entry.file_name().to_str()?));
+    Ok(found.any(|file| (file.file_type, file.state) == (FileType::Log, FileState::Swap)))
 }
 
 impl ListedSegment {

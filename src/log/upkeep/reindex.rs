@@ -106,13 +106,8 @@ impl OwnedDirectory {
         progress: &dyn Fn(u64),
     ) -> Result<Reindexed, ReindexError> {
         let input = self.recovery_input_of(name, sizes.interval_bytes);
-        let was_sound = self.is_sound();
-        self.set_sound(false);
-        let to = Output::Disk(self.disk());
-        let reindexed = in_place(name, directory, input.log_start, (sizes, input.limits), to, progress);
-        // If the partition was refused, nothing has changed.
-        self.set_sound(was_sound && !matches!(reindexed, Err(ReindexError::Log(_))));
-        reindexed
+        // Each file is replaced as a whole, so a failure leaves the partition as sound as it was.
+        in_place(name, directory, input.log_start, (sizes, input.limits), Output::Disk(self.disk()), progress)
     }
 }
 
@@ -321,7 +316,7 @@ impl<'a> Rebuild<'a> {
     /// Removes indexes and snapshots that belong to no segment. Files with other states, such as `.deleted`, stay.
     fn remove_others(&mut self) -> Result<(), LogError> {
         let directory = self.directory;
-        let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+        let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
         let found = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
         let is_ours = |name: &String| {
             SegmentFile::parse(name).is_some_and(|file| {

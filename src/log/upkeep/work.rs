@@ -10,6 +10,7 @@ use crate::log::append::owned::{OpenError, OwnedDirectory};
 use crate::log::files::disk;
 use crate::log::upkeep::compaction::range::Verdict;
 use crate::log::upkeep::compaction::{Callbacks, Compacted, CompactionError, Settings};
+use crate::log::upkeep::listing;
 use crate::log::upkeep::policy::Policy;
 use crate::log::upkeep::removal;
 use crate::log::upkeep::retention::Decision;
@@ -78,13 +79,17 @@ impl UpkeepError {
 }
 
 impl Job<'_> {
-    /// Lists the segments and finds the bounds of the log.
+    /// Lists the segments and finds the bounds of the log. First finishes a compaction that an earlier process left half done.
     ///
     /// # Errors
     /// If a file can't be read, or the partition has to be recovered first.
     pub fn survey(&self) -> Result<Survey, UpkeepError> {
         if self.owned.is_half_done(self.name) {
             return Err(UpkeepError::HalfDone { path: self.directory.to_owned() });
+        }
+        if listing::has_swap(self.directory)? {
+            // Opening the log finishes the interrupted compaction. Until then, the listing would lack segments.
+            self.owned.appender(self.name, self.directory, self.config)?;
         }
         let bounds = self.owned.bounds(self.name);
         Ok(Survey::new(self.directory, self.name, &bounds, self.owned.limits())?)

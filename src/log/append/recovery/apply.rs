@@ -12,6 +12,7 @@ use crate::log::append::active::write_empty;
 use crate::log::append::cut_bytes::{self, CutBytes};
 use crate::log::derived::producers::Producers;
 use crate::log::files::disk::{self, Disk};
+use crate::log::files::read_dir;
 use crate::units::Offset;
 
 impl Plan {
@@ -23,9 +24,7 @@ impl Plan {
         if self.is_empty() {
             return Ok(());
         }
-        if let Some(quarantine) = quarantine.filter(|_| !self.cuts.is_empty()) {
-            cut_bytes::save(disk, quarantine, &self.directory, self.cuts.iter().map(Cut::piece))?;
-        }
+        self.save_cuts(disk, quarantine)?;
         let directory = &*self.directory;
         self.files.apply(disk, directory)?;
         if self.is_below_start {
@@ -45,6 +44,21 @@ impl Plan {
         }
         self.write_derived(disk)?;
         disk::sync_directory(disk, directory)
+    }
+
+    /// Copies the bytes that the plan cuts to `quarantine`, if that is given.
+    ///
+    /// # Errors
+    /// If a log can't be read, or a copy can't be written.
+    pub(in crate::log) fn save_cuts(
+        &self,
+        disk: &dyn Disk,
+        quarantine: Option<&Path>,
+    ) -> Result<(), LogError> {
+        if let Some(quarantine) = quarantine.filter(|_| !self.cuts.is_empty()) {
+            cut_bytes::save(disk, quarantine, &self.directory, self.cuts.iter().map(Cut::piece))?;
+        }
+        Ok(())
     }
 
     /// Writes producer snapshots at the start of each segment that was read and at the end of the log, and the leader epochs.
@@ -112,7 +126,7 @@ impl Files {
 
 /// The names of all segment files in a directory.
 fn names_in(directory: &Path) -> Result<Vec<PathBuf>, LogError> {
-    let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let entries = read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
     let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
     Ok(names.filter(|name| name.to_str().and_then(SegmentFile::parse).is_some()).collect())
 }

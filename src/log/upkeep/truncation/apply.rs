@@ -37,7 +37,13 @@ impl OwnedDirectory {
         if truncation.cuts() {
             self.change_checkpoints(|checkpoints| truncation.lower(checkpoints))?;
         }
-        truncation.apply(self.disk())?;
+        let apply = || truncation.apply(self.disk());
+        // A lower end counts as a loss even without records here: other replicas may have some in between.
+        if truncation.gone.batches > 0 || truncation.after.end < truncation.before.end {
+            self.cutting(&truncation.directory, apply)?;
+        } else {
+            apply()?;
+        }
         self.set_sound(was_sound);
         Ok(())
     }

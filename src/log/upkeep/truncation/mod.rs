@@ -192,7 +192,7 @@ impl OwnedDirectory {
         self.repair(name, directory, &input)?;
         let plan = check(directory, name, to, &input)?;
         if !plan.cuts.is_empty() {
-            plan.apply(self.disk(), None)?;
+            self.carry_out(&plan, None)?;
         }
         Ok(Truncation::read(directory, name, to, &input)?)
     }
