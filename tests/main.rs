@@ -10,6 +10,7 @@
 )]
 
 mod access;
+mod access_times;
 mod ahead;
 mod all;
 mod append;

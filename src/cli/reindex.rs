@@ -13,6 +13,7 @@ use crate::config::{Caller, Config};
 use crate::log::append::owned::{OwnedDirectory, recovery_input_in};
 use crate::log::append::written_down;
 use crate::log::catalog::Catalog;
+use crate::log::files;
 use crate::log::files::disk::SystemDisk;
 use crate::log::source;
 use crate::log::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes};
@@ -142,7 +143,7 @@ fn sizes(configs: &Configs<'_>, name: &TopicPartition) -> Sizes {
 
 /// The total size of the logs in some partition directories.
 fn bytes_of<'a>(directories: impl Iterator<Item = &'a Path>) -> u64 {
-    let entries = directories.filter_map(|path| std::fs::read_dir(path).ok()).flatten().flatten();
+    let entries = directories.filter_map(|path| files::read_dir(path).ok()).flatten().flatten();
     let logs = entries.filter(|entry| entry.path().extension().is_some_and(|of| of == "log"));
     logs.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum()
 }

@@ -11,6 +11,7 @@ use crate::log::append::recovery::files::{read_epochs, read_snapshot};
 use crate::log::batches::scan::Step;
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::producers::{Contents, Producers};
+use crate::log::files::read_dir;
 use crate::log::segment::Segment;
 use crate::units::Offset;
 
@@ -95,7 +96,7 @@ pub(in crate::log) fn state_at(
 
 /// Returns the offsets of the directory's producer snapshots, in order.
 pub(in crate::log) fn snapshots(directory: &Path) -> Vec<Offset> {
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let entries = read_dir(directory).into_iter().flatten().flatten();
     let mut found: Vec<Offset> = entries
         .filter_map(|entry| SegmentFile::parse(entry.file_name().to_str()?))
         .filter(|file| *file == SegmentFile::live(file.base, FileType::Snapshot))

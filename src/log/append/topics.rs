@@ -131,7 +131,7 @@ impl OwnedDirectory {
     /// [`Self::delete_partition`] leaves them.
     fn remove_unfinished(&self, name: &TopicPartition) -> Result<(), LogError> {
         let parent = self.path();
-        let entries = std::fs::read_dir(parent).map_err(|error| LogError::io(parent, "list", error))?;
+        let entries = files::read_dir(parent).map_err(|error| LogError::io(parent, "list", error))?;
         for entry in entries.flatten() {
             let parsed = entry.file_name().to_str().and_then(PartitionDir::parse);
             let is_unfinished = parsed.is_some_and(|directory| {
@@ -165,8 +165,8 @@ impl OwnedDirectory {
 
 /// Whether no log in a partition's directory has any bytes.
 fn is_empty(directory: &Path) -> bool {
-    let Ok(mut entries) = std::fs::read_dir(directory) else { return false };
-    let has_no_record = |entry: std::io::Result<std::fs::DirEntry>| {
+    let Ok(mut entries) = files::read_dir(directory) else { return false };
+    let has_no_record = |entry: std::io::Result<files::Entry>| {
         let entry = entry.ok()?;
         let is_log = entry.path().extension().is_some_and(|extension| extension == "log");
         let metadata = entry.metadata().ok()?;
@@ -177,7 +177,7 @@ fn is_empty(directory: &Path) -> bool {
 
 /// Removes a partition's directory and its files.
 fn remove_all(disk: &dyn Disk, directory: &Path) -> Result<(), LogError> {
-    let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
     for entry in entries.flatten() {
         disk::remove_if_there(disk, &entry.path())?;
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::log::LogError;
 use crate::log::files::disk;
+use crate::log::files::read_dir;
 
 /// The permission bits of a mode.
 const RIGHTS: u32 = 0o777;
@@ -105,7 +106,7 @@ impl From<&Metadata> for Access {
 /// If a directory can't be listed, metadata can't be read, or a mode can't be set.
 pub fn copy_to_files(from: &Path, to: &Path) -> Result<(), LogError> {
     let files = |directory: &Path| -> Result<Vec<PathBuf>, LogError> {
-        let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+        let entries = read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
         let mut paths: Vec<_> =
             entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
         paths.sort_unstable();

@@ -13,6 +13,7 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
 use crate::log::LogError;
 use crate::log::counter::Counter;
+use crate::log::files::read_dir;
 use crate::log::files::{ReadAt, sys};
 use crate::units::Timestamp;
 
@@ -255,7 +256,7 @@ fn model_of(path: &Path) -> Option<Metadata> {
     if let Some(metadata) = replaced.and_then(|path| std::fs::symlink_metadata(path).ok()).filter(is_file) {
         return Some(metadata);
     }
-    let neighbours = std::fs::read_dir(path.parent()?).ok()?.flatten().map(|entry| entry.path());
+    let neighbours = read_dir(path.parent()?).ok()?.flatten().map(|entry| entry.path());
     let mut logs = neighbours.filter(|other| other != path && extension(other).as_deref() == Some("log"));
     logs.find_map(|log| std::fs::symlink_metadata(log).ok().filter(is_file))
 }

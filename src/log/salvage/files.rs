@@ -84,7 +84,7 @@ impl SmallFiles {
 
     /// The names in the partition's directory.
     fn names(&self) -> Vec<String> {
-        let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        let entries = files::read_dir(&self.directory).into_iter().flatten().flatten();
         entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
     }
 

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use crate::format::names::{self, FileType, PartitionDir, SegmentFile};
+use crate::log::files;
 
 /// Why a command can't write to a directory.
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +40,7 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
             above.display()
         ));
     }
-    match std::fs::read_dir(path).map(|mut entries| entries.next()) {
+    match files::read_dir(path).map(|mut entries| entries.next()) {
         Ok(None) => Ok(()),
         Ok(Some(_)) if path.join(UNFINISHED).exists() => {
             refuse("has what an interrupted salvage left: remove it, or name a new directory".to_owned())
@@ -62,7 +63,7 @@ fn is_data_directory(path: &Path) -> bool {
     }
     let is_partition = path.file_name().and_then(OsStr::to_str).and_then(PartitionDir::parse).is_some();
     is_partition
-        && std::fs::read_dir(path).is_ok_and(|entries| {
+        && files::read_dir(path).is_ok_and(|entries| {
             let is_log =
                 |name: &str| SegmentFile::parse(name).is_some_and(|file| file.file_type == FileType::Log);
             entries.flatten().any(|entry| entry.file_name().to_str().is_some_and(is_log))

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
+use crate::log::files;
 use crate::log::files::disk::{self, Disk};
 use crate::units::Offset;
 
@@ -94,7 +95,7 @@ fn set_file_aside(
 /// # Errors
 /// If the directory can't be listed.
 pub(in crate::log) fn left_over(directory: &Path, first: Offset) -> Result<Vec<PathBuf>, LogError> {
-    let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
     let is_left = |path: &PathBuf| {
         let file = path.file_name().and_then(|name| SegmentFile::parse(name.to_str()?));
         file.is_some_and(|file| match file.state {

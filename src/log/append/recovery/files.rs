@@ -40,7 +40,7 @@ pub(super) struct Files {
 impl Files {
     /// Compares the files of a directory with `segments`, in which complete swaps have already replaced other segments.
     pub(super) fn list(directory: &Path, segments: &[Arc<Segment>]) -> Result<Self, LogError> {
-        let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+        let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
         let all: Vec<String> =
             entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect();
         let mut found: Vec<SegmentFile> = all.iter().filter_map(|name| SegmentFile::parse(name)).collect();
@@ -145,12 +145,12 @@ fn is_half_written(name: &str) -> bool {
 
 /// Returns the first `.log` in a directory that is no regular file, for example a symbolic link to another disk. A broker may read it.
 pub(in crate::log) fn odd_log(directory: &Path) -> Result<Option<PathBuf>, LogError> {
-    let entries = std::fs::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
-    let is_odd = |entry: &std::fs::DirEntry| {
+    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let is_odd = |entry: &files::Entry| {
         let file = entry.file_name().to_str().and_then(SegmentFile::parse);
         file.is_some_and(|file| {
             file.file_type == FileType::Log && matches!(file.state, FileState::Live | FileState::Swap)
-        }) && !entry.file_type().is_ok_and(|of| of.is_file())
+        }) && !entry.file_type().is_ok_and(rustix::fs::FileType::is_file)
     };
     Ok(entries.flatten().filter(is_odd).map(|entry| entry.path()).min())
 }
