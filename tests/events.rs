@@ -208,6 +208,65 @@ fn a_log_continues_after_retention_deleted_all_records() {
 }
 
 #[test]
+fn tail_capital_f_repeats_nothing_however_many_segments_retention_deletes() {
+    if !has("tail") || !has("busybox") {
+        return;
+    }
+    let Some(mut case) = Case::new(&[1; 7]) else { return };
+    let Some(mounted) = Mounted::new(case.data.path()) else { return };
+    let gnu = ["tail", "-s", "0.02", "--max-unchanged-stats=0", "-n", "+1", "-F"];
+    let names = [
+        "0/tail",
+        "0/tail.jsonl",
+        "0/tail.tsv",
+        "0/tail.csv",
+        "0@committed/tail",
+        "all/tail",
+        "all/tail.jsonl",
+    ];
+    let mut followers: Vec<_> =
+        names.iter().map(|name| Follower::start(&gnu, &mounted.path("t").join(name))).collect();
+    followers
+        .push(Follower::start(&["busybox", "tail", "-s", "0", "-n", "+1", "-F"], &mounted.path("t/0/tail")));
+    // The later deletions take segments that didn't exist when the tails were opened.
+    for deleted in [1, 2, 5, 2, 0] {
+        let last = format!("record {}", case.log.end() - 1);
+        for follower in &followers {
+            wait_until("the last record is printed", || {
+                follower.printed().contains(&last) || !follower.said().is_empty()
+            });
+            assert_eq!(follower.said(), "");
+            assert_eq!(follower.printed().matches("record ").count() as i64, case.log.end());
+        }
+        // An `open` may fail while segments are being deleted, and these followers open the name all the time.
+        let send = |signal| followers.iter().all(|one| mounted::signal(&one.child.id().to_string(), signal));
+        let is_stopped = |one: &Follower| {
+            fs::read_to_string(format!("/proc/{}/stat", one.child.id())).expect("its state").contains(") T ")
+        };
+        wait_until("they are stopped", || send("STOP") && followers.iter().all(is_stopped));
+        case.log.roll();
+        case.log.retire(deleted);
+        case.log.fill(1, "record");
+        assert!(send("CONT"));
+        // Other programs can read the tail from its start.
+        let kept = case.log.text(case.log.bases()[0]);
+        for name in ["t/0/tail", "t/all/tail"] {
+            assert!(now(&mounted.path(name)).ends_with(&kept), "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_tail_that_keeps_deleted_segments_does_not_affect_other_formats() {
+    let Some(mut case) = Case::new(&[2, 2]) else { return };
+    let tail = case.open("tail");
+    case.log.retire(1);
+    assert_eq!(offsets(&now(&case.path("tail.jsonl"))), [2, 3]);
+    assert_eq!(inode(&case.path("tail")), tail.inode());
+    tail.assert_same();
+}
+
+#[test]
 fn a_truncation_never_mixes_old_and_new() {
     for cut_to in [8, 6, 5, 4, 1] {
         let Some(mut case) = Case::new(&[3, 3, 3]) else { return };

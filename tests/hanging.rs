@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use kafka_protocol::records::Compression;
 
 use crate::common::batches::{self, Plan};
-use crate::common::mounted::{Mounted, interruptible, wait_until};
+use crate::common::mounted::{Mounted, has, interruptible, wait_until};
 use crate::common::shown::ShownRecord;
-use crate::common::stopped_source::StoppableSource;
+use crate::common::stopped_source::{StoppableSource, Stopped};
 
 /// The time limit for requests that don't need the dead source.
 const AT_ONCE: Duration = Duration::from_secs(1);
@@ -49,6 +49,12 @@ impl Program {
             }
             std::thread::sleep(Duration::from_millis(5));
         }
+    }
+
+    /// Whether the shell has become `cat`, and `cat` waits.
+    fn is_in_the_file_system(&self) -> bool {
+        let state = fs::read_to_string(format!("/proc/{}/stat", self.0.id())).unwrap_or_default();
+        state.contains("(cat) D") || state.contains("(cat) S")
     }
 
     /// Standard output and standard error. Call this only after the program has ended.
@@ -286,4 +292,71 @@ fn blocked_page_cache_readers_do_not_block_others() {
     at_once(&format!("ls -l {point}"));
     readers.end(READERS, "KILL");
     drop(stopped);
+}
+
+/// Paths below a topic, and what `cat` prints of a partition whose only value is `x`. `None` if that varies.
+const NAMES: [(&str, Option<&str>); 14] = [
+    ("0/log", Some("x\n")),
+    ("0/tail", Some("x\n")),
+    ("0/tail-1", Some("x\n")),
+    ("0/by-offset/0", Some("x")),
+    ("0/by-offset/0..1/0", Some("x")),
+    ("0/by-time/1970.txt", Some("x\n")),
+    ("0/by-time/1970-01-01/00/0", Some("x")),
+    ("0/by-key/key", Some("x")),
+    ("0/by-segment/00000000000000000000", Some("x\n")),
+    ("0/offsets/latest", Some("1\n")),
+    ("0/segments/00000000000000000000.log", None),
+    ("0/info", None),
+    ("all/log", Some("x\n")),
+    ("all/by-key/key", Some("x")),
+];
+
+/// The kernel sends one look-up for a new name, and lets other programs wait for it where no signal reaches them.
+fn check_readers_of_new_names(stop: fn(&mut StoppableSource) -> Stopped<'_>) {
+    let dead = tempfile::tempdir().unwrap();
+    let (key, value) = (Some("key".into()), Some("x".into()));
+    let record = ShownRecord { offset: 0, timestamp: 1000, key, value, headers: Vec::new() };
+    let batch = batches::encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes;
+    fs::create_dir(dead.path().join("t-0")).unwrap();
+    fs::write(dead.path().join("t-0/00000000000000000000.log"), &batch).unwrap();
+    let Some(mut source) = StoppableSource::new(dead.path()) else { return };
+    let Some(mount) = Mounted::new(source.path()) else { return };
+    let run = |program: &str, name: &str| {
+        Program::start(&format!("{program} {}/t/{name}", mount.point().display()))
+    };
+    // busybox copies as many bytes as the kernel takes the file to have.
+    let copy = if has("busybox") { "busybox cat" } else { "cat" };
+    let mut stopped = stop(&mut source);
+    let (mut patient, mut missing) = (NAMES.map(|(name, _)| run(copy, name)), run("cat", "0/by-key/other"));
+    let mut described = run("stat -c '%i %s %a'", "0/by-offset/0");
+    wait_until("they wait", || stopped.waiting() >= 1);
+    let mut readers = Readers(NAMES.repeat(3).iter().map(|(name, _)| run("cat", name)).collect());
+    wait_until("they have all begun to read", || readers.0.iter().all(Program::is_in_the_file_system));
+    readers.end(3 * NAMES.len(), "KILL");
+    drop(stopped);
+    for (program, (name, expected)) in patient.iter_mut().zip(NAMES) {
+        assert!(
+            program.ends_within(HANGS) && program.0.wait().unwrap().success(),
+            "{name}: {}",
+            program.printed()
+        );
+        let mut printed = Vec::new();
+        program.0.stdout.take().unwrap().read_to_end(&mut printed).unwrap();
+        assert!(expected.map_or(printed.len() >= batch.len(), |text| printed == text.as_bytes()), "{name}");
+    }
+    assert!(missing.ends_within(HANGS) && missing.printed().contains("No such file"));
+    let mut again = run("stat -c '%i %s %a'", "0/by-offset/0");
+    assert!(described.ends_within(HANGS) && again.ends_within(HANGS));
+    assert_eq!(described.printed(), again.printed());
+}
+
+#[test]
+fn first_readers_of_a_dead_partition_can_be_killed_or_get_all_records() {
+    check_readers_of_new_names(StoppableSource::stop);
+}
+
+#[test]
+fn first_readers_of_segments_that_hang_can_be_killed_or_get_all_records() {
+    check_readers_of_new_names(StoppableSource::stop_reads);
 }

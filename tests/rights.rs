@@ -4,6 +4,8 @@
 //! in the mount.
 
 use crate::access::{MOUNTER, Namespace, OWNER, ROOT, STRANGER, mount};
+use crate::common::fixtures;
+use crate::common::metadata::{self, MetadataDirectory};
 use crate::common::mounted::has;
 
 /// A member of the group `OWNER`.
@@ -223,7 +225,74 @@ fn refused_lines_of_a_private_topic_are_private() {
     let refused = namespace.fails(STRANGER, r#"cat "$W/mnt/.topicfs/problems""#);
     assert!(refused.contains("Permission denied"), "{refused}");
     assert_eq!(namespace.ok(STRANGER, r#"cat "$W/mnt/open/0/log""#), "x\n");
-    namespace.ok(ROOT, r#"topicfs umount "$W/mnt""#);
+    namespace.ok(ROOT, r#"rm -r "$W/new/private-0""#);
+    let problems = namespace.ok(STRANGER, r#"until cat "$W/mnt/.topicfs/problems"; do sleep 0.1; done"#);
+    assert!(problems.contains("is gone") && !problems.contains("hunter2"), "{problems}");
+    assert!(namespace.fails(ROOT, r#"topicfs umount "$W/mnt""#).contains("unmounted, but"));
+}
+
+/// Changes the permissions below `$W/copy` for each case, and returns which of the words a user finds in any file.
+fn words_found(copy: &str, source: &str, words: &[&str], cases: &[(&str, u32)]) -> Option<Vec<String>> {
+    let namespace = Namespace::new()?;
+    let found = |(change, user): &(&str, u32)| {
+        let mount = format!(
+            r#"set -e; rm -rf "$W/copy"; mkdir "$W/copy"; cd "$W/copy"; {copy}; chmod -R u=rwX,go=rX .; {change}
+            topicfs mount --log-file "$W/logs/log" -o allow_other {source} "$W/mnt""#
+        );
+        namespace.ok(ROOT, &mount);
+        let read = format!(
+            r#"{HELPERS} cd "$W/mnt"; as {user} sh -c 'cat [a-z]*/info* [a-z]*/*/info* [a-z]*/*/problems [a-z]*/groups.tsv *.tsv *.jsonl .topicfs/*'
+            cd /; topicfs umount "$W/mnt""#
+        );
+        let text = namespace.ok(ROOT, &read);
+        assert!(text.contains("log end offset"), "{change}: info stays readable");
+        words.iter().copied().filter(|word| text.contains(word)).collect::<Vec<_>>().join(" ")
+    };
+    Some(cases.iter().map(found).collect())
+}
+
+#[test]
+fn info_has_no_transactional_id_from_a_more_closed_topic() {
+    let copy = format!("cp -r {}/. .", fixtures::case("4.4.0", "txn").data_dirs()[0].display());
+    let cases = [
+        ("true", STRANGER),
+        ("chmod 700 __transaction_state-*", STRANGER),
+        ("chmod 600 __transaction_state-1/*.log", STRANGER),
+        ("chown -R 12345:12345 .; chmod 750 .; chmod 700 __transaction_state-*", MEMBER),
+        ("chown -R 12345:12345 .; chmod -R o= .", MEMBER),
+        ("chown -R 12345:12345 .; chmod 700 *-[0-9]; chmod 750 __transaction_state-*", OWNER),
+    ];
+    let Some(found) = words_found(&copy, ".", &["held by", r#""transactional_id": ""#], &cases) else {
+        return;
+    };
+    let shown: Vec<_> = found.iter().map(|words| !words.is_empty()).collect();
+    assert_eq!(shown, [true, false, false, false, true, true], "{found:?}");
+}
+
+#[test]
+fn no_file_has_configs_from_more_closed_metadata_or_properties() {
+    let mut made = MetadataDirectory::new();
+    let config = |name, value| metadata::config(2, "codec-none", name, Some(value));
+    made.append(&[
+        metadata::topic("codec-none", 1),
+        config("retention.ms", "424242"),
+        config("flush.ms", "odd-one"),
+    ]);
+    let copy = format!(
+        r#"cp -r {} meta; mkdir data; cp -r "$W"/data/codec-none-0 data
+        printf 'log.dirs=%s\nmetadata.log.dir=%s\nlog.segment.bytes=31313131\n' "$PWD/data" "$PWD/meta" > server.properties"#,
+        made.path().display()
+    );
+    let changes = [
+        "true",
+        "chmod 700 meta",
+        "chmod 700 meta/__*",
+        "chmod 600 meta/__*/*.log",
+        "chmod 600 server.properties",
+    ];
+    let (words, cases) = (["424242", "odd-one", "31313131"], changes.map(|change| (change, STRANGER)));
+    let Some(found) = words_found(&copy, "server.properties", &words, &cases) else { return };
+    assert_eq!(found, ["424242 odd-one 31313131", "", "", "", "424242"]);
 }
 
 #[test]

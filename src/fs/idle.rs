@@ -25,6 +25,7 @@ impl Fs {
                 fs.views.shared.give_up_idle();
                 fs.coordinators.expire(IDLE_COORDINATORS);
                 fs.names.forget_oldest();
+                fs.names.drop_forgotten_directories();
                 let tree = fs.source.tree();
                 if !Arc::ptr_eq(&tree, &known) {
                     fs.forget_gone(&tree);

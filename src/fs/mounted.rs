@@ -14,6 +14,7 @@ use crate::fs::content::content_cache::ContentCache;
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::Topics;
 use crate::fs::names::Names;
+use crate::fs::names::lookup::COMMITTED;
 use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::follow::{FollowFile, FollowRead, SourceChanges};
@@ -196,9 +197,14 @@ impl Fs {
         Ok((self.open_files.reported_sizes.keep_reported_size(attributes), NAME_TTL))
     }
 
+    /// Notes the answer that the kernel gets to a look-up; `None` for an error.
+    pub(crate) fn note_answer(&self, parent: u64, name: &OsStr, found: Option<&Attributes>) {
+        self.names.note_answer(parent, name, found);
+    }
+
     /// Subtracts `count` look-ups of an inode that the kernel no longer uses.
     pub fn forget(&self, ino: u64, count: u64) {
-        self.names.inodes.forget(ino, count);
+        self.names.forget(ino, count);
         self.open_files.reported_sizes.forget(ino);
     }
 
@@ -226,12 +232,13 @@ impl Fs {
         if let Content::Append(file) = &handle.content {
             file.note_caller(thread);
         }
+        self.names.tails.note_opener(number, &handle, thread);
     }
 
     /// Closes a handle.
     pub fn release(&self, number: u64) {
         let Some(handle) = self.open_files.handles.remove(number) else { return };
-        self.names.tails.released(&handle.node);
+        self.names.tails.released(number, &handle.node);
         if let Content::Append(file) = &handle.content {
             self.appending.finish(file, &handle.counts);
         }
@@ -266,9 +273,27 @@ impl Fs {
     /// Returns the data directory that a node's records are in, without reading the source; `None` if they are in
     /// several.
     pub fn data_directory_of(&self, ino: u64) -> Option<Arc<Path>> {
-        let node = self.names.inodes.get(ino).ok()?;
-        match &*node {
+        let Some((parent, name)) = self.names.pending_name(ino) else {
+            return self.data_directory_of_node(&*self.names.inodes.get(ino).ok()?);
+        };
+        let (parent, name) = (self.names.inodes.get(parent).ok()?, name.to_string_lossy());
+        match &*parent {
+            Node::Root => self.source.data_directory_of(&name, None),
+            Node::Topic(topic) => {
+                self.source.data_directory_of(topic, Some(name.trim_end_matches(COMMITTED)))
+            }
+            node => self.data_directory_of_node(node),
+        }
+    }
+
+    fn data_directory_of_node(&self, node: &Node) -> Option<Arc<Path>> {
+        match node {
             Node::Topic(topic) => self.source.data_directory_of(topic, None),
+            // Readers of a dead topic must not take the threads that serve the root.
+            Node::All(key) | Node::OfAll(key, _) => {
+                let of = |number: usize| self.source.data_directory_of(&key.topic, Some(&number.to_string()));
+                of(0).filter(|first| (1..).map_while(of).all(|other| other == *first))
+            }
             node => {
                 let key = node.partition()?;
                 self.source.data_directory_of(&key.topic, Some(&key.label))

@@ -43,7 +43,7 @@ use crate::fs::open_files::handles::Entry;
 use backing::Backing;
 use calls::{call, count_error, count_request, guard};
 use followers::Followers;
-use replies::{look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_xattr};
+use replies::{defer_look_up, look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_xattr};
 use requests::{Answer, Reply, Requests as RunningRequests};
 use threads::Threads;
 
@@ -98,8 +98,23 @@ impl Adapter {
         reply: R,
         work: impl FnOnce(&Arc<Fs>, Answer<R>) + Send + 'static,
     ) {
+        self.serve_begun(operation, ino, self.running.begin(request, operation, reply), work);
+    }
+
+    fn serve_begun<R: Reply>(
+        &self,
+        operation: Operation,
+        ino: INodeNo,
+        answer: Answer<R>,
+        work: impl FnOnce(&Arc<Fs>, Answer<R>) + Send + 'static,
+    ) {
         count_request(operation);
-        let answer = self.running.begin(request, operation, reply);
+        let work = move |fs: &Arc<Fs>, answer: Answer<R>| match call(operation.name(), ino.0, || {
+            fs.finish_lookup(ino.0, &|| answer.is_wanted())
+        }) {
+            Ok(()) => work(fs, answer),
+            Err(errno) => answer.error(errno),
+        };
         if let Some(_busy) = self.threads.take() {
             return guard(operation, ino, || work(&self.fs, answer));
         }
@@ -143,8 +158,11 @@ impl Filesystem for Adapter {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let name = name.to_owned();
-        self.serve(request, Operation::Lookup, parent, reply, move |fs, answer| {
+        let (name, answer) =
+            (Arc::<OsStr>::from(name), self.running.begin(request, Operation::Lookup, reply));
+        let (fs, deferred) = (self.fs.clone(), name.clone());
+        answer.set_substitute(move |reply| defer_look_up(&fs, parent.0, &deferred, reply));
+        self.serve_begun(Operation::Lookup, parent, answer, move |fs, answer| {
             look_up(fs, parent.0, &name, &answer);
         });
     }
@@ -158,8 +176,9 @@ impl Filesystem for Adapter {
     }
 
     fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        let caller = request.pid();
         self.serve(request, Operation::Getattr, ino, reply, move |fs, answer| {
-            let found = call("getattr", ino.0, || fs.stat_measured(ino.0, &|| answer.is_wanted()));
+            let found = call("getattr", ino.0, || fs.stat_for(caller, ino.0, &|| answer.is_wanted()));
             reply_attributes(found, &answer);
         });
     }

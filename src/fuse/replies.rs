@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io::IoSlice;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use fuser::{
     Errno, FileAttr, FileType, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry,
@@ -12,7 +12,7 @@ use fuser::{
 use super::call;
 use super::requests::Answer;
 use crate::fs::attributes::Attributes;
-use crate::fs::attributes::caching::ReadMode;
+use crate::fs::attributes::caching::{NAME_TTL, ReadMode};
 use crate::fs::mounted::Fs;
 use crate::view::reply_bytes::ReplyBytes;
 
@@ -20,19 +20,37 @@ use crate::view::reply_bytes::ReplyBytes;
 /// forgotten again.
 pub(super) fn look_up(fs: &Fs, parent: u64, name: &OsStr, answer: &Answer<ReplyEntry>) {
     let found = call("lookup", parent, || {
-        fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
-        fs.lookup(parent, name)
+        // Without a caller the work is skipped, since it may wait for a dead source or build an index.
+        if answer.is_wanted() {
+            fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
+        }
+        answer.is_wanted().then(|| fs.lookup(parent, name)).transpose()
     });
-    match found {
-        Ok((found, name_ttl)) => match answer.take() {
-            Some(reply) => {
-                let ttl = found.lasting.attributes_ttl();
-                reply.entry_with_ttls(&ttl, &name_ttl, &attr(&found), Generation(0));
-            }
-            None => fs.forget(found.ino, 1),
-        },
-        Err(errno) => answer.error(errno),
+    match (found, answer.take()) {
+        (Ok(Some((found, name_ttl))), Some(reply)) => {
+            fs.note_answer(parent, name, Some(&found));
+            reply_entry(reply, &found, name_ttl);
+        }
+        (Ok(Some((found, _))), None) => fs.forget(found.ino, 1),
+        (Err(errno), Some(reply)) => {
+            fs.note_answer(parent, name, None);
+            reply.error(errno);
+        }
+        (Ok(None), _) | (Err(_), None) => {}
     }
+}
+
+/// Replies to a look-up that takes too long with a provisional inode. Gives the reply back if that isn't possible.
+pub(super) fn defer_look_up(fs: &Fs, parent: u64, name: &OsStr, reply: ReplyEntry) -> Option<ReplyEntry> {
+    let Ok(Some(found)) = call("lookup", parent, || Ok(fs.defer_lookup(parent, name))) else {
+        return Some(reply);
+    };
+    reply_entry(reply, &found, NAME_TTL);
+    None
+}
+
+fn reply_entry(reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {
+    reply.entry_with_ttls(&found.lasting.attributes_ttl(), &name_ttl, &attr(found), Generation(0));
 }
 
 pub(super) fn reply_attributes(found: Result<Attributes, Errno>, answer: &Answer<ReplyAttr>) {

@@ -4,6 +4,9 @@
 //! answered, even after SIGKILL. So there are two ways to answer a request. Normally the thread that serves
 //! it replies. If the caller has a deadly signal, another thread replies earlier with `EINTR`. The first
 //! thread can't be stopped; its result is dropped.
+//!
+//! A look-up also blocks programs whose requests the kernel hasn't sent. So it gets a substitute answer when it is
+//! overdue, or when its caller is killed.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -29,6 +32,13 @@ const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(30);
 /// After this time any signal ends the request of a caller in another container. Its thread id is unknown, so
 /// its signals can't be checked.
 const UNKNOWN_CALLER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// After this time a request gets its substitute answer.
+const SUBSTITUTE_TIMEOUT: Duration = Duration::from_millis(800);
+/// How often to look for overdue requests.
+const OVERDUE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The thread that looks for overdue requests ends after this many checks without any that could be.
+const IDLE_CHECKS: u32 = 50;
 
 /// A reply that can also be an error.
 pub(super) trait Reply: Send + 'static {
@@ -67,6 +77,8 @@ struct Table {
     served: HashMap<RequestId, RunningRequest>,
     /// Set while a thread checks whether interrupted callers have a pending signal.
     is_watched: bool,
+    /// Set while a thread looks for overdue requests.
+    is_timed: bool,
 }
 
 #[derive(Debug)]
@@ -76,6 +88,8 @@ struct RunningRequest {
     /// The caller's thread id. 0 if the caller is in a container whose processes we can't see.
     caller: u32,
     interrupted: Option<Instant>,
+    /// When the request gets its substitute answer, if it has one.
+    due: Option<Instant>,
     /// Whether any signal ends the request, as for reads of a pipe. Otherwise only deadly signals do.
     ends_by_any_signal: bool,
 }
@@ -83,12 +97,19 @@ struct RunningRequest {
 /// A reply that may have been sent already. Then `fail` does nothing.
 trait FailReply: Send + Sync + fmt::Debug {
     fn fail(&self, errno: Errno);
+
+    /// Sends the substitute answer, if there is one.
+    fn substitute(&self);
 }
+
+/// Sends a reply without waiting for anything, or gives it back.
+type Substitute<R> = Box<dyn FnOnce(R) -> Option<R> + Send>;
 
 /// The reply of a request. It is taken out when it is sent.
 struct PendingReply<R> {
     operation: Operation,
     reply: Mutex<Option<R>>,
+    substitute: Mutex<Option<Substitute<R>>>,
 }
 
 impl<R: Reply> FailReply for PendingReply<R> {
@@ -97,6 +118,13 @@ impl<R: Reply> FailReply for PendingReply<R> {
         if let Some(reply) = reply {
             reply.error(count_error(self.operation, errno));
         }
+    }
+
+    fn substitute(&self) {
+        let Some(substitute) = self.substitute.lock().take() else { return };
+        // Locked meanwhile, so that the serving thread finds a reply that is given back.
+        let mut reply = self.reply.lock();
+        *reply = reply.take().and_then(substitute);
     }
 }
 
@@ -142,6 +170,20 @@ impl<R: Reply> Answer<R> {
         }
     }
 
+    /// Lets `substitute` answer if the request takes long, or if its caller is killed.
+    pub(super) fn set_substitute(&self, substitute: impl FnOnce(R) -> Option<R> + Send + 'static) {
+        *self.pending.substitute.lock() = Some(Box::new(substitute));
+        let mut table = self.requests.0.lock();
+        if let Some(served) = table.served.get_mut(&self.request) {
+            served.due = Some(Instant::now() + SUBSTITUTE_TIMEOUT);
+        }
+        if !table.is_timed {
+            let shared = Arc::downgrade(&self.requests.0);
+            let timer = thread::Builder::new().name("overdue".into()).spawn(move || answer_overdue(&shared));
+            table.is_timed = timer.is_ok();
+        }
+    }
+
     /// Whether the caller still waits for the reply.
     pub(super) fn is_wanted(&self) -> bool {
         self.pending.reply.lock().is_some()
@@ -158,13 +200,18 @@ impl<R: Reply> Drop for Answer<R> {
 impl Requests {
     /// Registers a request. From now on its caller can be killed.
     pub(super) fn begin<R: Reply>(&self, request: &Request, operation: Operation, reply: R) -> Answer<R> {
-        let pending = Arc::new(PendingReply { operation, reply: Mutex::new(Some(reply)) });
+        let pending = Arc::new(PendingReply {
+            operation,
+            reply: Mutex::new(Some(reply)),
+            substitute: Mutex::default(),
+        });
         let (id, caller) = (request.request_id(), request.pid());
         let served = RunningRequest {
             reply: pending.clone(),
             operation,
             caller,
             interrupted: None,
+            due: None,
             ends_by_any_signal: false,
         };
         self.0.lock().served.insert(id, served);
@@ -216,10 +263,32 @@ fn watch(requests: &Weak<Mutex<Table>>) {
             if is_ended {
                 let reply = requests.lock().served.get(&id).map(|served| served.reply.clone());
                 if let Some(reply) = reply {
+                    reply.substitute();
                     reply.fail(Errno::EINTR);
                 }
             }
         }
+    }
+}
+
+/// Sends the substitute answers of overdue requests. Ends when no request has had one for a while.
+fn answer_overdue(requests: &Weak<Mutex<Table>>) {
+    let mut idle_checks = 0;
+    loop {
+        thread::sleep(OVERDUE_CHECK_INTERVAL);
+        let Some(requests) = requests.upgrade() else { return };
+        let (mut table, now) = (requests.lock(), Instant::now());
+        idle_checks =
+            if table.served.values().any(|served| served.due.is_some()) { 0 } else { idle_checks + 1 };
+        if idle_checks == IDLE_CHECKS {
+            table.is_timed = false;
+            return;
+        }
+        let take =
+            |served: &mut RunningRequest| served.due.take_if(|due| *due <= now).map(|_| served.reply.clone());
+        let overdue: Vec<_> = table.served.values_mut().filter_map(take).collect();
+        drop(table);
+        overdue.iter().for_each(|reply| reply.substitute());
     }
 }
 

@@ -88,6 +88,12 @@ impl StoppableSource {
         Stopped(self)
     }
 
+    /// Stops answering reads of files, like a disk whose directories are in the system's cache.
+    pub fn stop_reads(&mut self) -> Stopped<'_> {
+        assert_eq!(self.command("stop reads"), "stopped");
+        Stopped(self)
+    }
+
     fn command(&mut self, command: &str) -> String {
         writeln!(self.commands.as_mut().expect("it serves"), "{command}").expect("the server runs");
         self.answer()
@@ -151,8 +157,9 @@ fn serve() {
     eprintln!("ready");
     for command in io::stdin().lines().map_while(Result::ok) {
         match command.as_str() {
-            "stop" => {
-                requests.0.lock().expect("a lock").is_stopped = true;
+            "stop" | "stop reads" => {
+                let mut state = requests.0.lock().expect("a lock");
+                (state.is_stopped, state.are_reads_stopped) = (command == "stop", true);
                 eprintln!("stopped");
             }
             "release" => {
@@ -178,14 +185,19 @@ struct Requests(Mutex<State>);
 #[derive(Default)]
 struct State {
     is_stopped: bool,
+    are_reads_stopped: bool,
     waiting: Vec<Answer>,
 }
 
 impl Requests {
     /// Replies now, or when the server is resumed.
     fn answer(&self, answer: impl FnOnce() + Send + 'static) {
+        self.answer_unless(|state| state.is_stopped, answer);
+    }
+
+    fn answer_unless(&self, is_stopped: fn(&State) -> bool, answer: impl FnOnce() + Send + 'static) {
         let mut state = self.0.lock().expect("a lock");
-        if state.is_stopped {
+        if is_stopped(&state) {
             return state.waiting.push(Box::new(answer));
         }
         drop(state);
@@ -194,7 +206,7 @@ impl Requests {
 
     fn release(&self) {
         let mut state = self.0.lock().expect("a lock");
-        state.is_stopped = false;
+        (state.is_stopped, state.are_reads_stopped) = (false, false);
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
         waiting.into_iter().for_each(|answer| answer());
@@ -260,13 +272,16 @@ impl Filesystem for Server {
         reply: ReplyData,
     ) {
         let path = self.path(ino);
-        self.requests.answer(move || {
-            let mut bytes = vec![0; size as usize];
-            match File::open(&path).and_then(|file| file.read_at(&mut bytes, offset)) {
-                Ok(len) => reply.data(&bytes[..len]),
-                Err(error) => reply.error(error.into()),
-            }
-        });
+        self.requests.answer_unless(
+            |state| state.are_reads_stopped,
+            move || {
+                let mut bytes = vec![0; size as usize];
+                match File::open(&path).and_then(|file| file.read_at(&mut bytes, offset)) {
+                    Ok(len) => reply.data(&bytes[..len]),
+                    Err(error) => reply.error(error.into()),
+                }
+            },
+        );
     }
 
     /// Every `close` sends this request and waits for the reply.

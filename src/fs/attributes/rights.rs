@@ -13,8 +13,9 @@
 //! | `all/`, and files that show several partitions, such as `info` and `.topicfs/problems` | all these partitions, and all directories above them |
 //!
 //! Where owner, group and mode can't express the permissions of the source, the node gives access to fewer people (see
-//! `permissions`).
+//! `permissions`). `disclosure` keeps details of closed topics out of the `info` of open ones.
 
+mod disclosure;
 mod permission_cache;
 mod permissions;
 
@@ -32,6 +33,7 @@ use crate::fs::request::Request;
 use crate::log::partition::Partition;
 use crate::view::snapshot::Snapshot;
 
+pub(in crate::fs) use self::disclosure::Origin;
 pub use self::permissions::User;
 
 /// Decides who has access to the mount.
@@ -77,10 +79,15 @@ impl Request<'_> {
             Node::Readme | Node::Ignore | Node::ControlFile(ControlFile::Version) => {
                 self.rights_of_names(None).map(Owner::readable_by_all_who_enter)
             }
-            Node::ControlFile(_) | Node::Topics(_) | Node::Coordinator(_) => self.rights_of_all(None),
+            Node::ControlFile(ControlFile::Problems) => {
+                self.rights_of_all(None, &[Origin::Metadata, Origin::ServerProperties])
+            }
+            // Names of topics and numbers of partitions may come from the metadata.
+            Node::Coordinator(_) => self.rights_of_all(None, &[Origin::Metadata]),
+            Node::ControlFile(_) | Node::Topics(_) => self.rights_of_all(None, &[]),
             Node::Topic(topic) => self.rights_of_names(Some(topic)),
-            Node::TopicInfo(topic, _) => self.rights_of_all(Some(topic)),
-            Node::All(key) | Node::OfAll(key, _) => self.rights_of_all(Some(&key.topic)),
+            Node::TopicInfo(topic, _) => self.rights_of_all(Some(topic), &[]),
+            Node::All(key) | Node::OfAll(key, _) => self.rights_of_all(Some(&key.topic), &[]),
             Node::Partition(key) => self.rights_of_partition(key, None),
             Node::Of(key, item) => self.rights_of_partition(key, Some(item)),
         };
@@ -158,8 +165,8 @@ impl Request<'_> {
     }
 
     /// Returns the permissions of a file that shows all partitions of a topic, or of the source. Only users who may
-    /// read all of them may read it.
-    fn rights_of_all(&self, topic: Option<&Arc<str>>) -> Option<Owner> {
+    /// read all of them, and the `others` that it tells of, may read it.
+    fn rights_of_all(&self, topic: Option<&Arc<str>>, others: &[Origin]) -> Option<Owner> {
         let tree = self.tree();
         let access_paths = match topic {
             Some(topic) => self.paths_to(tree.topics.get(&**topic)?),
@@ -168,6 +175,9 @@ impl Request<'_> {
         let mut permissions = Vec::new();
         for access_path in &access_paths {
             permissions.extend(self.look_up_path(access_path)?.below());
+        }
+        for other in others {
+            permissions.extend(self.permissions_of(other)?.iter().cloned());
         }
         let key = topic.cloned();
         let sought = key.clone();

@@ -26,9 +26,34 @@ impl Fs {
     /// # Errors
     /// If the source can't be read.
     pub fn stat_measured(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<Attributes, FsError> {
+        self.stat_for(0, ino, is_wanted)
+    }
+
+    /// Like [`Self::stat_measured`], for the thread `caller`. A program that follows a tail sees the inode number with
+    /// which it has opened the tail.
+    pub(crate) fn stat_for(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Attributes, FsError> {
+        let followed = self.request().followed_tails(caller, ino);
+        let attributes = self.stat_waiting(ino, &followed, is_wanted)?;
+        Ok(Attributes {
+            ino: self.names.shown_number(followed.first().copied().unwrap_or(ino)),
+            ..attributes
+        })
+    }
+
+    fn stat_waiting(
+        &self,
+        ino: u64,
+        followed: &[u64],
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Attributes, FsError> {
         let deadline = Instant::now() + self.options.measure_wait;
         loop {
-            let (attributes, unmeasured) = self.stat(ino)?;
+            let (attributes, unmeasured) = self.stat(ino, followed)?;
             let Some(file) = unmeasured else {
                 return Ok(self.open_files.reported_sizes.keep_size_in_use(attributes));
             };
@@ -50,20 +75,22 @@ impl Fs {
     /// # Errors
     /// If the source can't be read.
     pub fn touched(&self, ino: u64) -> Result<Attributes, FsError> {
-        Ok(self.open_files.reported_sizes.keep_reported_size(self.stat(ino)?.0))
+        let attributes = self.open_files.reported_sizes.keep_reported_size(self.stat(ino, &[])?.0);
+        Ok(Attributes { ino: self.names.shown_number(ino), ..attributes })
     }
 
-    /// Answers `stat` without waiting. Also returns an open file whose size still has to be measured.
+    /// Answers `stat` without waiting. Also returns an open file whose size still has to be measured. `followed` are
+    /// the inodes of tails that the caller can read on.
     ///
     /// # Errors
     /// If the source can't be read.
-    fn stat(&self, ino: u64) -> Result<(Attributes, Option<Measurable>), FsError> {
+    fn stat(&self, ino: u64, followed: &[u64]) -> Result<(Attributes, Option<Measurable>), FsError> {
         let request = self.request();
         let node = self.names.inodes.get(ino)?;
-        // The node of an open file is always current, except for a `tail` whose first records were deleted: there
+        // The node of an open file is always current, except for a `tail` that the caller can't read on: there
         // `tail -F` has to notice the new file.
-        let is_tail =
-            matches!(&*node, Node::Of(_, Item::Records(records)) if records.kind == RecordsKind::Tail);
+        let is_tail = matches!(&*node, Node::Of(_, Item::Records(records)) if records.kind == RecordsKind::Tail)
+            && !followed.contains(&ino);
         if (is_tail || self.names.inodes.opens(ino) == 0) && !request.is_current(&node)? {
             return Err(FsError::UnknownHandle);
         }

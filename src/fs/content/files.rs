@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::fs::metrics;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::ControlFile;
+use crate::fs::options::Access;
 use crate::log::catalog::Tree;
 use crate::log::problem::{Kind, Problem};
 use crate::log::side_threads::SideThread;
@@ -63,7 +64,7 @@ fn problems(fs: &Fs) -> Vec<u8> {
         tell(&Problem::of_file(&directory, Kind::Unreadable, cause));
     }
     cluster_problems(fs).iter().for_each(&mut tell);
-    fs.appending.refused_lines().iter().for_each(&mut tell);
+    refused_lines(fs, &tree).iter().for_each(&mut tell);
     for (_, view) in fs.views.all() {
         let partition = &view.partition;
         // Views of deleted partitions are dropped a moment later. They are skipped here.
@@ -75,6 +76,19 @@ fn problems(fs: &Fs) -> Vec<u8> {
         checks.run(&path, move || problems::known(&view)).iter().for_each(&mut tell);
     }
     out
+}
+
+/// Returns the refused lines. The permissions of a removed partition are unknown, so other users don't see its lines.
+fn refused_lines(fs: &Fs, tree: &Tree) -> Vec<Problem> {
+    let mut refused = fs.appending.refused_lines();
+    if fs.options.access != Access::OwnerOnly && fs.source.live_cluster().is_none() {
+        let is_there = |path: &Path| tree.topics.values().flatten().any(|one| one.origin.path() == path);
+        for problem in refused.iter_mut().filter(|problem| !is_there(&problem.file)) {
+            "input for a partition that is gone; the mount's log has the cause"
+                .clone_into(&mut problem.cause);
+        }
+    }
+    refused
 }
 
 /// Runs checks on directories that may not answer.

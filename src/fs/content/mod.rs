@@ -15,6 +15,7 @@ use crate::format::batch::Decoder;
 use crate::format::record::Record;
 use crate::fs::appending::AppendFile;
 use crate::fs::attributes::record_time;
+use crate::fs::attributes::rights::Origin;
 use crate::fs::attributes::xattrs::Xattrs;
 use crate::fs::content::manifest::ManifestText;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
@@ -25,8 +26,10 @@ use crate::fs::names::tails::{AT_OPENING, TailStart, begins_at_opening};
 use crate::fs::open_files::handles::{Content, PinnedSegments};
 use crate::fs::request::Request;
 use crate::log::LogError;
+use crate::log::coordinators::TRANSACTIONS_TOPIC;
 use crate::log::files::{self as source_files, FileId};
 use crate::log::segment::Segment;
+use crate::view::configs::TopicDetails;
 use crate::view::dump::{self, entry::Tools};
 use crate::view::filtered::Filtered;
 use crate::view::format::Format;
@@ -219,7 +222,7 @@ impl Request<'_> {
         const MOST_OF_TAIL: usize = 4;
         // Another program may still hold segments of this tail that the broker has deleted.
         if records.kind == RecordsKind::Tail
-            && let Some(pinned) = self.pinned_tail(key, &TailStart::of_partition(records))
+            && let Some(pinned) = self.pinned_tail(key, records.format, &TailStart::of_partition(records))
         {
             return Ok(pinned);
         }
@@ -288,9 +291,11 @@ impl Request<'_> {
             Node::Of(_, Item::OffsetsReadme) => readmes::OFFSETS.as_bytes().to_vec(),
             Node::Of(key, Item::Number(number)) => self.number_file(key, *number)?,
             Node::Of(key, Item::Info { json }) => {
-                let configs = self.configs_to_show(&key.topic);
-                let ids = self.transactional_ids();
-                info::render(&*self.snapshot(key)?, &configs.details(), &ids, *json)?
+                let own = Origin::Partition(key.topic.clone(), key.label.clone());
+                let ((id, configs), known) = (self.configs_for(&key.topic, &own), self.transactional_ids());
+                let state = Origin::Topic(TRANSACTIONS_TOPIC.into());
+                let ids = |producer| self.may_tell(&own, &state).then(|| known(producer))?;
+                info::render(&*self.snapshot(key)?, &TopicDetails { id, configs: &configs }, &ids, *json)?
             }
             Node::Of(key, Item::Problems) => files::partition_problems(&self.view(key)?),
             _ => return Err(FsError::IsADirectory),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::fs::attributes::rights::Origin;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
@@ -12,6 +13,7 @@ use crate::log::catalog::Tree;
 use crate::log::cluster::Cluster;
 use crate::log::partition::Partition;
 use crate::log::side_threads::SideThread;
+use crate::view::configs::TopicDetails;
 use crate::view::overview::{self, PartitionRow};
 use crate::view::partition_view::{CHEAP_BYTES, PartitionView, Scope};
 use crate::view::record_file::Effort;
@@ -81,8 +83,8 @@ impl Fs {
             row.clone().unwrap_or_else(|| PartitionRow::unknown(partition))
         };
         let rows: Vec<_> = partitions.iter().zip(&answers).map(unknown).collect();
-        let configs = self.configs_to_show(topic);
-        let details = configs.details();
+        let (id, configs) = self.configs_for(topic, &Origin::Topic(topic.clone()));
+        let details = TopicDetails { id, configs: &configs };
         let content = match form {
             OverviewForm::Text => overview::topic_text(topic, &details, &answered, &rows).into_bytes(),
             OverviewForm::Json => overview::topic_json(topic, &details, &answered, &rows),

@@ -22,7 +22,7 @@ impl Request<'_> {
             Node::Of(key, Item::Records(records)) => {
                 Ok(self.begins_at(key, records.generation, records.start)?
                     || records.kind == RecordsKind::Tail
-                        && self.keeps_tail(key, &TailStart::of_partition(records))?)
+                        && self.keeps_tail(key, records.format, &TailStart::of_partition(records))?)
             }
             Node::Of(key, Item::Timed(timed)) => self.begins_at(key, timed.generation, timed.start),
             Node::Of(key, Item::KeyRecords(of)) => self.begins_at(key, of.generation, of.start),

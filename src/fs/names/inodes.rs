@@ -40,6 +40,11 @@ impl Inodes {
         (ino, entry.lookups == 1)
     }
 
+    /// Adds `node` under another number than its own, which one look-up has returned.
+    pub(super) fn add_as(&self, ino: u64, node: Node) {
+        self.known.lock().insert(ino, KnownNode { node: Arc::new(node), lookups: 1, opens: 0 });
+    }
+
     /// Returns the inode number that `node` has, or would get by a look-up.
     pub fn number(&self, node: &Node) -> u64 {
         number(&self.known.lock(), node)

@@ -140,7 +140,7 @@ impl Request<'_> {
         let (kind, format) = found.ok_or(FsError::NotFound)?;
         let partition = self.partition(key)?;
         let start = match kind {
-            RecordsKind::Tail => self.tail(key)?.starts.first().copied().unwrap_or(Offset(0)),
+            RecordsKind::Tail => self.tail(key, format)?.starts.first().copied().unwrap_or(Offset(0)),
             _ => partition.start()?,
         };
         let generation = partition.generation()?;

@@ -7,6 +7,7 @@
 //! | [`lookup`], [`listing`] | finds a name in a directory; lists a directory |
 //! | `by_time`, [`by_key`], `offsets`, `dumps`, `all` | the directories of these names |
 //! | `tails` | where each `tail` begins |
+//! | `deferred` | answers look-ups that take long before their nodes are found |
 //! | `current` | checks whether a name still stands for the same node |
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
@@ -15,6 +16,7 @@ pub(in crate::fs) mod all;
 pub mod by_key;
 pub(in crate::fs) mod by_time;
 mod current;
+mod deferred;
 mod dumps;
 pub mod forgetting;
 pub mod grammar;
@@ -36,6 +38,7 @@ use std::sync::mpsc::Sender;
 
 use parking_lot::Mutex;
 
+use crate::fs::names::deferred::Deferred;
 use crate::fs::names::forgetting::Forget;
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::Node;
@@ -45,6 +48,7 @@ use crate::fs::names::tails::Tails;
 #[derive(Debug, Default)]
 pub struct Names {
     pub(super) inodes: Inodes,
+    deferred: Deferred,
     /// Where each `tail` begins.
     pub(super) tails: Tails,
     /// Names of files below partitions, with the inode numbers of their directories. The oldest comes first.

@@ -3,20 +3,29 @@
 //! While a tail is open, its first record stays the same. Otherwise it moves up when the tail has become too long. Then
 //! it is another file, with another inode. After a truncation or compaction, or when a partition is added, a new
 //! look-up gets a new tail, and programs that have the old one open keep it.
+//!
+//! The same happens when retention deletes the first records of an open tail, unless the handle keeps their segments.
+//! `tail -F` would print the new file from its start. So a program that can read on in the old tail sees the new one under
+//! the old inode number, and stays with the one that it has open.
 
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
+use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::fs::error::FsError;
+use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;
+use crate::fs::names::all::stamp;
 use crate::fs::names::node::{AllItem, AllKey, AllKind, Item, Node, PartitionKey, Records, RecordsKind};
-use crate::fs::open_files::handles::{Content, PinnedSegments};
+use crate::fs::open_files::handles::{Content, Handle, PinnedSegments};
 use crate::fs::request::Request;
 use crate::units::Offset;
 use crate::view::format::Format;
+use crate::view::partition_view::CHEAP_BYTES;
+use crate::view::record_file::Effort;
 
 /// Where a tail begins if that is found when it is opened: a look-up must not fetch records from a cluster.
 pub(in crate::fs) const AT_OPENING: Offset = Offset(i64::MAX);
@@ -34,6 +43,8 @@ pub(in crate::fs) enum TailOf {
 #[derive(Debug, Default)]
 pub(in crate::fs) struct Tails {
     windows: Mutex<HashMap<TailOf, Vec<Window>>>,
+    /// The threads that have opened tails, by the number of the handle.
+    openers: Mutex<HashMap<TailOf, BTreeMap<u64, u32>>>,
 }
 
 /// The first records of a tail.
@@ -86,7 +97,7 @@ impl Request<'_> {
     ///
     /// # Errors
     /// If the source can't be read.
-    pub(in crate::fs) fn tail(&self, key: &PartitionKey) -> Result<TailStart, FsError> {
+    pub(in crate::fs) fn tail(&self, key: &PartitionKey, format: Format) -> Result<TailStart, FsError> {
         let count = self.of_topic(&key.topic).options.tail_records;
         let partition = self.partition(key)?;
         let (log_start, stamp) = (partition.start()?, partition.generation()?);
@@ -96,7 +107,7 @@ impl Request<'_> {
         let is_valid = |existing: &ExistingTail| {
             let start = existing.begin.starts.first().copied().unwrap_or(log_start);
             if existing.is_open {
-                return Ok(start >= log_start || self.keeps_tail(key, &existing.begin)?);
+                return Ok(start >= log_start || self.keeps_tail(key, format, &existing.begin)?);
             }
             if start < log_start {
                 return Ok(false);
@@ -111,10 +122,15 @@ impl Request<'_> {
         self.names.tails.begin(TailOf::Partition(key.clone()), stamp, is_valid, find)
     }
 
-    /// Returns true if an open handle of this tail still holds the segments that the broker has deleted, so that all of its records
+    /// Returns true if an open handle of this tail in this format still holds the segments that the broker has deleted, so that all of its records
     /// are readable. Returns false after the log was truncated, or replaced by a new topic of the same name.
-    pub(in crate::fs) fn keeps_tail(&self, key: &PartitionKey, begin: &TailStart) -> Result<bool, FsError> {
-        let Some(pinned) = self.pinned_tail(key, begin) else { return Ok(false) };
+    pub(in crate::fs) fn keeps_tail(
+        &self,
+        key: &PartitionKey,
+        format: Format,
+        begin: &TailStart,
+    ) -> Result<bool, FsError> {
+        let Some(pinned) = self.pinned_tail(key, format, begin) else { return Ok(false) };
         let partition = self.partition(key)?;
         let (generation, log_start) = (partition.generation()?, partition.start()?);
         Ok(generation == begin.stamp
@@ -122,7 +138,12 @@ impl Request<'_> {
     }
 
     /// Returns the segments that an open handle of this tail keeps readable.
-    pub(in crate::fs) fn pinned_tail(&self, key: &PartitionKey, begin: &TailStart) -> Option<PinnedSegments> {
+    pub(in crate::fs) fn pinned_tail(
+        &self,
+        key: &PartitionKey,
+        format: Format,
+        begin: &TailStart,
+    ) -> Option<PinnedSegments> {
         let start = *begin.starts.first()?;
         let searched = (TailOf::Partition(key.clone()), begin.clone());
         if start == AT_OPENING {
@@ -132,12 +153,41 @@ impl Request<'_> {
             |pinned: &PinnedSegments| pinned.first().is_some_and(|(first, _)| first.min_offset() <= start);
         let held = self.open_files.handles.content_of(|handle| {
             matches!(&handle.content, Content::RecordFile(_, pinned) if begins_there(pinned))
+                && format_of(&handle.node) == Some(format)
                 && tail_of_node(&handle.node).as_ref() == Some(&searched)
         })?;
         match held {
             Content::RecordFile(_, pinned) => Some(pinned),
             _ => None,
         }
+    }
+
+    /// Returns the inodes of the tails with the same name as `ino` that the process of `caller` has opened and can read on.
+    /// The first one was opened first.
+    pub(in crate::fs) fn followed_tails(&self, caller: u32, ino: u64) -> Vec<u64> {
+        let Ok(node) = self.names.inodes.get(ino) else { return Vec::new() };
+        let Some((of, _)) = tail_of_node(&node).filter(|_| !begins_at_opening(&node)) else {
+            return Vec::new();
+        };
+        let openers = self.names.tails.openers.lock().get(&of).cloned().unwrap_or_default();
+        let is_caller =
+            |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
+        let own = openers.into_iter().filter(|(_, opener)| is_caller(*opener));
+        let handles = own.filter_map(|(number, _)| self.open_files.handles.get(number).ok());
+        let followed =
+            handles.filter(|handle| format_of(&handle.node) == format_of(&node) && self.goes_on(handle));
+        followed.map(|handle| handle.ino).collect()
+    }
+
+    /// Whether no more than retention has happened to an open tail, and has deleted only records that the tail knows.
+    fn goes_on(&self, handle: &Handle) -> bool {
+        let Some((of, begin)) = tail_of_node(&handle.node) else { return false };
+        let now = match &of {
+            TailOf::Partition(key) => self.partition(key).and_then(|partition| Ok(partition.generation()?)),
+            TailOf::All(key) => self.partitions(key).and_then(|partitions| stamp(&partitions)),
+        };
+        now.is_ok_and(|now| now == begin.stamp)
+            && retry_if_transactions_changed(|| Ok(handle.content.size(Effort::Bytes(CHEAP_BYTES))?)).is_ok()
     }
 }
 
@@ -170,6 +220,15 @@ fn tail_of_node(node: &Node) -> Option<(TailOf, TailStart)> {
             let begin = TailStart { stamp: records.stamp, starts: records.starts.clone() };
             Some((TailOf::All(key.clone()), begin))
         }
+        _ => None,
+    }
+}
+
+/// Returns the format of a file of records.
+const fn format_of(node: &Node) -> Option<Format> {
+    match node {
+        Node::Of(_, Item::Records(records)) => Some(records.format),
+        Node::OfAll(_, AllItem::Records(records)) => Some(records.format),
         _ => None,
     }
 }
@@ -230,9 +289,22 @@ impl Tails {
         }
     }
 
+    /// Notes the thread that has opened the handle with this number, if it is a tail. 0 stands for an unknown thread.
+    pub(in crate::fs) fn note_opener(&self, number: u64, handle: &Handle, thread: u32) {
+        if let Some((of, _)) = tail_of_node(&handle.node).filter(|_| thread != 0) {
+            self.openers.lock().entry(of).or_default().insert(number, thread);
+        }
+    }
+
     /// Counts a closed handle.
-    pub(in crate::fs) fn released(&self, node: &Node) {
+    pub(in crate::fs) fn released(&self, number: u64, node: &Node) {
         let Some((of, begin)) = &tail_of_node(node) else { return };
+        if let Entry::Occupied(mut openers) = self.openers.lock().entry(of.clone()) {
+            openers.get_mut().remove(&number);
+            if openers.get().is_empty() {
+                openers.remove();
+            }
+        }
         let mut all = self.windows.lock();
         let Some(windows) = all.get_mut(of) else { return };
         if let Some(window) = windows.iter_mut().rev().find(|window| window.begin == *begin) {

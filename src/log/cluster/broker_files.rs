@@ -29,6 +29,8 @@ pub struct BrokerFiles {
     pub offsets_retention_ms: Option<i64>,
     /// Whether the source names a `server.properties`.
     pub has_server: bool,
+    /// The paths of these files.
+    pub(crate) server_files: Vec<PathBuf>,
     /// The problems that occurred while the files were read.
     pub problems: Vec<Problem>,
     has_tiered_store: OnceLock<bool>,
@@ -43,7 +45,10 @@ impl BrokerFiles {
         }
         for part in split_spec(spec) {
             match properties_of(&part) {
-                Some(Ok(properties)) => broker_files.add_broker(&properties),
+                Some(Ok(properties)) => {
+                    broker_files.add_broker(&properties);
+                    broker_files.server_files.push(part.into());
+                }
                 Some(Err(error)) => broker_files.problems.push(Problem::of_file(
                     Path::new(&part),
                     Kind::Metadata,

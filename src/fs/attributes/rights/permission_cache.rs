@@ -20,6 +20,7 @@ use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
 use rustix::io::Errno;
 
+use super::disclosure::Origin;
 use super::permissions::Permissions;
 use crate::log::bounded;
 use crate::log::files::{self, FileId};
@@ -45,6 +46,8 @@ pub(super) struct PermissionCache {
     pub(super) access_paths: InBackground<AccessPath, Arc<PathPermissions>>,
     /// By topic; `None` stands for the whole source.
     pub(super) partitions: InBackground<Option<Arc<str>>, Arc<Vec<Permissions>>>,
+    /// These include the directories above.
+    pub(super) origins: InBackground<Origin, Arc<Vec<Permissions>>>,
     segments: Mutex<LruCache<PathBuf, Segments>>,
     /// Whether the path of a partition is a symbolic link to the directory with this id.
     links: Mutex<LruCache<PathBuf, (FileId, bool)>>,
@@ -56,6 +59,7 @@ impl Default for PermissionCache {
         Self {
             access_paths: InBackground::default(),
             partitions: InBackground::default(),
+            origins: InBackground::default(),
             segments: Mutex::new(bounded::lru(MOST_KNOWN)),
             links: Mutex::new(bounded::lru(MOST_KNOWN)),
             acls: Mutex::new(bounded::lru(MOST_KNOWN)),
@@ -197,6 +201,16 @@ pub(super) fn of_partitions<'a>(paths: impl Iterator<Item = &'a Path>) -> Option
         if path.is_symlink() {
             found.extend(PathPermissions::look_up(&AccessPath::To(path.to_owned()))?.below());
         }
+    }
+    Some(found.into_iter().collect())
+}
+
+/// Like [`of_partitions`], with the permissions of all directories above these partitions or files.
+pub(super) fn of_paths(paths: &[PathBuf]) -> Option<Vec<Permissions>> {
+    let mut found: HashSet<_> = of_partitions(paths.iter().map(PathBuf::as_path))?.into_iter().collect();
+    let directory = |path: &PathBuf| Some(std::path::absolute(path).ok()?.parent()?.to_owned());
+    for directory in paths.iter().map(directory).collect::<Option<HashSet<_>>>()? {
+        found.extend(PathPermissions::look_up(&AccessPath::Through(directory))?.below());
     }
     Some(found.into_iter().collect())
 }

@@ -110,6 +110,27 @@ impl Permissions {
         self.for_any_group() & self.for_named_users(0) & ENTER != 0
     }
 
+    /// Whether everybody may read the file.
+    pub(super) fn lets_all_read(&self) -> bool {
+        self.for_any_group() & self.for_named_users(0) & READ != 0
+    }
+
+    /// Whether it is certain that all who may read this file may also read `other`.
+    pub(super) fn has_no_reader_beyond(&self, other: &Self) -> bool {
+        let is_within = |own: Bits, other: Bits| own & !other & READ == 0;
+        let is_private =
+            self.groups.iter().chain(&self.users).fold(self.group | self.others, |all, (_, bits)| all | bits)
+                & READ
+                == 0;
+        if is_private {
+            return is_within(self.owner, other.for_uid(self.uid));
+        }
+        (self.uid, self.gid, &self.users, &self.groups) == (other.uid, other.gid, &other.users, &other.groups)
+            && is_within(self.owner, other.owner)
+            && is_within(self.group, other.group)
+            && is_within(self.others, other.others)
+    }
+
     /// Returns the permissions of `user`, by the rules of acl(5).
     fn for_user(&self, user: &User) -> Bits {
         if user.uid == 0 {
