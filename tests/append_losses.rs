@@ -26,14 +26,22 @@ const LOSING_WRITERS: &[(&str, bool, &str)] = &[
         true,
         "found 1",
     ),
-    // A program exits without closing the file, and so ignores the error of its last write.
-    (r#"python3 -c 'open("append.tsv", "a").write("k\tone\ntwo\nk\t3\n")'"#, false, "found 1"),
-    (r#"echo one >> append; python3 -c 'open("append.blob", "a").write("x" * 2000)'"#, false, "2000 bytes"),
+    // A program ignores the error of its last write, and exits without closing the file.
+    (
+        r#"perl -MPOSIX -e 'open F, ">>append.tsv"; syswrite F, $_ for "k\tone\n", "two\n"; _exit 0'"#,
+        false,
+        "found 1",
+    ),
+    (
+        r#"echo one >> append; perl -MPOSIX -e 'syswrite STDOUT, "x" x 2000; _exit 0' > append.blob"#,
+        false,
+        "2000 bytes",
+    ),
 ];
 
 #[test]
 fn lost_input_fails_the_writer_if_possible_and_always_the_unmount() {
-    if !has("perl") || !has("python3") {
+    if !has("perl") {
         return;
     }
     for (command, fails, cause) in LOSING_WRITERS {
@@ -50,6 +58,14 @@ fn lost_input_fails_the_writer_if_possible_and_always_the_unmount() {
         assert_eq!(values(own.data.path()), "one\n", "{command}");
         assert!(own.data.path().join(".kafka_cleanshutdown").exists());
     }
+}
+
+#[test]
+fn the_unmount_names_a_refusal_that_the_writer_was_told_of_and_succeeds() {
+    let Some(own) = AppendMount::new("") else { return };
+    assert!(!own.sh(r"printf 'k\tone\ntwo\n' | cat >> append.tsv").status.success());
+    let output = unmounted(&own.mount);
+    assert!(output.status.success() && stderr_of(&output).contains("t-0: \"two\": "), "{output:?}");
 }
 
 /// Unmounts. A program that another test starts may hold our files for a moment.

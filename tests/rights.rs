@@ -228,7 +228,7 @@ fn refused_lines_of_a_private_topic_are_private() {
     namespace.ok(ROOT, r#"rm -r "$W/new/private-0""#);
     let problems = namespace.ok(STRANGER, r#"until cat "$W/mnt/.topicfs/problems"; do sleep 0.1; done"#);
     assert!(problems.contains("is gone") && !problems.contains("hunter2"), "{problems}");
-    assert!(namespace.fails(ROOT, r#"topicfs umount "$W/mnt""#).contains("unmounted, but"));
+    namespace.ok(ROOT, r#"topicfs umount "$W/mnt""#);
 }
 
 /// Changes the permissions below `$W/copy` for each case, and returns which of the words a user finds in any file.

@@ -23,74 +23,73 @@ use crate::mount::mountinfo::Mounts;
 /// How long the sync may take. After that time the file system is unmounted without it.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a mount has failed to store.
-pub(super) enum NotStored {
-    /// The records can't be made durable, or the data directory was moved.
-    Unsynced(io::Error),
-    /// Input is lost or unfinished. Each text names a partition and the cause.
-    Input(Vec<String>),
+/// What a mount says before it is unmounted.
+#[derive(Default)]
+pub(super) struct Synced {
+    /// The partition and the cause of each recent refusal.
+    refusals: Vec<String>,
+    /// Whether input is lost without its writer's knowledge, or still unfinished.
+    has_losses: bool,
 }
 
 /// Syncs all appended records of a writable topicfs mount. Does nothing for other mounts.
 ///
 /// # Errors
-/// If anything that was written is not durable.
-pub(super) fn sync(mountpoint: &Path) -> Result<(), NotStored> {
-    let point = mountpoint.canonicalize().map_err(NotStored::Unsynced)?;
+/// If records can't be made durable, or the data directory was moved.
+pub(super) fn sync(mountpoint: &Path) -> io::Result<Synced> {
+    let point = mountpoint.canonicalize()?;
     let is_ours =
         |mounts: Mounts| mounts.at(&point).is_some_and(|mount| mount.fs_type == FS_TYPE && mount.is_writable);
     if !Mounts::read().is_ok_and(is_ours) {
-        return Ok(());
+        return Ok(Synced::default());
     }
     let (sender, receiver) = mpsc::channel();
     // Use a separate thread, since the sync hangs if the mount doesn't answer.
     std::thread::spawn(move || sender.send(sync_through(&point)));
-    receiver
-        .recv_timeout(SYNC_TIMEOUT)
-        .unwrap_or_else(|_| Err(NotStored::Unsynced(io::ErrorKind::TimedOut.into())))
+    receiver.recv_timeout(SYNC_TIMEOUT).unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
-fn sync_through(point: &Path) -> Result<(), NotStored> {
+fn sync_through(point: &Path) -> io::Result<Synced> {
     let sync = |path: &Path| File::open(path)?.sync_all();
     // A topic can be named `.topicfs`, but not like this.
     let control = point.join("@topicfs");
-    if sync(&control).is_ok() {
-        return Ok(());
+    let has_losses = sync(&control).is_err();
+    if has_losses {
+        // Unlike `.topicfs`, the root doesn't fail again for input that was lost earlier.
+        sync(point)?;
     }
-    // Unlike `.topicfs`, the root doesn't fail again for input that was lost earlier.
-    sync(point).map_err(NotStored::Unsynced)?;
-    let problems = std::fs::read(control.join("problems")).unwrap_or_default();
+    let read = |name: &str| std::fs::read_to_string(control.join(name)).unwrap_or_default();
+    // `problems` takes long on a large cluster.
+    if read("metrics").lines().any(|line| line == "topicfs_append_refusals_total 0") {
+        return Ok(Synced { refusals: Vec::new(), has_losses });
+    }
     let refusal = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
         [partition, _, _, _, kind, cause] if kind == Kind::Refused.name() => {
             Some(format!("{partition}: {cause}"))
         }
         _ => None,
     };
-    let mut refusals: Vec<_> = String::from_utf8_lossy(&problems).lines().filter_map(refusal).collect();
+    let mut refusals: Vec<_> = read("problems").lines().filter_map(refusal).collect();
     refusals.dedup();
-    Err(NotStored::Input(refusals))
+    Ok(Synced { refusals, has_losses })
 }
 
-/// Reports the result of [`sync`] after the file system was unmounted.
+/// Reports the result of [`sync`] after the file system was unmounted. A refusal for which `write` has failed is named
+/// too, but is no error.
 ///
 /// # Errors
-/// If the sync has failed.
-pub(super) fn report(source: &str, synced: Result<(), NotStored>) -> anyhow::Result<()> {
-    match synced {
-        Ok(()) => Ok(()),
-        Err(NotStored::Unsynced(error)) => Err(anyhow!(
-            "unmounted, but not all that was written to {source} could be synced ({error}); the mount's log says why"
+/// If the sync has failed, or input is lost.
+pub(super) fn report(source: &str, synced: io::Result<Synced>) -> anyhow::Result<()> {
+    let written = format!("unmounted, but not all that was written to {source}");
+    let Synced { refusals, has_losses } =
+        synced.map_err(|error| anyhow!("{written} could be synced ({error}); the mount's log says why"))?;
+    refusals.iter().for_each(|refusal| eprintln!("topicfs: refused: {refusal}"));
+    match (has_losses, refusals.is_empty()) {
+        (false, _) => Ok(()),
+        (true, true) => Err(anyhow!(
+            "{written} is stored: a file was still open with an unfinished record, or input was refused; the mount's log says more"
         )),
-        Err(NotStored::Input(refusals)) if refusals.is_empty() => Err(anyhow!(
-            "unmounted, but not all that was written to {source} is stored: a file was still open with an unfinished record, or input \
-             was refused; the mount's log says more"
-        )),
-        Err(NotStored::Input(refusals)) => {
-            refusals.iter().for_each(|refusal| eprintln!("topicfs: not appended: {refusal}"));
-            Err(anyhow!(
-                "unmounted, but not all that was written to {source} is stored; the mount's log has every refusal"
-            ))
-        }
+        (true, false) => Err(anyhow!("{written} is stored; the mount's log has every refusal")),
     }
 }
 
@@ -99,7 +98,7 @@ pub(super) fn report(source: &str, synced: Result<(), NotStored>) -> anyhow::Res
 ///
 /// # Errors
 /// If the sync has failed, or the logs were not closed cleanly.
-pub(super) fn wait(source: &str, synced: Result<(), NotStored>) -> anyhow::Result<()> {
+pub(super) fn wait(source: &str, synced: io::Result<Synced>) -> anyhow::Result<()> {
     own::wait_until_closed(source);
     match (report(source, synced), check_closed(source)) {
         (Err(first), Err(second)) => {

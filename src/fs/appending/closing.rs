@@ -4,13 +4,16 @@
 //! |---|---|
 //! | `close` | the program has ignored a short write, or the unfinished record is invalid and can't be continued |
 //! | `fsync` of the same file | the same, or the unfinished record can't be appended |
-//! | the next `fsync` of any file of the partition | a record could not be appended after its last close |
-//! | `fsync` of `.topicfs`, which `topicfs umount` calls | any input of this mount is not stored |
+//! | the next `fsync` of any file of the partition | input is lost |
+//! | `fsync` of `.topicfs`, which `topicfs umount` calls | any input of this mount is lost, or still unfinished |
+//!
+//! Input is lost if it was refused and no `write` has failed for it, or if the writer has exited after that failure
+//! without closing the file: C programs ignore errors of the write that `exit` makes.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use crate::fs::appending::refusals::{Fingerprint, Loss};
+use crate::fs::appending::refusals::Fingerprint;
 use crate::fs::appending::{AppendFile, Appending, Writing, append_name};
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::TopicCounts;
@@ -19,7 +22,7 @@ use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::open_files::handles::Content;
 use crate::log::append::appender::AppendError;
 use crate::log::append::now;
-use crate::view::lines::writer::WriteError;
+use crate::view::lines::writer::{WriteError, Written};
 
 /// How long after a close a sync waits for the file's last record. After that time the file counts as open through
 /// another descriptor, such as that of a shell.
@@ -28,23 +31,25 @@ const MAX_CLOSE_WAIT: Duration = Duration::from_secs(2);
 /// The state of an append file that can be read while a write waits.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    pub(super) has_unfinished: bool,
+    has_unfinished: bool,
     /// When a descriptor was closed, if nothing was written since. It may have been the last one.
-    pub(super) closed: Option<Instant>,
+    closed: Option<Instant>,
     /// Whether the last descriptor is closed, and the last record is being appended.
     is_released: bool,
-    /// Refused input that the program may take for written.
-    pub(super) skipped: Option<SkippedInput>,
+    /// Whether the last write has returned an error.
+    pub(super) has_failed: bool,
+    skipped: Option<SkippedInput>,
     callers: Callers,
+    last_caller: u32,
 }
 
-/// Input after a short write, or the continuation of a record whose beginning was accepted.
+/// Refused input after a short write, or the refused continuation of a record whose beginning was accepted.
 #[derive(Debug)]
-pub(super) struct SkippedInput {
-    pub(super) line: Fingerprint,
-    pub(super) cause: String,
+struct SkippedInput {
+    line: Fingerprint,
+    cause: String,
     /// Whether `write` has returned an error for it.
-    pub(super) has_failed: bool,
+    has_failed: bool,
 }
 
 /// The threads that have opened a file and written to it.
@@ -59,9 +64,23 @@ enum Callers {
 impl AppendFile {
     /// Notes a thread that opens the file or writes to it. 0 stands for one in another container.
     pub(in crate::fs) fn note_caller(&self, thread: u32) {
-        let callers = &mut self.progress.lock().callers;
+        let Progress { callers, last_caller, .. } = &mut *self.progress.lock();
+        *last_caller = thread;
         let is_alone = thread != 0 && [Callers::Nobody, Callers::One(thread)].contains(callers);
         *callers = if is_alone { Callers::One(thread) } else { Callers::Several };
+    }
+
+    /// Notes the result of writing `bytes`.
+    pub(super) fn note_write(&self, bytes: &[u8], written: &Written, has_unfinished: bool) {
+        let mut progress = self.progress.lock();
+        let was_begun = std::mem::replace(&mut progress.has_unfinished, has_unfinished);
+        let has_failed = written.bytes == 0 && written.refused.is_some();
+        (progress.closed, progress.has_failed) = (None, has_failed);
+        progress.skipped.take_if(|skipped| skipped.has_failed || skipped.line.begins(bytes));
+        if let Some(error) = written.refused.as_ref().filter(|_| was_begun || !has_failed) {
+            let line = Fingerprint::of(self.format, bytes.get(written.bytes..).unwrap_or_default());
+            progress.skipped.get_or_insert(SkippedInput { line, cause: error.to_string(), has_failed });
+        }
     }
 
     /// Whether the file has input that is neither stored nor reported.
@@ -83,20 +102,36 @@ impl AppendFile {
     /// Whether `thread` has closed the last descriptor. The kernel doesn't tell. It is assumed if no other thread has
     /// used the file, and if this one has no other descriptor for it.
     fn is_last_close(&self, thread: u32) -> bool {
-        /// `/proc` may not answer while the thread is in `exec`.
-        const TIMEOUT: Duration = Duration::from_secs(1);
-        if self.progress.lock().callers != Callers::One(thread) {
-            return false;
-        }
-        let (name, (sender, answer)) = (append_name(self.format), mpsc::channel());
+        let name = append_name(self.format);
         let has_none = move || {
             let descriptors = std::fs::read_dir(format!("/proc/{thread}/fd")).ok()?;
             let mut files = descriptors.flatten().filter_map(|entry| std::fs::read_link(entry.path()).ok());
             Some(!files.any(|file| file.to_string_lossy().contains(&name)))
         };
-        let _ = std::thread::Builder::new().name("closing".into()).spawn(move || sender.send(has_none()));
-        answer.recv_timeout(TIMEOUT) == Ok(Some(true))
+        let is_alone = self.progress.lock().callers == Callers::One(thread);
+        is_alone && proc_says(has_none)
     }
+
+    /// Whether the last write was one of `thread` and has failed, and the thread now exits without having closed the file.
+    fn is_abandoned_by(&self, thread: u32) -> bool {
+        /// `PF_EXITING`, see proc_pid_stat(5).
+        const EXITING: u32 = 4;
+        let is_exiting = move || {
+            let stat = std::fs::read_to_string(format!("/proc/{thread}/stat")).ok()?;
+            let flags = stat.rsplit_once(") ")?.1.split(' ').nth(6)?;
+            Some(flags.parse::<u32>().ok()? & EXITING != 0)
+        };
+        let Progress { has_failed, last_caller, .. } = *self.progress.lock();
+        has_failed && last_caller == thread && proc_says(is_exiting)
+    }
+}
+
+/// Whether `ask` returns true in time. `/proc` may not answer about a thread that closes its files in `exec`.
+fn proc_says(ask: impl FnOnce() -> Option<bool> + Send + 'static) -> bool {
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    let (sender, answer) = mpsc::channel();
+    let _ = std::thread::Builder::new().name("closing".into()).spawn(move || sender.send(ask()));
+    answer.recv_timeout(TIMEOUT) == Ok(Some(true))
 }
 
 fn not_stored(cause: &str) -> FsError {
@@ -114,11 +149,11 @@ impl Appending {
         let before = writer.records();
         let ended = writer.end_record(now());
         if let Err(error) = &ended {
-            self.report_refusal(&writer, error, Loss::Final);
+            self.report_refusal(&writer, error);
         }
         if ended.is_err() || file.progress.lock().skipped.as_ref().is_some_and(|skipped| !skipped.has_failed)
         {
-            writing.refusals.fail_next_sync(&file.key);
+            writing.refusals.note_loss(&file.key);
         }
         writer.drop_unfinished();
         counts.appended_records.add(writer.records() - before);
@@ -161,7 +196,7 @@ impl Writing {
         // Collected first, so that an error doesn't keep the other logs from being flushed.
         let flushed: Vec<_> = appenders.iter().map(|appender| appender.flush()).collect();
         flushed.into_iter().collect::<Result<(), _>>().map_err(WriteError::from)?;
-        if self.refusals.take_unreported(is_synced) {
+        if self.refusals.take_unsynced(is_synced) {
             return Err(not_stored("see .topicfs/problems"));
         }
         Ok(())
@@ -194,7 +229,7 @@ impl Fs {
         drop(progress);
         if let Err(error) = ended {
             // The record is kept, and a later write may complete it.
-            self.appending.report_refusal(writer, &error, Loss::Nothing);
+            self.appending.report_refusal(writer, &error);
             return Err(error.into());
         }
         file.check_skipped()
@@ -232,6 +267,9 @@ impl Fs {
         let Ok(handle) = self.open_files.handles.get(handle) else { return Ok(()) };
         let Content::Append(file) = &handle.content else { return Ok(()) };
         file.progress.lock().closed = Some(Instant::now());
+        if let Some(writing) = self.appending.writing().filter(|_| file.is_abandoned_by(thread)) {
+            writing.refusals.note_loss(&file.key);
+        }
         file.check_skipped()?;
         // A write may wait for a broker. Closing the file must not wait for it.
         let checked = file.writer.try_lock().and_then(|writer| writer.as_ref()?.check_unfinished().err());
@@ -254,14 +292,16 @@ impl Fs {
     pub(super) fn give_up_open_files(&self) {
         let Some(writing) = self.appending.writing() else { return };
         let written = writing.written.lock().clone();
-        let take_unfinished = |file: &AppendFile| std::mem::take(&mut file.progress.lock().has_unfinished);
-        for (_, partition) in written.iter().filter(|(file, _)| take_unfinished(file)) {
-            let cause = "the mount ended while an open file had an unfinished record";
-            self.appending.report_refused(partition, cause, Loss::Final);
+        for (file, partition) in written.iter().filter(|(file, _)| file.is_pending()) {
+            writing.refusals.note_loss(&file.key);
+            if std::mem::take(&mut file.progress.lock().has_unfinished) {
+                self.appending
+                    .report_refused(partition, "the mount ended while an open file had an unfinished record");
+            }
         }
     }
 
-    /// Whether input was refused and not written again, or could not be appended after its last close.
+    /// Whether a writer may take refused input for stored.
     pub(crate) fn has_lost_input(&self) -> bool {
         self.appending.writing().is_some_and(|writing| writing.refusals.has_losses())
     }

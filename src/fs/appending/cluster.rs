@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::client::ClientError;
-use crate::fs::appending::refusals::Loss;
 use crate::fs::appending::topics::refused;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -69,7 +68,7 @@ impl Fs {
         if error.code().is_some_and(|code| code.0 == TOPIC_ALREADY_EXISTS) {
             return FsError::Exists;
         }
-        self.appending.report_refused(Path::new(&self.source.spec), &error.to_string(), Loss::Nothing);
+        self.appending.report_refused(Path::new(&self.source.spec), &error.to_string());
         WriteError::from(AppendError::Cluster(error.clone())).into()
     }
 }

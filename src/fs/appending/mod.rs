@@ -35,8 +35,8 @@ use parking_lot::Mutex;
 
 use crate::format::names;
 use crate::fs::appending::cleaner::Cleaner;
-use crate::fs::appending::closing::{Progress, SkippedInput};
-use crate::fs::appending::refusals::{Fingerprint, Loss, Refusals};
+use crate::fs::appending::closing::Progress;
+use crate::fs::appending::refusals::Refusals;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{Item, Node, PartitionKey};
@@ -52,7 +52,7 @@ use crate::log::counter::Counter;
 use crate::log::problem::Problem;
 use crate::units::TopicPartition;
 use crate::view::lines::LineFormat;
-use crate::view::lines::writer::{LineWriter, WriteError, Written};
+use crate::view::lines::writer::{LineWriter, WriteError};
 
 /// How often `flush.ms` is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -105,45 +105,20 @@ impl Appending {
     }
 
     /// Reports in the mount's log and in `.topicfs/problems` why a record isn't appended.
-    fn report_refusal(&self, writer: &LineWriter, error: &WriteError, loss: Loss) {
+    fn report_refusal(&self, writer: &LineWriter, error: &WriteError) {
         let text = match writer.records() {
             0 => error.to_string(),
             records => format!("{error}. Of the same file, {records} records before it were appended"),
         };
-        self.report_refused(writer.sink().path(), &text, loss);
+        self.report_refused(writer.sink().path(), &text);
     }
 
-    fn report_refused(&self, partition: &Path, text: &str, loss: Loss) {
+    fn report_refused(&self, partition: &Path, text: &str) {
         tracing::warn!(partition = %partition.display(), "not appended: {text}");
         self.refusals.add(1);
         if let Some(writing) = self.writing() {
-            writing.refusals.add(partition, text, loss);
+            writing.refusals.add(partition, text);
         }
-    }
-
-    /// Notes the result of writing `bytes` to a file.
-    fn note_write(&self, file: &AppendFile, writer: &LineWriter, bytes: &[u8], written: &Written) {
-        let (taken, left) = bytes.split_at(written.bytes.min(bytes.len()));
-        if let Some(writing) = self.writing() {
-            writing.refusals.note_stored(writer.sink().path(), taken);
-        }
-        let mut progress = file.progress.lock();
-        let was_begun = std::mem::replace(&mut progress.has_unfinished, writer.has_unfinished());
-        progress.closed = None;
-        progress.skipped.take_if(|skipped| skipped.line.begins(bytes));
-        let Some(error) = &written.refused else { return };
-        let line = Fingerprint::of(file.format, left);
-        if was_begun || !taken.is_empty() {
-            let skipped = SkippedInput { line, cause: error.to_string(), has_failed: taken.is_empty() };
-            progress.skipped.get_or_insert(skipped);
-        }
-        drop(progress);
-        let may_pass_later = matches!(error, WriteError::Append(_)) && !left.is_empty();
-        self.report_refusal(
-            writer,
-            error,
-            if may_pass_later { Loss::UntilRepeated(line) } else { Loss::Final },
-        );
     }
 }
 
@@ -297,7 +272,7 @@ impl Fs {
         let mut writer = file.writer.lock();
         let writer = match &mut *writer {
             Some(writer) => writer,
-            none => none.insert(self.new_writer(file, bytes)?),
+            none => none.insert(self.new_writer(file)?),
         };
         let before = writer.records();
         let written = writer.write(bytes, now());
@@ -306,21 +281,24 @@ impl Fs {
         for warning in writer.take_warnings() {
             tracing::warn!(partition = %writer.sink().path().display(), "{warning}");
         }
-        self.appending.note_write(file, writer, bytes, &written);
+        file.note_write(bytes, &written, writer.has_unfinished());
+        if let Some(error) = &written.refused {
+            self.appending.report_refusal(writer, error);
+        }
         match written.refused {
             Some(error) if written.bytes == 0 => Err(error.into()),
             _ => Ok(written.bytes),
         }
     }
 
-    /// Makes the writer of a file, for its first write of `bytes`.
-    fn new_writer(&self, file: &Arc<AppendFile>, bytes: &[u8]) -> Result<LineWriter, FsError> {
+    /// Makes the writer of a file, for its first write.
+    fn new_writer(&self, file: &Arc<AppendFile>) -> Result<LineWriter, FsError> {
         let writing = self.appending.writing().ok_or(FsError::ReadOnly)?;
         let sink = self.sink(&file.key).inspect_err(|error| {
             let path = self.view(&file.key).map(|view| view.partition.origin.path().to_owned());
             let path = path.unwrap_or_else(|_| Path::new(&*file.key.topic).join(&*file.key.label));
-            let loss = Loss::UntilRepeated(Fingerprint::of(file.format, bytes));
-            self.appending.report_refused(&path, &error.to_string(), loss);
+            file.progress.lock().has_failed = true;
+            self.appending.report_refused(&path, &error.to_string());
         })?;
         writing.written.lock().push((file.clone(), sink.path().to_owned()));
         Ok(LineWriter::new(file.format, sink))
