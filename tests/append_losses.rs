@@ -22,7 +22,7 @@ const LOSING_WRITERS: &[(&str, bool, &str)] = &[
     (r"exec 3>> append.tsv; printf 'k\tone\ntwo' >&3; kill -9 $$", true, "found 1"),
     // A program takes a short write for a complete one.
     (
-        r#"perl -e 'open F, ">>append.tsv"; syswrite F, "k\tone\ntwo\nk\t3\n"; close F or die'"#,
+        r#"perl -e 'open F, ">>append.tsv"; syswrite F, $_ for "k\tone\ntwo\n", "\n"; close F or die'"#,
         true,
         "found 1",
     ),

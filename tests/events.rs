@@ -222,6 +222,7 @@ fn tail_capital_f_repeats_nothing_however_many_segments_retention_deletes() {
         "0/tail.csv",
         "0@committed/tail",
         "all/tail",
+        "all/tail",
         "all/tail.jsonl",
     ];
     let mut followers: Vec<_> =
@@ -238,15 +239,17 @@ fn tail_capital_f_repeats_nothing_however_many_segments_retention_deletes() {
             assert_eq!(follower.said(), "");
             assert_eq!(follower.printed().matches("record ").count() as i64, case.log.end());
         }
-        // An `open` may fail while segments are being deleted, and these followers open the name all the time.
+        // The new segment is seen first. Deleting one that the mount takes for the active one may count as a replacement.
+        case.log.roll();
+        case.log.fill(1, "record");
+        assert!(now(&mounted.path("t/0/log")).ends_with(&case.log.text(case.log.base())));
+        // So may a deletion while several requests list the partition, and these followers make requests all the time.
         let send = |signal| followers.iter().all(|one| mounted::signal(&one.child.id().to_string(), signal));
         let is_stopped = |one: &Follower| {
             fs::read_to_string(format!("/proc/{}/stat", one.child.id())).expect("its state").contains(") T ")
         };
         wait_until("they are stopped", || send("STOP") && followers.iter().all(is_stopped));
-        case.log.roll();
         case.log.retire(deleted);
-        case.log.fill(1, "record");
         assert!(send("CONT"));
         // Other programs can read the tail from its start.
         let kept = case.log.text(case.log.bases()[0]);

@@ -219,13 +219,13 @@ fn refused_lines_of_a_private_topic_are_private() {
     let Some(namespace) = Namespace::new() else { return };
     let script = r#"mkdir -m 755 "$W/new"; for t in open private; do echo x | topicfs append --create "$W/new" $t/0 2> /dev/null; done
         chmod 700 "$W/new/private-0"
-        topicfs mount --rw --log-file "$W/logs/log" -o allow_other "$W/new" "$W/mnt" 2> /dev/null
+        topicfs mount --rw --log-file "$W/logs/log" -o allow_other,allow_delete "$W/new" "$W/mnt" 2> /dev/null
         echo 'not json: hunter2' >> "$W/mnt/private/0/append.jsonl"; grep -c hunter2 "$W/mnt/.topicfs/problems""#;
     assert_eq!(namespace.ok(ROOT, script), "1\n");
     let refused = namespace.fails(STRANGER, r#"cat "$W/mnt/.topicfs/problems""#);
     assert!(refused.contains("Permission denied"), "{refused}");
     assert_eq!(namespace.ok(STRANGER, r#"cat "$W/mnt/open/0/log""#), "x\n");
-    namespace.ok(ROOT, r#"rm -r "$W/new/private-0""#);
+    namespace.ok(ROOT, r#"rmdir "$W/mnt/private""#);
     let problems = namespace.ok(STRANGER, r#"until cat "$W/mnt/.topicfs/problems"; do sleep 0.1; done"#);
     assert!(problems.contains("is gone") && !problems.contains("hunter2"), "{problems}");
     namespace.ok(ROOT, r#"topicfs umount "$W/mnt""#);

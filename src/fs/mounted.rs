@@ -21,6 +21,7 @@ use crate::fs::open_files::follow::{FollowFile, FollowRead, SourceChanges};
 use crate::fs::open_files::handles::{Content, Entry, Handle};
 use crate::fs::options::topic_options::OfTopic;
 use crate::fs::options::{Isolation, Options};
+use crate::fs::request::Request;
 use crate::fs::silence::Silences;
 use crate::fs::views::Views;
 use crate::log::LogError;
@@ -194,7 +195,11 @@ impl Fs {
             let attributes = request.attributes(ino, &node, Effort::Bytes(CHEAP_BYTES));
             attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
         })?;
-        Ok((self.open_files.reported_sizes.keep_reported_size(attributes), NAME_TTL))
+        // With a cached name, a program that has a tail open could get that one again, see `open_for`.
+        let is_open_tail =
+            self.names.inodes.get(attributes.ino).is_ok_and(|node| self.names.tails.is_open(&node));
+        let name_ttl = if is_open_tail { Duration::ZERO } else { NAME_TTL };
+        Ok((self.open_files.reported_sizes.keep_reported_size(attributes), name_ttl))
     }
 
     /// Notes the answer that the kernel gets to a look-up; `None` for an error.
@@ -216,6 +221,36 @@ impl Fs {
         let request = self.request();
         let node = self.names.inodes.get(ino)?;
         let content = request.content(ino, &node)?;
+        Ok(self.add_handle(&request, ino, node, content))
+    }
+
+    /// Like [`Self::open_node`], for the thread `caller`.
+    ///
+    /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
+    /// the tail between the look-up and this call, such a program gets the tail that it follows once more.
+    pub(crate) fn open_for(&self, caller: u32, ino: u64) -> Result<(u64, ReadMode), FsError> {
+        let opened = self.open_node(ino).or_else(|error| {
+            let request = self.request();
+            let followed = request.followed_tails(caller, ino).first().copied();
+            let content = self.open_files.handles.content_of(|handle| Some(handle.ino) == followed);
+            match followed.zip(content) {
+                Some((own, content)) if error.errno() == libc::ESTALE => {
+                    Ok(self.add_handle(&request, own, self.names.inodes.get(own)?, content))
+                }
+                _ => Err(error),
+            }
+        })?;
+        self.note_caller(opened.0, caller);
+        Ok(opened)
+    }
+
+    fn add_handle(
+        &self,
+        request: &Request<'_>,
+        ino: u64,
+        node: Arc<Node>,
+        content: Content,
+    ) -> (u64, ReadMode) {
         let read_mode = request.read_mode(ino, &node, &content);
         self.names.inodes.opened(ino);
         request.growing_opened(ino, &node);
@@ -223,7 +258,7 @@ impl Fs {
         let counts = self.topic_counts.of(node.topic().filter(|_| !node.is_dir()));
         let handle = Handle { ino, node, content, read_mode, reader: Reader::default(), counts };
         self.report_first_size(&handle);
-        Ok((self.open_files.handles.add(handle), read_mode))
+        (self.open_files.handles.add(handle), read_mode)
     }
 
     /// Notes the thread that has opened a handle, or that writes to it. 0 stands for one in another container.

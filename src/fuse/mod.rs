@@ -222,8 +222,7 @@ impl Filesystem for Adapter {
         let (backing, caller) = (self.backing.clone(), request.pid());
         self.serve(request, Operation::Open, ino, reply, move |fs, answer| {
             let opened = call("open", ino.0, || {
-                let (handle, read_mode) = fs.open_node(ino.0)?;
-                fs.note_caller(handle, caller);
+                let (handle, read_mode) = fs.open_for(caller, ino.0)?;
                 Ok((handle, read_mode, fs.open_files.source_file(handle)))
             });
             match (opened, answer.take()) {

@@ -36,6 +36,8 @@ const MAX_CHECKPOINTS: usize = 2048;
 const MAX_BLOCK_BYTES: usize = 64 * 1024 * 1024;
 /// The number of readers whose state is kept. They may read different parts of the file.
 const KEPT_READERS: usize = 4;
+/// The number of rounds whose beginnings are kept.
+const KEPT_ROUND_STARTS: usize = 32;
 /// After the first [`UNLIMITED_ROUNDS`] rounds of a file, at most one round begins in this time.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const UNLIMITED_ROUNDS: usize = 1000;
@@ -65,6 +67,8 @@ struct MergeState {
     /// For each round, the end offsets of the partitions when it began. The round covers the records below
     /// them.
     rounds: Vec<Arc<[Offset]>>,
+    /// Where the latest rounds begin. Followers go on from there, even if retention has deleted the records before.
+    round_starts: VecDeque<Checkpoint>,
     last_round: Option<Instant>,
     readers: Vec<Reader>,
 }
@@ -272,6 +276,14 @@ impl Merged {
             if round >= state.rounds.len() && !self.add_round(&mut state)? {
                 return Ok(false);
             }
+            if let Some(offsets) = reader.ends.clone()
+                && state.round_starts.back().is_none_or(|last| last.round < round)
+            {
+                if state.round_starts.len() == KEPT_ROUND_STARTS {
+                    state.round_starts.pop_front();
+                }
+                state.round_starts.push_back(Checkpoint { at: reader.at, offsets, round });
+            }
             state.rounds.get(round).cloned()
         };
         (reader.round, reader.ends) = (round, ends);
@@ -359,7 +371,9 @@ impl Merged {
     fn reader_at(&self, at: u64) -> Reader {
         let mut state = self.state.lock();
         let index = state.checkpoints.partition_point(|checkpoint| checkpoint.at <= at).saturating_sub(1);
-        let checkpoint = state.checkpoints.get(index).cloned();
+        let round_start = state.round_starts.iter().rfind(|start| start.at <= at);
+        let checkpoint =
+            state.checkpoints.get(index).into_iter().chain(round_start).max_by_key(|one| one.at).cloned();
         let behind = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.at);
         let readers = state.readers.iter().enumerate();
         let near = readers

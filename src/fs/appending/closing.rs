@@ -7,8 +7,9 @@
 //! | the next `fsync` of any file of the partition | input is lost |
 //! | `fsync` of `.topicfs`, which `topicfs umount` calls | any input of this mount is lost, or still unfinished |
 //!
-//! Input is lost if it was refused and no `write` has failed for it, or if the writer has exited after that failure
-//! without closing the file: C programs ignore errors of the write that `exit` makes.
+//! Refused input is lost if the writer doesn't learn of it: the record was the unfinished one at the last close, the
+//! writer has gone on with other bytes after a short write, or it has exited after a refusal without closing the file.
+//! C programs ignore errors of the write that `exit` makes.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -36,8 +37,8 @@ pub(super) struct Progress {
     closed: Option<Instant>,
     /// Whether the last descriptor is closed, and the last record is being appended.
     is_released: bool,
-    /// Whether the last write has returned an error.
-    pub(super) has_failed: bool,
+    /// Whether the last write was refused, wholly or in part.
+    pub(super) is_refused: bool,
     skipped: Option<SkippedInput>,
     callers: Callers,
     last_caller: u32,
@@ -70,23 +71,24 @@ impl AppendFile {
         *callers = if is_alone { Callers::One(thread) } else { Callers::Several };
     }
 
-    /// Notes the result of writing `bytes`.
-    pub(super) fn note_write(&self, bytes: &[u8], written: &Written, has_unfinished: bool) {
+    /// Notes the result of writing `bytes`. Returns whether the program has ignored a short write.
+    pub(super) fn note_write(&self, bytes: &[u8], written: &Written, has_unfinished: bool) -> bool {
         let mut progress = self.progress.lock();
         let was_begun = std::mem::replace(&mut progress.has_unfinished, has_unfinished);
-        let has_failed = written.bytes == 0 && written.refused.is_some();
-        (progress.closed, progress.has_failed) = (None, has_failed);
         progress.skipped.take_if(|skipped| skipped.has_failed || skipped.line.begins(bytes));
+        let is_ignored = progress.skipped.is_some();
+        (progress.closed, progress.is_refused) = (None, written.refused.is_some());
+        let has_failed = written.bytes == 0;
         if let Some(error) = written.refused.as_ref().filter(|_| was_begun || !has_failed) {
             let line = Fingerprint::of(self.format, bytes.get(written.bytes..).unwrap_or_default());
             progress.skipped.get_or_insert(SkippedInput { line, cause: error.to_string(), has_failed });
         }
+        is_ignored
     }
 
-    /// Whether the file has input that is neither stored nor reported.
+    /// Whether the file has a record that is neither stored nor refused.
     fn is_pending(&self) -> bool {
-        let progress = self.progress.lock();
-        progress.has_unfinished || progress.skipped.as_ref().is_some_and(|skipped| !skipped.has_failed)
+        self.progress.lock().has_unfinished
     }
 
     fn is_closing(&self) -> bool {
@@ -112,7 +114,7 @@ impl AppendFile {
         is_alone && proc_says(has_none)
     }
 
-    /// Whether the last write was one of `thread` and has failed, and the thread now exits without having closed the file.
+    /// Whether the last write was one of `thread` and was refused, and the thread now exits without having closed the file.
     fn is_abandoned_by(&self, thread: u32) -> bool {
         /// `PF_EXITING`, see proc_pid_stat(5).
         const EXITING: u32 = 4;
@@ -121,8 +123,8 @@ impl AppendFile {
             let flags = stat.rsplit_once(") ")?.1.split(' ').nth(6)?;
             Some(flags.parse::<u32>().ok()? & EXITING != 0)
         };
-        let Progress { has_failed, last_caller, .. } = *self.progress.lock();
-        has_failed && last_caller == thread && proc_says(is_exiting)
+        let Progress { is_refused, last_caller, .. } = *self.progress.lock();
+        is_refused && last_caller == thread && proc_says(is_exiting)
     }
 }
 
@@ -147,12 +149,8 @@ impl Appending {
         let mut slot = file.writer.lock();
         let Some(mut writer) = slot.take() else { return };
         let before = writer.records();
-        let ended = writer.end_record(now());
-        if let Err(error) = &ended {
-            self.report_refusal(&writer, error);
-        }
-        if ended.is_err() || file.progress.lock().skipped.as_ref().is_some_and(|skipped| !skipped.has_failed)
-        {
+        if let Err(error) = writer.end_record(now()) {
+            self.report_refusal(&writer, &error);
             writing.refusals.note_loss(&file.key);
         }
         writer.drop_unfinished();
@@ -292,11 +290,11 @@ impl Fs {
     pub(super) fn give_up_open_files(&self) {
         let Some(writing) = self.appending.writing() else { return };
         let written = writing.written.lock().clone();
-        for (file, partition) in written.iter().filter(|(file, _)| file.is_pending()) {
-            writing.refusals.note_loss(&file.key);
+        for (file, partition) in &written {
             if std::mem::take(&mut file.progress.lock().has_unfinished) {
                 self.appending
                     .report_refused(partition, "the mount ended while an open file had an unfinished record");
+                writing.refusals.note_loss(&file.key);
             }
         }
     }

@@ -281,7 +281,10 @@ impl Fs {
         for warning in writer.take_warnings() {
             tracing::warn!(partition = %writer.sink().path().display(), "{warning}");
         }
-        file.note_write(bytes, &written, writer.has_unfinished());
+        let is_lost = file.note_write(bytes, &written, writer.has_unfinished());
+        if let Some(writing) = self.appending.writing().filter(|_| is_lost) {
+            writing.refusals.note_loss(&file.key);
+        }
         if let Some(error) = &written.refused {
             self.appending.report_refusal(writer, error);
         }
@@ -297,7 +300,7 @@ impl Fs {
         let sink = self.sink(&file.key).inspect_err(|error| {
             let path = self.view(&file.key).map(|view| view.partition.origin.path().to_owned());
             let path = path.unwrap_or_else(|_| Path::new(&*file.key.topic).join(&*file.key.label));
-            file.progress.lock().has_failed = true;
+            file.progress.lock().is_refused = true;
             self.appending.report_refused(&path, &error.to_string());
         })?;
         writing.written.lock().push((file.clone(), sink.path().to_owned()));

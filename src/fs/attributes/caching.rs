@@ -13,7 +13,8 @@
 //! | `info`, `problems`, `metrics`, `offsets/` | 100 ms | not at all | made at each open | they change with the log |
 //!
 //! A name is cached for 100 ms only, because relative names (`last-1`, `tail`) move, and because retention, truncation
-//! and creating a topic again may give a name another inode. The kernel doesn't cache names that don't exist.
+//! and creating a topic again may give a name another inode. The kernel doesn't cache names that don't exist, nor
+//! that of a `tail` while a program has it open.
 
 use std::time::Duration;
 

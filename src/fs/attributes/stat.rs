@@ -38,7 +38,13 @@ impl Fs {
         is_wanted: IsWanted<'_>,
     ) -> Result<Attributes, FsError> {
         let followed = self.request().followed_tails(caller, ino);
-        let attributes = self.stat_waiting(ino, &followed, is_wanted)?;
+        let attributes = match (self.stat_waiting(ino, &followed, is_wanted), followed.first()) {
+            // See `open_for`.
+            (Err(error), Some(own)) if error.errno() == libc::ESTALE => {
+                self.stat_waiting(*own, &followed, is_wanted)?
+            }
+            (attributes, _) => attributes?,
+        };
         Ok(Attributes {
             ino: self.names.shown_number(followed.first().copied().unwrap_or(ino)),
             ..attributes

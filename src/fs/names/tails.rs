@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::all::stamp;
 use crate::fs::names::node::{AllItem, AllKey, AllKind, Item, Node, PartitionKey, Records, RecordsKind};
@@ -182,12 +182,14 @@ impl Request<'_> {
     /// Whether no more than retention has happened to an open tail, and has deleted only records that the tail knows.
     fn goes_on(&self, handle: &Handle) -> bool {
         let Some((of, begin)) = tail_of_node(&handle.node) else { return false };
-        let now = match &of {
-            TailOf::Partition(key) => self.partition(key).and_then(|partition| Ok(partition.generation()?)),
-            TailOf::All(key) => self.partitions(key).and_then(|partitions| stamp(&partitions)),
+        let check = || {
+            let now = match &of {
+                TailOf::Partition(key) => self.partition(key)?.generation()?,
+                TailOf::All(key) => stamp(&self.partitions(key)?)?,
+            };
+            Ok(now == begin.stamp && handle.content.size(Effort::Bytes(CHEAP_BYTES)).map(|_| true)?)
         };
-        now.is_ok_and(|now| now == begin.stamp)
-            && retry_if_transactions_changed(|| Ok(handle.content.size(Effort::Bytes(CHEAP_BYTES))?)).is_ok()
+        self.retry_if_source_changed(check).unwrap_or(false)
     }
 }
 
@@ -294,6 +296,11 @@ impl Tails {
         if let Some((of, _)) = tail_of_node(&handle.node).filter(|_| thread != 0) {
             self.openers.lock().entry(of).or_default().insert(number, thread);
         }
+    }
+
+    /// Whether `node` is a tail, and a program has one of the same partitions open.
+    pub(in crate::fs) fn is_open(&self, node: &Node) -> bool {
+        tail_of_node(node).is_some_and(|(of, _)| self.openers.lock().contains_key(&of))
     }
 
     /// Counts a closed handle.
