@@ -74,6 +74,7 @@ mod template;
 mod tidy;
 mod tiered;
 mod times;
+mod too_large;
 mod tools;
 mod transactions;
 mod truncate;

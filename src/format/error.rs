@@ -86,7 +86,7 @@ pub enum BatchError {
         cause: &'static str,
     },
     /// The decompressed records are larger than the limit that the caller set.
-    #[error("the records take more than the limit of {limit} bytes when decompressed")]
+    #[error("the batch is too large: decompressed, its records take more than max_decoded_bytes = {limit}")]
     DecodedLimit {
         /// [`Limits::max_decoded_bytes`](crate::format::batch::Limits::max_decoded_bytes).
         limit: usize,

@@ -129,9 +129,11 @@ impl Problems {
         }
         let known = found.kept.insert(key, problem.clone());
         if known.as_ref() != Some(problem) {
+            let what =
+                if problem.kind == Kind::TooLarge { "a batch is left out" } else { "damage in the source" };
             tracing::warn!(
                 file = %problem.file.display(), position = %problem.position, len = problem.len,
-                kind = problem.kind.name(), cause = problem.cause, "damage in the source"
+                kind = problem.kind.name(), cause = problem.cause, "{what}"
             );
         }
     }

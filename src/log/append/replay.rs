@@ -80,7 +80,7 @@ pub(in crate::log) fn state_at(
     for segment in segments.get(first..).unwrap_or_default().iter().filter(is_needed) {
         let mut scanner = segment.scan(segment.start())?;
         loop {
-            match scanner.step().map_err(|error| segment.error(error))? {
+            match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 Step::Batch { batch, .. } if batch.header.last_offset >= end => break,
                 Step::Batch { batch, .. } if batch.header.last_offset >= at => {
                     replay.append(&batch);

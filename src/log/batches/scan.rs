@@ -24,6 +24,8 @@ use crate::units::{Offset, Position};
 pub use crate::log::batches::start::{Context, Start};
 
 mod skim;
+mod tail;
+pub(crate) mod too_large;
 
 /// The most bytes for which a search computes checksums before it gives up: this many times the segment's size, and at
 /// least [`SEARCH_BYTES`]. Only files made for the purpose reach this limit.
@@ -100,7 +102,7 @@ pub enum Fault {
         size: i32,
     },
     /// The entry exceeds the limit for one batch.
-    #[error("the entry has {size} bytes, more than max_batch_bytes = {limit}")]
+    #[error("the batch is too large: it has {size} bytes, more than max_batch_bytes = {limit}")]
     TooLarge {
         /// The entry's length in bytes.
         size: u64,
@@ -254,21 +256,27 @@ impl<F: ReadAt> Scanner<F> {
     /// # Errors
     /// If the file can't be read. Damage is a [`Step`], not an error.
     pub fn step(&mut self) -> io::Result<Step<'_>> {
-        match self.find_next()? {
+        let next = self.find_next()?;
+        Ok(self.take(next))
+    }
+
+    #[inline]
+    fn take(&mut self, next: NextStep) -> Step<'_> {
+        match next {
             NextStep::Batch(position, sound) => {
                 self.at.position = Position(position + sound.1 as u64);
-                Ok(self.emit(position, sound))
+                self.emit(position, sound)
             }
             NextStep::Swapped(position, sound) => {
                 self.swapped = Some((position, self.at.position));
-                Ok(self.emit(position, sound))
+                self.emit(position, sound)
             }
             NextStep::Damage(damage) => {
                 self.at.position = damage.position.plus(damage.len);
                 self.at.context.is_after_damage = true;
-                Ok(Step::Damage(damage))
+                Step::Damage(damage)
             }
-            NextStep::End(tail) => Ok(Step::End(tail)),
+            NextStep::End(tail) => Step::End(tail),
         }
     }
 
@@ -557,41 +565,5 @@ impl<F: ReadAt> Scanner<F> {
             at += 1;
         }
         Err(at as u64)
-    }
-
-    fn classify_tail(&mut self, position: u64, damage: Damage) -> io::Result<Tail> {
-        if self.is_zero_from(position)? {
-            return Ok(Tail::Zero(damage));
-        }
-        let left = self.len - position;
-        let wanted = PREFIX_LEN.min(usize::try_from(left).unwrap_or(PREFIX_LEN));
-        self.window.need(&self.file, position, wanted)?;
-        let begins_batch = match Prefix::read(self.window.get(position, wanted)) {
-            None => true,
-            Some(prefix) => (0..=2).contains(&prefix.magic) && prefix.offset >= self.at.expected,
-        };
-        if matches!(damage.fault, Fault::Torn { .. }) && begins_batch {
-            return Ok(Tail::Torn(damage));
-        }
-        Ok(Tail::Bad(damage))
-    }
-
-    fn is_zero_from(&mut self, from: u64) -> io::Result<bool> {
-        let mut position = from;
-        while position < self.len {
-            match self.file.next_data(position) {
-                None => return Ok(true),
-                Some(data) if data >= self.len => return Ok(true),
-                Some(data) => position = data.max(position),
-            }
-            let wanted = CHUNK.min(usize::try_from(self.len - position).unwrap_or(CHUNK));
-            self.window.need(&self.file, position, wanted)?;
-            let bytes = self.window.get(position, wanted);
-            if bytes.is_empty() || bytes.iter().any(|byte| *byte != 0) {
-                return Ok(bytes.is_empty());
-            }
-            position += bytes.len() as u64;
-        }
-        Ok(true)
     }
 }

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::names::METADATA_TOPIC;
 use crate::log::LogError;
+use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Damage, Fault, Scanner, Start, Step, Tail};
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::indexing::IndexBuilder;
@@ -32,7 +33,7 @@ const MAX_LISTED: usize = 10_000;
 /// Copies the sound batches of one partition. `progress` is called with the number of bytes read since its last call.
 ///
 /// # Errors
-/// If the source can't be read, or a file can't be written.
+/// If the source can't be read, has a sound batch above the limits, or a file can't be written.
 pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result<PartitionReport, LogError> {
     let directory = (options.writing == Writing::Files).then(|| job.directory.clone());
     if let Some(directory) = &directory {
@@ -40,6 +41,10 @@ pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result
     }
     let segments = job.partition.segments()?;
     let mut copier = Copier::new(job, *options, directory);
+    if copier.may_have_no_gap() {
+        let limits = segments.first().map_or_else(Limits::default, |first| first.limits());
+        copier.left.extend(copier.small.read_kraft_snapshots(limits)?);
+    }
     for segment in segments.iter() {
         copier.segment(segment, progress)?;
     }
@@ -174,7 +179,7 @@ impl<'a> Copier<'a> {
         let mut scanner = Scanner::new(Arc::clone(&file), len, start, source.limits);
         let mut read = 0;
         loop {
-            match scanner.step().map_err(CopyError::Read)? {
+            match scanner.step_within_limit().map_err(CopyError::Read)? {
                 Step::Batch { position, batch } => {
                     self.batch(&BatchPlace { source, position }, &batch)?;
                     read += batch.bytes.len() as u64;
@@ -194,10 +199,11 @@ impl<'a> Copier<'a> {
         Ok(self.close()?)
     }
 
-    fn batch(&mut self, place: &BatchPlace<'_>, batch: &Batch<'_>) -> Result<(), LogError> {
+    fn batch(&mut self, place: &BatchPlace<'_>, batch: &Batch<'_>) -> Result<(), CopyError> {
         let contents = match Contents::of(batch, &mut self.decoder, &place.source.limits) {
             Ok(contents) => contents,
             Err(error) => {
+                TooLarge::check(place.position, &error).map_err(CopyError::Read)?;
                 // A compressed message set has its first offset inside, where it can't be read. Assume the lowest possible one.
                 let unknown = self.end.max(place.source.base).min(batch.header.last_offset);
                 self.leave(place, batch, batch.header.base_offset.unwrap_or(unknown), &error);

@@ -9,6 +9,7 @@ use crate::format::names::{self, FileState, FileType, KraftSnapshot, SegmentFile
 use crate::format::partition_metadata;
 use crate::format::snapshot::{self, ProducerEntry};
 use crate::log::LogError;
+use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::Producers;
@@ -49,7 +50,7 @@ impl SmallFiles {
             partition_metadata::parse(bytes).map(drop).map_err(|error| error.to_string())
         });
         if partition.name.topic == names::METADATA_TOPIC {
-            small.read_kraft();
+            small.read_vote();
         }
         small
     }
@@ -139,33 +140,45 @@ impl SmallFiles {
         self.left.push(LostPart { file: name.to_owned(), position: 0, bytes, offsets: None, cause });
     }
 
-    /// Reads the files that a KRaft node needs beside its log: its vote, and the snapshots of everything before the log's start.
-    fn read_kraft(&mut self) {
+    /// Reads the vote of a KRaft node.
+    fn read_vote(&mut self) {
         self.copy_if(names::QUORUM_STATE, |bytes| {
             let parsed: Result<serde_json::Map<String, serde_json::Value>, _> = serde_json::from_slice(bytes);
             parsed.map(drop).map_err(|error| error.to_string())
         });
+    }
+
+    /// Checks the KRaft snapshots, which have everything before the log's start. Returns those that can't be copied.
+    ///
+    /// # Errors
+    /// If one has a sound batch above the limits.
+    pub(super) fn read_kraft_snapshots(&mut self, limits: Limits) -> Result<Vec<LostPart>, LogError> {
         let mut found = self.names();
         found.retain(|name| KraftSnapshot::parse(name).is_some_and(|file| file.state == FileState::Live));
         found.sort_unstable();
         for name in found {
-            match fault_of_batches(&self.directory.join(&name)) {
+            let path = self.directory.join(&name);
+            match fault_of_batches(&path, limits) {
                 Ok(None) => self.kraft_snapshots.push(name),
                 Ok(Some((bytes, cause))) => self.leave(&name, bytes, cause),
+                Err(error) if TooLarge::is_cause_of(&error) => {
+                    return Err(LogError::io(&path, "read", error));
+                }
                 Err(error) => self.leave(&name, 0, error.to_string()),
             }
         }
+        Ok(std::mem::take(&mut self.left))
     }
 }
 
 /// Checks a file that consists of batches only. Returns its length and the first fault, or `None` if it is sound.
-fn fault_of_batches(path: &Path) -> std::io::Result<Option<(u64, String)>> {
+fn fault_of_batches(path: &Path, limits: Limits) -> std::io::Result<Option<(u64, String)>> {
     let (file, metadata) = files::open_with_metadata(path)?;
     let len = metadata.len();
     let start = Start::new(Position(0), Offset(0), Offset(i64::MAX));
-    let mut scanner = Scanner::new(file, len, start, Limits::default());
+    let mut scanner = Scanner::new(file, len, start, limits);
     loop {
-        match scanner.step()? {
+        match scanner.step_within_limit()? {
             Step::Batch { .. } => {}
             Step::End(Tail::Clean) => return Ok(None),
             Step::Damage(damage) | Step::End(Tail::Torn(damage) | Tail::Zero(damage) | Tail::Bad(damage)) => {

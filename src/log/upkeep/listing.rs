@@ -159,7 +159,10 @@ impl ListedSegment {
     fn newest(&self, directory: &Path, mut scanner: Scanner<SourceFile>) -> Result<Timestamp, LogError> {
         let mut newest = Timestamp::NONE;
         loop {
-            match scanner.step().map_err(|error| LogError::io(&self.path(directory), "read", error))? {
+            match scanner
+                .step_within_limit()
+                .map_err(|error| LogError::io(&self.path(directory), "read", error))?
+            {
                 Step::Batch { batch, .. } => newest = newest.max(batch.header.max_timestamp),
                 Step::Damage(_) | Step::End(Tail::Bad(_)) if newest < self.modified => newest = self.modified,
                 Step::Damage(_) => {}
@@ -205,7 +208,7 @@ impl ListedSegment {
         let mut scanner = self.scan_at(directory, entry.offset, next_segment_offset, limits)?;
         let failed = |error| LogError::io(&self.path(directory), "read", error);
         loop {
-            match scanner.step().map_err(failed)? {
+            match scanner.step_within_limit().map_err(failed)? {
                 Step::Batch { batch, .. } if batch.header.last_offset >= entry.offset => {
                     let header = &batch.header;
                     return Ok(

@@ -227,7 +227,7 @@ impl<'a> Rebuild<'a> {
         let (mut txn_index, mut end, mut above) = (Vec::new(), segment.base, Position(0));
         let mut scanner = segment.scan(segment.start())?;
         let tail = loop {
-            match scanner.step().map_err(|error| segment.error(error))? {
+            match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
                     let (len, header) = (batch.bytes.len() as u64, &batch.header);
                     let (last_offset, max_timestamp) = (header.last_offset, header.max_timestamp);

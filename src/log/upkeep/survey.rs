@@ -7,6 +7,7 @@ use crate::format::batch::{HEADER_V2_LEN, Header, Limits};
 use crate::format::snapshot::ProducerEntry;
 use crate::log::LogError;
 use crate::log::append::recovery::files::partition_of;
+use crate::log::batches::scan::{Start, Tail};
 use crate::log::files;
 use crate::log::files::disk::{Disk, SystemDisk};
 use crate::log::segment::Segment;
@@ -240,5 +241,12 @@ fn end_of(directory: &Path, last: &ListedSegment, limits: Limits) -> Result<Offs
     let metadata = std::fs::symlink_metadata(&path).map_err(|error| LogError::io(&path, "stat", error))?;
     let info = segment_at(path, last.base, &metadata);
     let source = LocalSource::of_files(NonZeroUsize::MIN, limits);
-    Ok(Segment::new(info, last.base, Offset(i64::MAX), source).end()?.next_offset)
+    let segment = Segment::new(info, last.base, Offset(i64::MAX), source);
+    let end = segment.end()?;
+    if end.tail != Tail::Clean {
+        // If the tail is a batch above the limits, the log ends later.
+        let start = Start::new(end.position, end.next_offset, Offset(i64::MAX));
+        segment.scan(start)?.step_within_limit().map_err(|error| segment.error(error))?;
+    }
+    Ok(end.next_offset)
 }

@@ -293,7 +293,7 @@ impl Planner<'_> {
         let mut scanner = segment.scan(start)?;
         let mut next = base;
         let tail = loop {
-            match scanner.step().map_err(|error| segment.error(error))? {
+            match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 // If two batches have changed places, the scanner returns the second one first. Recovery cuts there.
                 Step::Batch { position, batch } if position.0 == read.len => {
                     let header = &batch.header;
@@ -342,7 +342,7 @@ fn damaged(segment: &Segment, position: Position, len: u64, expected: Offset) ->
     let (mut lost, mut cause) = (LostBatches::default(), String::new());
     let mut decoder = Decoder::default();
     loop {
-        match scanner.step().map_err(|error| segment.error(error))? {
+        match scanner.step_within_limit().map_err(|error| segment.error(error))? {
             Step::Batch { batch, .. } => {
                 let first = batch.first_offset(&mut decoder, &segment.limits());
                 lost.add(first.unwrap_or(batch.header.last_offset), batch.header.last_offset);

@@ -178,7 +178,7 @@ impl<W> Worker<W> {
         let begin = scanner.at().position;
         let mut verdicts = verdicts.into_iter();
         while scanner.at().position < end {
-            match scanner.step().map_err(|error| segment.error(error))? {
+            match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
                     let changed = || LogError::Stale { path: segment.path.clone() };
                     let verdict = verdicts.next().ok_or_else(changed)?;

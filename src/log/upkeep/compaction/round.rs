@@ -7,6 +7,7 @@ use crate::format::batch::{BatchError, Decoder};
 use crate::format::batch_rewriter::BatchRewriter;
 use crate::log::LogError;
 use crate::log::append::recovery::files::partition_of;
+use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::files::disk;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
@@ -323,5 +324,8 @@ impl<'a> Groups<'a> {
 
 fn undecodable(found: &FoundBatch<'_>, error: &BatchError) -> CompactionError {
     let (path, position) = (found.segment.path.clone(), found.position);
-    CompactionError::Damaged { path, position, cause: error.to_string() }
+    match TooLarge::check(position, error) {
+        Ok(()) => CompactionError::Damaged { path, position, cause: error.to_string() },
+        Err(too_large) => found.segment.error(too_large).into(),
+    }
 }

@@ -1,5 +1,6 @@
 //! Counts what is removed when a log is cut, and the transactions that become open again.
 
+use std::io;
 use std::sync::Arc;
 
 use crate::format::batch::{Batch, Decoder, Limits};
@@ -7,10 +8,11 @@ use crate::format::control::ControlType;
 use crate::log::LogError;
 use crate::log::append::replay::Replay;
 use crate::log::batches::scan::Step;
+use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::{Contents, Producers};
 use crate::log::segment::Segment;
-use crate::units::{Offset, Timestamp};
+use crate::units::{Offset, Position, Timestamp};
 
 /// The batches that are removed from a log.
 #[derive(Debug, Default)]
@@ -57,9 +59,9 @@ impl RemovedBatches {
         let mut scanner = segment.scan(segment.start())?;
         let mut end = segment.base;
         loop {
-            match scanner.step().map_err(|error| segment.error(error))? {
-                Step::Batch { batch, .. } => {
-                    self.add(&batch, &mut replay, limits);
+            match scanner.step_within_limit().map_err(|error| segment.error(error))? {
+                Step::Batch { position, batch } => {
+                    self.add(position, &batch, &mut replay, limits).map_err(|error| segment.error(error))?;
                     end = batch.header.last_offset.next();
                 }
                 Step::Damage(_) => {}
@@ -67,16 +69,25 @@ impl RemovedBatches {
             }
         }
         self.replay = Some(replay);
-        self.bytes += segment.stored_len()?;
         Ok(end)
     }
 
     /// Adds a batch. Returns its first offset.
-    pub(super) fn add(&mut self, batch: &Batch<'_>, replay: &mut Replay, limits: Limits) -> Offset {
+    ///
+    /// # Errors
+    /// If it is a message set that is too large for its records to be counted.
+    pub(super) fn add(
+        &mut self,
+        position: Position,
+        batch: &Batch<'_>,
+        replay: &mut Replay,
+        limits: Limits,
+    ) -> io::Result<Offset> {
         let header = &batch.header;
         let mut decoder = Decoder::default();
         let first = batch.first_offset(&mut decoder, &limits).unwrap_or_else(|| header.first_known());
         self.batches += 1;
+        self.bytes += batch.bytes.len() as u64;
         self.offsets = Some((self.offsets.map_or(first, |(first, _)| first), header.last_offset));
         let is_time = |time: &Timestamp| time.0 >= 0;
         let base = (!header.has_delete_horizon).then_some(header.base_timestamp).filter(is_time);
@@ -85,13 +96,16 @@ impl RemovedBatches {
         }
         if header.is_control {
             self.end_transaction(batch, replay, &mut decoder, limits);
+        } else if let Some(count) = header.record_count {
+            self.records += u64::from(count);
         } else {
-            let decoded =
-                || Contents::of(batch, &mut decoder, &limits).map_or(0, |contents| contents.records);
-            self.records += header.record_count.map_or_else(decoded, u64::from);
+            match Contents::of(batch, &mut decoder, &limits) {
+                Ok(contents) => self.records += contents.records,
+                Err(error) => TooLarge::check(position, &error)?,
+            }
         }
         replay.append(batch);
-        first
+        Ok(first)
     }
 
     fn end_transaction(&mut self, batch: &Batch<'_>, replay: &Replay, decoder: &mut Decoder, limits: Limits) {

@@ -238,13 +238,13 @@ impl Cut {
         let mut end = segment.base;
         let mut scanner = segment.scan(segment.start())?;
         loop {
-            match scanner.step().map_err(|error| segment.error(error))? {
+            match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
                     let (len, header) = (batch.bytes.len() as u64, &batch.header);
                     let (last_offset, max_timestamp) = (header.last_offset, header.max_timestamp);
                     if cut.first_gone.is_some() || last_offset >= to {
-                        let first = gone.add(&batch, &mut replay, input.limits);
-                        cut.first_gone.get_or_insert(first);
+                        let first = gone.add(position, &batch, &mut replay, input.limits);
+                        cut.first_gone.get_or_insert(first.map_err(|error| segment.error(error))?);
                         continue;
                     }
                     let aborted = replay.append(&batch);
@@ -258,7 +258,6 @@ impl Cut {
         }
         cut.indexes.close();
         gone.continue_from(replay);
-        gone.bytes += old_len - cut.len;
         Ok((cut, end))
     }
 
