@@ -94,7 +94,7 @@ fn a_compaction_that_failed_keeps_the_epoch_and_is_finished_by_the_next() {
         let name = &TopicPartition { topic: "t".to_owned(), partition: 0 };
         let (directory, policy) = (&owned.path().join("t-0"), &Policy { compact: true, ..Policy::NONE });
         let job = Job { owned: &owned, name, directory, config: &LogConfig::KAFKAS, policy, now: now() };
-        job.retain().is_ok() && job.compact(1 << 20, &|_| {}).is_ok()
+        job.retain().is_ok() && job.compact(1 << 20, &|_| {}).is_ok() && owned.close().is_ok()
     };
     for at in 0.. {
         let root = scratch();

@@ -92,7 +92,7 @@ fn check_refused(words: &[&str], source: &Path, data: &Path, expected: &[&str]) 
     }
     assert!(logs(data) == before, "{words:?}: logs have changed: {text}");
     let (code, text) = run(&[&["clean", "--dry-run"], words].concat(), source, &[]);
-    assert_eq!(code, 0, "{text}");
+    assert_eq!(code, 1, "{text}");
     assert!(
         text.contains("topicfs clean: nothing: ") || text.contains("compacts nothing"),
         "{words:?}: {text}"

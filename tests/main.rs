@@ -36,6 +36,7 @@ mod damage;
 mod deleting;
 mod demo;
 mod diff;
+mod dry_runs;
 mod dump;
 mod dump_files;
 mod events;

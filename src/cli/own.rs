@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, anyhow, bail};
 
 use super::progress;
 use crate::client::Settings;
@@ -15,9 +15,9 @@ use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::append::closing::close_before_exit;
 use crate::log::append::lock::DirectoryLock;
-use crate::log::append::owned::OwnedDirectory;
+use crate::log::append::owned::{OwnedDirectory, plan_recovery};
 use crate::log::append::recovery::{Plan, RecoveryError};
-use crate::log::append::written_down;
+use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::cluster::Cluster;
 use crate::log::files::access::Access;
 use crate::log::files::disk::SystemDisk;
@@ -106,21 +106,83 @@ pub(super) fn lock_for_mount(source: &str, config: &Config) -> anyhow::Result<Ve
     let owned = open_all(source, config)?;
     let configs = Configs::new(source, config);
     for directory in owned.iter().filter(|directory| !directory.is_sound()) {
-        let mut refused = Vec::new();
-        recover(directory, &configs, None, |name, plan| {
-            refused.extend(quarantine_reason(name, plan));
-        })?;
-        if !refused.is_empty() {
-            return Err(anyhow!(
-                "{}: was not stopped in order, and recovering it takes more away than a torn or zero tail: {}. \
-                 `topicfs recover --dry-run {source}` says all of it; `topicfs recover --quarantine DIR {source}` does it, and keeps what \
-                 it cuts",
-                directory.path().display(),
-                refused.join("; "),
-            ));
-        }
+        let mut obstacles = Obstacles::default();
+        recover(directory, &configs, None, |name, plan| obstacles.add(name, plan))?;
+        obstacles.refuse(source, directory.path())?;
     }
     Ok(owned)
+}
+
+/// For dry runs: makes the checks of [`lock_and_recover`] without a change. Returns the data directories.
+///
+/// # Errors
+/// Like [`lock_and_recover`], except that a broker may be running.
+pub(super) fn check_lock_and_recovery(source: &str, config: &Config) -> anyhow::Result<Vec<PathBuf>> {
+    let directories = check_lock(source)?;
+    let (configs, limits) = (Configs::new(source, config), config.options.of_source().limits);
+    // A running broker has no mark, and writes it when it stops.
+    let is_unclean = |path: &&PathBuf| !Checkpoints::read(path).is_clean && !DirectoryLock::is_taken(path);
+    for directory in directories.iter().filter(is_unclean) {
+        let mut obstacles = Obstacles::default();
+        for partition in plan_recovery(directory, limits, &|name| configs.interval_of(name))? {
+            obstacles.add(&partition.name, &partition.plan);
+        }
+        obstacles.refuse(source, directory)?;
+    }
+    Ok(directories)
+}
+
+/// For dry runs: makes the checks of [`lock`] without a change. Returns the data directories.
+///
+/// # Errors
+/// Like [`lock`], except that a broker may be running.
+pub(super) fn check_lock(source: &str) -> anyhow::Result<Vec<PathBuf>> {
+    let directories = source::data_directories(source)?;
+    for directory in &directories {
+        Checkpoints::read_for_writing(directory)?;
+        if DirectoryLock::is_taken(directory) {
+            eprintln!(
+                "topicfs: {} is locked by a broker or a mount: without --dry-run, the command is refused until that has stopped",
+                directory.display()
+            );
+        }
+    }
+    Ok(directories)
+}
+
+/// The reasons why a data directory isn't recovered unasked.
+#[derive(Default)]
+struct Obstacles {
+    /// Cuts that need a quarantine.
+    cuts: Vec<String>,
+    /// Partitions for which a quarantine is of no use.
+    errors: Vec<String>,
+}
+
+impl Obstacles {
+    fn add(&mut self, name: &TopicPartition, plan: &Result<Plan, RecoveryError>) {
+        let reasons = if plan.is_ok() { &mut self.cuts } else { &mut self.errors };
+        reasons.extend(quarantine_reason(name, plan));
+    }
+
+    fn refuse(&self, source: &str, directory: &Path) -> anyhow::Result<()> {
+        let directory = directory.display();
+        if !self.errors.is_empty() {
+            bail!(
+                "{directory}: was not stopped in order, and its logs can't be checked: {}",
+                self.errors.join("; ")
+            );
+        }
+        if !self.cuts.is_empty() {
+            bail!(
+                "{directory}: was not stopped in order, and recovering it takes more away than a torn or zero tail: {}. \
+                 `topicfs recover --dry-run {source}` says all of it; `topicfs recover --quarantine DIR {source}` does it, and keeps what \
+                 it cuts",
+                self.cuts.join("; "),
+            );
+        }
+        Ok(())
+    }
 }
 
 /// Locks the data directories of a SOURCE. From now on, a signal closes them before it ends the process. Call this before the
@@ -187,8 +249,10 @@ pub(super) fn recover(
         let plan = directory
             .recover(name, path, interval, quarantine)
             .with_context(|| format!("recovering {name}"))?;
-        all_done &= quarantine.is_some() && plan.is_ok() || quarantine_reason(name, &plan).is_none();
-        if let Ok(plan) = &plan {
+        all_done &= is_recoverable(name, &plan, quarantine);
+        if let Ok(plan) = &plan
+            && (quarantine.is_some() || !plan.needs_quarantine())
+        {
             for cut in &plan.cuts {
                 tracing::warn!(partition = %name, "recovery cuts {cut}");
             }
@@ -209,7 +273,7 @@ pub(super) fn recover(
 /// # Errors
 /// If the directory is not empty, or lies inside a data directory.
 pub(super) fn create_empty_directory(what: &str, path: &Path, sources: &[PathBuf]) -> anyhow::Result<()> {
-    destination::check(path, sources).context(what.to_owned())?;
+    check_empty_directory(what, path, sources)?;
     let explain = || format!("{what} {}", path.display());
     if !path.is_dir() {
         std::fs::create_dir_all(path).with_context(explain)?;
@@ -221,6 +285,14 @@ pub(super) fn create_empty_directory(what: &str, path: &Path, sources: &[PathBuf
     Ok(())
 }
 
+/// For dry runs: makes the checks of [`create_empty_directory`].
+///
+/// # Errors
+/// If the directory is not empty, lies inside a data directory, or can't be written to.
+pub(super) fn check_empty_directory(what: &str, path: &Path, sources: &[PathBuf]) -> anyhow::Result<()> {
+    destination::check(path, sources).context(what.to_owned())
+}
+
 /// Keeps signals from killing a command while it changes files. If the reader of its output has ended, as
 /// `head` does, the command continues. A write beyond `ulimit -f` fails with a message.
 pub(super) fn ignore_fatal_signals() {
@@ -228,8 +300,17 @@ pub(super) fn ignore_fatal_signals() {
     sys::fail_at_file_size_limit();
 }
 
+/// Whether a partition can be recovered with this quarantine, or needs no recovery.
+pub(super) fn is_recoverable(
+    name: &TopicPartition,
+    plan: &Result<Plan, RecoveryError>,
+    quarantine: Option<&Path>,
+) -> bool {
+    quarantine.is_some() && plan.is_ok() || quarantine_reason(name, plan).is_none()
+}
+
 /// Describes why a partition can't be recovered without a quarantine. `None` if it can.
-pub(super) fn quarantine_reason(name: &TopicPartition, plan: &Result<Plan, RecoveryError>) -> Option<String> {
+fn quarantine_reason(name: &TopicPartition, plan: &Result<Plan, RecoveryError>) -> Option<String> {
     match plan {
         Ok(plan) if plan.needs_quarantine() => {
             plan.cuts.iter().find(|cut| !cut.is_expected()).map(ToString::to_string)

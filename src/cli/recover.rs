@@ -22,15 +22,19 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     Ok(if all_done { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }
 
-/// Prints what recovery would do. Returns false if it needs a quarantine.
+/// Prints what recovery would do. Returns false if a partition would stay unrecovered.
 fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
     let configs = Configs::new(&args.source, config);
     let limits = config.options.of_source().limits;
     let mut all_done = true;
-    for directory in source::data_directories(&args.source)? {
+    let directories = own::check_lock(&args.source)?;
+    if let Some(quarantine) = &args.quarantine {
+        own::check_empty_directory("quarantine", quarantine, &directories)?;
+    }
+    for directory in directories {
         for partition in plan_recovery(&directory, limits, &|name| configs.interval_of(name))? {
             print_plan(&partition.name, &partition.plan, "would be ");
-            all_done &= own::quarantine_reason(&partition.name, &partition.plan).is_none();
+            all_done &= own::is_recoverable(&partition.name, &partition.plan, args.quarantine.as_deref());
         }
     }
     Ok(all_done)
@@ -45,8 +49,7 @@ fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
     let mut all_done = true;
     for directory in own::lock(&args.source, config)? {
         own::recover(&directory, &configs, args.quarantine.as_deref(), |name, plan| {
-            let is_refused = own::quarantine_reason(name, plan).is_some();
-            let is_done = !is_refused || args.quarantine.is_some() && plan.is_ok();
+            let is_done = own::is_recoverable(name, plan, args.quarantine.as_deref());
             print_plan(name, plan, if is_done { "" } else { "would be " });
             all_done &= is_done;
         })?;

@@ -1,21 +1,21 @@
 //! `topicfs reindex`: rebuilds indexes, producer snapshots and leader epochs from the logs.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-
-use anyhow::Context as _;
-use indicatif::ProgressBar;
 
 use super::args::ReindexArgs;
 use super::own::Configs;
-use super::{FOUND_WRONG, named, own, progress};
+use super::{COULD_NOT_RUN, FOUND_WRONG, named, own, progress};
 use crate::config::{Caller, Config};
-use crate::log::append::owned::{OwnedDirectory, recovery_input_in};
-use crate::log::append::written_down;
+use crate::format::names::PartitionDir;
+use crate::log::LogError;
+use crate::log::append::owned::OwnedDirectory;
+use crate::log::append::written_down::{self, Checkpoints};
+use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::disk::SystemDisk;
-use crate::log::source;
+use crate::log::problem::Kind;
 use crate::log::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes};
 use crate::units::TopicPartition;
 
@@ -35,27 +35,34 @@ pub fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
         in_place(args, &config, &mut results)?;
     }
     results.summary();
-    Ok(if results.is_sound { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
+    Ok(ExitCode::from(results.status))
 }
 
 /// Prints results, and counts them for the summary.
+#[derive(Default)]
 struct Results {
     would_be: &'static str,
-    is_sound: bool,
+    /// The exit status so far.
+    status: u8,
     partitions: usize,
     made: usize,
     right: usize,
 }
 
-impl Default for Results {
-    fn default() -> Self {
-        Self { would_be: "", is_sound: true, partitions: 0, made: 0, right: 0 }
-    }
-}
-
 fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Results) -> anyhow::Result<()> {
     let source = Catalog::open(&args.source, config.options.of_source())?;
     let partitions = named::partitions(&source, &args.partitions);
+    // These directories may be partitions, or hold some.
+    for note in source.tree().notes.iter().filter(|note| note.kind == Kind::Unreadable) {
+        let parsed = note.file.file_name().and_then(|name| PartitionDir::parse(name.to_str()?));
+        let text = parsed.map(|parsed| named::text(&parsed.partition));
+        if text
+            .is_none_or(|text| named::is_selected(&text, &args.partitions) && !partitions.contains_key(&text))
+        {
+            eprintln!("topicfs: {}: {}", note.file.display(), note.cause);
+            results.status = COULD_NOT_RUN;
+        }
+    }
     named::check(&args.partitions, &partitions.keys())?;
     own::create_empty_directory("into", out, &source.directories())?;
     let configs = Configs::new(&args.source, config);
@@ -64,8 +71,7 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
         bar.set_message(text.clone());
         let sizes = sizes(&configs, &partition.name);
         let made = reindex::elsewhere(partition, out, sizes, &SystemDisk, &|_| ());
-        let made = made.with_context(|| text.clone())?;
-        bar.suspend(|| results.print(&partition.name, &made));
+        bar.suspend(|| results.add(&partition.name, made.map_err(Into::into)));
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -73,67 +79,47 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
 }
 
 fn dry_run(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow::Result<()> {
-    let (configs, mut found) = (Configs::new(&args.source, config), Vec::new());
-    for directory in source::data_directories(&args.source)? {
-        for (name, path) in selected_partitions(&directory, args)? {
-            let sizes = sizes(&configs, &name);
-            let known =
-                recovery_input_in(&directory, &name, sizes.interval_bytes, config.options.of_source().limits);
-            let how = (sizes, known.limits);
-            results.print_or_fail(
-                &name,
-                reindex::in_place(&name, &path, known.log_start, how, Output::Nowhere, &|_| ()),
-            )?;
-            found.push(named::text(&name));
+    let directories = own::check_lock(&args.source)?;
+    let (configs, limits) = (Configs::new(&args.source, config), config.options.of_source().limits);
+    let all = selected_partitions(directories.iter().map(PathBuf::as_path), args)?;
+    for (directory, partitions) in directories.iter().zip(all) {
+        let written = Checkpoints::read(directory);
+        for (name, path) in partitions {
+            let (log_start, how) = (written.bounds(&name).log_start, (sizes(&configs, &name), limits));
+            results.add(&name, reindex::in_place(&name, &path, log_start, how, Output::Nowhere, &|_| ()));
         }
     }
-    named::check(&args.partitions, &found.iter())
+    Ok(())
 }
 
 fn in_place(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyhow::Result<()> {
     let owned = own::lock(&args.source, config)?;
     let configs = Configs::new(&args.source, config);
-    let mut all = Vec::new();
-    for directory in &owned {
-        all.push((directory, selected_partitions(directory.path(), args)?));
+    let all = selected_partitions(owned.iter().map(OwnedDirectory::path), args)?;
+    let bar = progress::bar(bytes_of(all.iter().flatten().map(|(_, path)| &**path)));
+    for (directory, partitions) in owned.iter().zip(all) {
+        for (name, path) in partitions {
+            bar.set_message(named::text(&name));
+            let made = directory.reindex(&name, &path, sizes(&configs, &name), &|bytes| bar.inc(bytes));
+            bar.suspend(|| results.add(&name, made));
+        }
     }
-    let found: Vec<String> = all.iter().flat_map(|(_, all)| all).map(|(name, _)| named::text(name)).collect();
-    let checked = named::check(&args.partitions, &found.iter());
-    let bar = progress::bar(bytes_of(all.iter().flat_map(|(_, all)| all).map(|(_, path)| &**path)));
-    let made = checked.and_then(|()| {
-        all.iter().try_for_each(|(directory, partitions)| {
-            reindex_directory(directory, partitions, &configs, &bar, results)
-        })
-    });
     bar.finish_and_clear();
-    owned.iter().try_for_each(OwnedDirectory::close)?;
-    made
+    Ok(owned.iter().try_for_each(OwnedDirectory::close)?)
 }
 
-/// Rebuilds the files of the partitions in one data directory.
-fn reindex_directory(
-    directory: &OwnedDirectory,
-    partitions: &[(TopicPartition, std::path::PathBuf)],
-    configs: &Configs<'_>,
-    bar: &ProgressBar,
-    results: &mut Results,
-) -> anyhow::Result<()> {
-    for (name, path) in partitions {
-        bar.set_message(named::text(name));
-        let made = directory.reindex(name, path, sizes(configs, name), &|bytes| bar.inc(bytes));
-        bar.suspend(|| results.print_or_fail(name, made))?;
-    }
-    Ok(())
-}
-
-/// The partitions of a directory that the arguments select.
-fn selected_partitions(
-    directory: &Path,
+/// For each data directory, the partitions that the arguments select. Fails if an argument selects none.
+fn selected_partitions<'a>(
+    directories: impl Iterator<Item = &'a Path>,
     args: &ReindexArgs,
-) -> anyhow::Result<Vec<(TopicPartition, std::path::PathBuf)>> {
-    let mut partitions = written_down::partitions(directory)?;
-    partitions.retain(|(name, _)| named::is_selected(&named::text(name), &args.partitions));
-    Ok(partitions)
+) -> anyhow::Result<Vec<Vec<(TopicPartition, PathBuf)>>> {
+    let mut all = directories.map(written_down::partitions).collect::<Result<Vec<_>, _>>()?;
+    for partitions in &mut all {
+        partitions.retain(|(name, _)| named::is_selected(&named::text(name), &args.partitions));
+    }
+    let found: Vec<String> = all.iter().flatten().map(|(name, _)| named::text(name)).collect();
+    named::check(&args.partitions, &found.iter())?;
+    Ok(all)
 }
 
 fn sizes(configs: &Configs<'_>, name: &TopicPartition) -> Sizes {
@@ -149,20 +135,21 @@ fn bytes_of<'a>(directories: impl Iterator<Item = &'a Path>) -> u64 {
 }
 
 impl Results {
-    fn print_or_fail(
-        &mut self,
-        name: &TopicPartition,
-        made: Result<Reindexed, ReindexError>,
-    ) -> anyhow::Result<()> {
+    /// Prints the result for a partition. Its failure doesn't keep the other partitions from being reindexed.
+    fn add(&mut self, name: &TopicPartition, made: Result<Reindexed, ReindexError>) {
+        let is_too_large =
+            |error: &LogError| matches!(error, LogError::Io { source, .. } if TooLarge::is_cause_of(source));
         match made {
             Ok(made) => self.print(name, &made),
-            Err(ReindexError::Log(error)) => return Err(error.into()),
+            Err(ReindexError::Log(error)) if !is_too_large(&error) => {
+                self.status = COULD_NOT_RUN;
+                eprintln!("topicfs: {}: {error}", named::text(name));
+            }
             Err(error) => {
-                self.is_sound = false;
+                self.status = self.status.max(FOUND_WRONG);
                 println!("{}: {error}", named::text(name));
             }
         }
-        Ok(())
     }
 
     /// Prints a line for each file that was written or removed, and for each damaged place.
@@ -170,7 +157,9 @@ impl Results {
         self.partitions += 1;
         self.made += made.made.len();
         self.right += made.right;
-        self.is_sound &= made.damage.is_empty();
+        if !made.damage.is_empty() {
+            self.status = self.status.max(FOUND_WRONG);
+        }
         if made.made.is_empty() && made.removed.is_empty() && made.damage.is_empty() && made.full.is_empty() {
             return;
         }

@@ -44,7 +44,10 @@ pub fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
 /// Prints what would be cut. This works while a broker is running.
 fn dry_run(args: &TruncateArgs, name: &TopicPartition, config: &Config) -> anyhow::Result<()> {
     let interval = Configs::new(&args.source, config).interval_of(name);
-    for directory in source::data_directories(&args.source)? {
+    if let Some(keep) = &args.keep {
+        own::check_empty_directory("keep", keep, &source::data_directories(&args.source)?)?;
+    }
+    for directory in own::check_lock_and_recovery(&args.source, config)? {
         if let Some(path) = find(&directory, name)? {
             let known = recovery_input_in(&directory, name, interval, config.options.of_source().limits);
             print!("{}", text(&Truncation::new(&path, name, Offset(args.to), &known)?, "would be "));
@@ -63,21 +66,33 @@ fn cut(
     let interval = Configs::new(&args.source, config).interval_of(name);
     for directory in owned {
         let Some(path) = find(directory.path(), name)? else { continue };
+        // The question comes first, since preparing the cut already repairs the end of the log.
+        let is_confirmed = !args.yes && ask(args, name, directory, &path, interval)?;
         let truncation = directory.truncation(name, &path, Offset(args.to), interval)?;
-        if truncation.is_empty() {
+        if !is_confirmed {
             print!("{}", text(&truncation, ""));
-            return Ok(());
-        }
-        if args.yes {
-            print!("{}", text(&truncation, ""));
-        } else {
-            let warning = warning(directory, args.keep.as_deref());
-            let (input, question) = (std::io::stdin(), text(&truncation, "will be ") + &warning);
-            confirm(input.is_terminal(), input.lock(), &question)?;
         }
         return Ok(directory.truncate(&truncation, args.keep.as_deref())?);
     }
     Err(no_partition(name))
+}
+
+/// Shows what will be cut, and asks the user. Returns false if there is nothing to cut.
+fn ask(
+    args: &TruncateArgs,
+    name: &TopicPartition,
+    directory: &OwnedDirectory,
+    path: &Path,
+    interval: u64,
+) -> anyhow::Result<bool> {
+    let truncation =
+        Truncation::new(path, name, Offset(args.to), &directory.recovery_input_of(name, interval))?;
+    if truncation.is_empty() {
+        return Ok(false);
+    }
+    let question = text(&truncation, "will be ") + &warning(directory, args.keep.as_deref());
+    let input = std::io::stdin();
+    confirm(input.is_terminal(), input.lock(), &question).map(|()| true)
 }
 
 /// Finds the directory of a partition.

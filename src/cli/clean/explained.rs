@@ -8,12 +8,12 @@ use crate::fs::appending::due::{Due, KAFKAS_DEFAULT};
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::log::LogError;
 use crate::log::upkeep::compaction::range::{Cleanable, Limit, Verdict};
-use crate::log::upkeep::compaction::{Compacted, RoundCounts};
+use crate::log::upkeep::compaction::{Compacted, CompactionError, RoundCounts};
 use crate::log::upkeep::listing::{LargestTimestamp, ListedSegment, TimeSource};
 use crate::log::upkeep::policy::Policy;
 use crate::log::upkeep::retention::{Decision, Reason, StayReason};
 use crate::log::upkeep::survey::Survey;
-use crate::log::upkeep::work::RetentionResult;
+use crate::log::upkeep::work::{RetentionResult, UpkeepError};
 use crate::units::{Offset, Timestamp};
 use crate::view::configs::ConfigSource;
 
@@ -42,43 +42,25 @@ pub(super) fn log(survey: &Survey, due: &Due) -> String {
     format!("{text}; {count}, {}, offsets {} to {}", HumanBytes(survey.bytes()), survey.start, survey.end)
 }
 
-/// One line that says what `topicfs clean` would do.
-///
-/// # Errors
-/// If the timestamps of a segment can't be read.
-pub(super) fn planned_by_topicfs(
-    survey: &Survey,
-    due: &Due,
-    counted_records: Option<&RoundCounts>,
-    now: Timestamp,
-) -> Result<String, LogError> {
-    let policy = &due.policy;
-    if let Some(doubt) = &due.doubt {
-        return Ok(format!("topicfs clean: nothing: {doubt}"));
-    }
-    if !policy.delete && !policy.compact {
-        return Ok(
-            "topicfs clean: nothing, until a policy is named, as with -o cleanup.policy=...".to_owned()
-        );
-    }
-    let mut done = Vec::new();
-    let gone = survey.retention(policy, now)?.gone.len();
-    let gone = survey.segments.get(..gone).unwrap_or_default();
-    if let [first, ..] = gone {
-        let next = survey.segments.get(gone.len()).map_or(survey.end, |next| next.base);
-        let bytes = HumanBytes(gone.iter().map(|segment| segment.len).sum());
-        let offsets = next.0.saturating_sub(first.base.0);
-        done.push(format!("deletes {}, {bytes}, at most {offsets} records", counted(gone.len(), "segment")));
-    }
-    match counted_records.filter(|_| policy.compact) {
-        Some(RoundCounts { without_key: Some(offset), .. }) => {
-            done.push(format!("compacts nothing, since the record at offset {offset} has no key"));
+/// Says that `topicfs clean` deletes the first `count` segments.
+pub(super) fn deleting(survey: &Survey, count: usize) -> String {
+    let base = |number: usize| survey.segments.get(number).map_or(survey.end, |segment| segment.base);
+    let bytes = HumanBytes(survey.segments.iter().take(count).map(|segment| segment.len).sum());
+    let offsets = base(count).0.saturating_sub(base(0).0);
+    format!("deletes {}, {bytes}, at most {offsets} records", counted(count, "segment"))
+}
+
+/// Says why `topicfs clean` does nothing after these steps.
+pub(super) fn failure(survey: &Survey, error: &UpkeepError, steps: &[String]) -> String {
+    match error {
+        UpkeepError::Compaction(CompactionError::WithoutKey { path, offset })
+            if *path == survey.directory =>
+        {
+            format!("compacts nothing, since the record at offset {offset} has no key")
         }
-        Some(counted) => done.push(format!("removes {} superseded records", counted.gone())),
-        None => {}
+        _ if steps.is_empty() => format!("nothing: {error}"),
+        _ => format!("compacts nothing: {error}"),
     }
-    let done = if done.is_empty() { "nothing is due".to_owned() } else { done.join(", ") };
-    Ok(format!("topicfs clean: {done}"))
 }
 
 /// Explains retention. Segments with the same reason share a line.
@@ -164,6 +146,7 @@ fn oldest_behind(
     })
 }
 
+/// Explains whether a broker compacts the log, and how far.
 ///
 /// # Errors
 /// If the timestamps of a segment can't be read.

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel};
@@ -14,18 +14,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::fs::appending::due::{Due, Evidence, Trust, has_own_policy};
+use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
 use crate::fs::metrics::RemovalCounts;
 use crate::fs::metrics::requests::Requests;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
-use crate::log::append::now;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::cluster::Cluster;
 use crate::log::files::sys;
 use crate::log::upkeep::removal;
-use crate::log::upkeep::survey::Bounds;
 use crate::log::upkeep::work::Job;
 use crate::units::TopicPartition;
 
@@ -125,44 +123,46 @@ impl CleanerThread {
 
     /// Runs `task` for every partition that is due.
     fn check_all(&mut self, task: Task, stopped: &Receiver<()>) {
-        for owned in self.directories.clone() {
-            let partitions = match written_down::current_partitions(owned.path()) {
-                Ok(partitions) => partitions,
-                Err(error) => {
-                    tracing::warn!(%error, "nothing is deleted or compacted");
-                    continue;
-                }
-            };
-            let written = Checkpoints::read(owned.path());
-            for (name, directory) in partitions {
-                if stopped.try_recv() != Err(TryRecvError::Empty) {
-                    return;
-                }
-                self.check(task, &owned, &name, &directory, written.bounds(&name));
+        let directories = self.directories.clone();
+        let all: Vec<_> = directories.iter().flat_map(|owned| self.with_policy(owned, stopped)).collect();
+        let Ok(refused) = catch_unwind(AssertUnwindSafe(|| DuePartition::refused_topics(&all))) else {
+            Requests::of_process().count_panic();
+            return tracing::error!("a panic while keys were checked");
+        };
+        for partition in all.iter().take_while(|_| is_running(stopped)) {
+            let DuePartition { name, due, .. } = partition;
+            match (&due.doubt, refused.get(&*name.topic)) {
+                (Some(doubt), _) => self.log_failure(task, name, doubt.to_string()),
+                (None, Some(error)) if error.is_passing() => {}
+                (None, Some(error)) => self.log_failure(task, name, error.to_string()),
+                (None, None) => self.check(task, &partition.job()),
             }
         }
     }
 
-    fn check(
-        &mut self,
-        task: Task,
-        owned: &Arc<OwnedDirectory>,
-        name: &TopicPartition,
-        directory: &Path,
-        bounds: Bounds,
-    ) {
-        let configs = TopicConfigs::new(&self.options, &self.cluster, &name.topic);
-        // The policies of a cluster alone delete nothing: the user must have named one.
-        if !configs.names_policy() {
-            return;
-        }
-        let cluster = &self.cluster.now();
-        let (metadata, is_named) = (Trust::OfOneNode, has_own_policy(&self.options, &name.topic));
-        let evidence = Evidence { name, directory, bounds, cluster, metadata, is_named };
-        let Due { configs, policy, doubt, .. } = Due::new(configs, &evidence);
-        if let Some(doubt) = doubt {
-            return self.log_failure(task, name, doubt.to_string());
-        }
+    /// The partitions of a data directory for which the user has named a policy. The policies of a cluster alone delete nothing.
+    fn with_policy<'a>(&self, owned: &'a OwnedDirectory, stopped: &Receiver<()>) -> Vec<DuePartition<'a>> {
+        let partitions = written_down::current_partitions(owned.path()).unwrap_or_else(|error| {
+            tracing::warn!(%error, "nothing is deleted or compacted");
+            Vec::new()
+        });
+        let written = Checkpoints::read(owned.path());
+        let with_due = |(name, path): (TopicPartition, PathBuf)| {
+            let configs = Some(TopicConfigs::new(&self.options, &self.cluster, &name.topic))
+                .filter(TopicConfigs::names_policy)?;
+            let (bounds, cluster) = (written.bounds(&name), &self.cluster.now());
+            let (metadata, is_named) = (Trust::OfOneNode, has_own_policy(&self.options, &name.topic));
+            let due = Due::new(
+                configs,
+                &Evidence { name: &name, directory: &path, bounds, cluster, metadata, is_named },
+            );
+            Some(DuePartition::new(owned, name, path, due))
+        };
+        partitions.into_iter().take_while(|_| is_running(stopped)).filter_map(with_due).collect()
+    }
+
+    fn check(&mut self, task: Task, job: &Job<'_>) {
+        let Job { name, policy, .. } = *job;
         let is_enabled = match task {
             Task::Retention => policy.delete || policy.compact,
             Task::Compaction => policy.compact,
@@ -170,8 +170,6 @@ impl CleanerThread {
         if !is_enabled {
             return;
         }
-        let config = configs.log_config();
-        let job = Job { owned, name, directory, config: &config, policy: &policy, now: now() };
         let map_bytes = self.options.dedupe_buffer_bytes;
         let done = catch_unwind(AssertUnwindSafe(|| match task {
             Task::Retention => job.retain().map(|retained| {
@@ -218,4 +216,8 @@ impl CleanerThread {
             }
         }
     }
+}
+
+fn is_running(stopped: &Receiver<()>) -> bool {
+    stopped.try_recv() == Err(TryRecvError::Empty)
 }

@@ -3,8 +3,9 @@
 //! Only a policy that the user has named, or one that is known for certain, removes records. A default, an unreadable
 //! value, a missing file or a possibly outdated copy removes nothing: then a [`ReasonToKeep`] says what is missing.
 
+use std::collections::HashMap;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::format::names;
 use crate::fs::options::Options;
@@ -12,11 +13,14 @@ use crate::fs::options::topic_configs::{
     CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs, UnreadableConfig,
 };
 use crate::fs::options::topic_options::TopicRule;
-use crate::log::append::topics;
+use crate::log::append::config::LogConfig;
+use crate::log::append::owned::OwnedDirectory;
+use crate::log::append::{now, topics};
 use crate::log::cluster::ClusterConfigs;
 use crate::log::upkeep::policy::Policy;
 use crate::log::upkeep::survey::Bounds;
 use crate::log::upkeep::tiered::looks_tiered;
+use crate::log::upkeep::work::{Job, UpkeepError};
 use crate::units::{Timestamp, TopicPartition};
 use crate::view::configs::ConfigSource;
 
@@ -111,6 +115,56 @@ impl Due {
         }
         let brokers = evidence.brokers(&configs);
         Self { configs, brokers, policy, doubt }
+    }
+}
+
+/// Returns the topics that must stay as they are, each with the reason. `check_keys` checks one of `partitions`.
+///
+/// If compaction is the user's choice, all records of the topic that are due must have keys. Otherwise the policy is taken for a
+/// mistake, also in the partitions that have keys.
+pub(crate) fn refused_topics<'a, T>(
+    partitions: &'a [T],
+    due_of: impl Fn(&'a T) -> (&'a TopicPartition, &'a Due),
+    check_keys: impl Fn(&'a T) -> Result<(), UpkeepError>,
+) -> HashMap<&'a str, UpkeepError> {
+    let mut refused = HashMap::new();
+    for partition in partitions {
+        let (name, due) = due_of(partition);
+        if due.policy.compact
+            && due.configs.is_chosen(CLEANUP_POLICY)
+            && !refused.contains_key(&*name.topic)
+            && let Err(error) = check_keys(partition)
+        {
+            refused.insert(&*name.topic, error);
+        }
+    }
+    refused
+}
+
+/// A partition of a locked data directory, and what is due for it.
+#[derive(Debug)]
+pub(crate) struct DuePartition<'a> {
+    pub(crate) owned: &'a OwnedDirectory,
+    pub(crate) name: TopicPartition,
+    directory: PathBuf,
+    config: LogConfig,
+    pub(crate) due: Due,
+}
+
+impl<'a> DuePartition<'a> {
+    pub(crate) fn new(owned: &'a OwnedDirectory, name: TopicPartition, directory: PathBuf, due: Due) -> Self {
+        Self { owned, name, directory, config: due.configs.log_config(), due }
+    }
+
+    /// The work on this partition, as of now.
+    pub(crate) fn job(&self) -> Job<'_> {
+        let Self { owned, name, directory, config, due } = self;
+        Job { owned, name, directory, config, policy: &due.policy, now: now() }
+    }
+
+    /// Calls [`refused_topics`] for partitions of locked directories.
+    pub(crate) fn refused_topics(all: &[Self]) -> HashMap<&str, UpkeepError> {
+        refused_topics(all, |one| (&one.name, &one.due), |one| one.job().check_keys())
     }
 }
 

@@ -3,6 +3,8 @@
 //! When [`Appending::finish`] returns, the records that it counts are in the log and can be read. [`Appender::flush`] makes them
 //! durable. A full segment is synced before the next one begins, so that a power failure never leaves a gap between two segments.
 
+mod error;
+
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +12,8 @@ use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::client::ClientError;
+pub use error::AppendError;
+
 use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::checkpoint::{self, EpochEntry};
 use crate::format::index::relative;
@@ -26,7 +29,7 @@ use crate::log::derived::producers::Producers;
 use crate::log::files::disk::{self, Disk};
 use crate::log::segment::beside::live_path as path;
 use crate::log::upkeep::survey::OpenLog;
-use crate::units::{LeaderEpoch, Offset, ProducerId, Timestamp, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 /// A partition that is open for appending.
 #[derive(Debug)]
@@ -36,6 +39,8 @@ pub struct Appender {
     directory: PathBuf,
     lock: Arc<DirectoryLock>,
     config: LogConfig,
+    /// The log end offset when the partition was opened.
+    opened_at: Offset,
     state: Mutex<LogState>,
 }
 
@@ -91,70 +96,6 @@ pub struct Appending<'a> {
     appended: u64,
 }
 
-/// Why a record can't be appended.
-#[derive(Debug, thiserror::Error)]
-pub enum AppendError {
-    /// The record alone makes a batch above `max.message.bytes`.
-    #[error("the record makes a batch of more than max.message.bytes = {limit}")]
-    TooLarge {
-        /// The largest batch in bytes.
-        limit: usize,
-    },
-    /// The directory or its lock file was moved or replaced, so another writer may use the directory.
-    #[error(
-        "{}: moved, removed or replaced after it was locked, so another writer may use the data directory. Nothing more is written \
-         here: unmount, and mount the right directory again", path.display()
-    )]
-    LockLost {
-        /// The lock file or the data directory.
-        path: PathBuf,
-    },
-    /// A write or sync failed before. The log has to be recovered first.
-    #[error("{}: writing failed before; unmount, and mount again: that recovers the log", path.display())]
-    Broken {
-        /// The partition's directory.
-        path: PathBuf,
-    },
-    /// A producer's transaction is open. Until it ends, `read_committed` consumers don't see records behind its first offset.
-    #[error(
-        "producer {} has a transaction open since offset {since}: consumers with read_committed see nothing behind it until it ends; \
-         append_to_open_transactions=true appends all the same", producer.0
-    )]
-    OpenTransaction {
-        /// The producer that began the transaction.
-        producer: ProducerId,
-        /// The first offset of the transaction.
-        since: Offset,
-    },
-    /// The topic is compacted, so each record needs a key.
-    #[error("the record has no key, which each needs in a topic with cleanup.policy=compact")]
-    NoKey,
-    /// The partition was removed, or another directory has its name.
-    #[error("{}: the partition was removed or replaced", path.display())]
-    Gone {
-        /// The partition's directory.
-        path: PathBuf,
-    },
-    /// The log was closed, for example by unmounting.
-    #[error("{}: the log was closed", path.display())]
-    Closed {
-        /// The partition's directory.
-        path: PathBuf,
-    },
-    /// A live cluster refuses the records, or couldn't be asked to take them.
-    #[error(transparent)]
-    Cluster(#[from] ClientError),
-    /// A live cluster was asked to take the records, but didn't say in time whether it has them.
-    #[error("{error}. The log may have the records all the same: read its end before you write them again")]
-    Unconfirmed {
-        /// The last answer, or why there is none.
-        error: ClientError,
-    },
-    /// A file can't be read or written.
-    #[error(transparent)]
-    Log(#[from] LogError),
-}
-
 impl Appender {
     pub(super) fn new(
         name: TopicPartition,
@@ -179,7 +120,15 @@ impl Appender {
             has_new_names: true,
             health: Health::Sound,
         };
-        Self { name, disk, directory: directory.to_owned(), lock, config, state: Mutex::new(state) }
+        Self {
+            name,
+            disk,
+            directory: directory.to_owned(),
+            lock,
+            config,
+            opened_at: end,
+            state: Mutex::new(state),
+        }
     }
 
     /// The partition's topic and number.
@@ -200,6 +149,11 @@ impl Appender {
     /// The offset of the next record.
     pub fn end(&self) -> Offset {
         self.state.lock().end
+    }
+
+    /// Whether records were appended since the partition was opened.
+    pub(super) fn has_appended(&self) -> bool {
+        self.end() > self.opened_at
     }
 
     /// The offset below which all records are durable.

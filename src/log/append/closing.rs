@@ -154,7 +154,9 @@ impl OpenDirectory {
         let DirectoryState { checkpoints, appenders, .. } = state;
         for (name, appender) in appenders.iter() {
             checkpoints.recovery_points.insert(name.clone(), appender.flushed());
-            checkpoints.high_watermarks.insert(name.clone(), appender.end());
+            let (end, has_appended) = (appender.end(), appender.has_appended());
+            let high_watermark = checkpoints.high_watermarks.entry(name.clone()).or_insert(end);
+            *high_watermark = if has_appended { end } else { end.min(*high_watermark) };
         }
         if appenders.is_empty() {
             return Ok(());

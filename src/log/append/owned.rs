@@ -125,8 +125,10 @@ impl OwnedDirectory {
     /// The offsets that are known of a partition: from the checkpoints, and from its appender if it is open.
     pub(in crate::log) fn bounds(&self, name: &TopicPartition) -> Bounds {
         let state = self.open.state.lock();
-        let open = state.appenders.get(name).map(|appender| appender.open_log());
-        Bounds { open, ..state.checkpoints.bounds(name) }
+        let (written, appender) = (state.checkpoints.bounds(name), state.appenders.get(name));
+        let high_watermark =
+            written.high_watermark.filter(|_| !appender.is_some_and(|appender| appender.has_appended()));
+        Bounds { open: appender.map(|appender| appender.open_log()), high_watermark, ..written }
     }
 
     /// Notes that a compaction of this partition was interrupted while it replaced segments. The next program that opens the
@@ -200,7 +202,7 @@ impl OwnedDirectory {
         quarantine: Option<&Path>,
     ) -> Result<Result<Plan, RecoveryError>, LogError> {
         let checkpoints = self.open.state.lock().checkpoints.clone();
-        let plan = Plan::new(
+        let plan = Plan::with_end(
             directory,
             name,
             &recovery_input(&checkpoints, name, index_interval_bytes, self.limits),
@@ -254,7 +256,7 @@ impl OwnedDirectory {
     }
 
     /// The input for the recovery of a partition that was closed in order.
-    pub(in crate::log) fn recovery_input_of(
+    pub(crate) fn recovery_input_of(
         &self,
         name: &TopicPartition,
         index_interval_bytes: u64,
@@ -314,8 +316,8 @@ impl OwnedDirectory {
         }
     }
 
-    /// Writes the recovery points and high watermarks of open partitions. The high watermark is the end of the log, since there are no
-    /// other replicas.
+    /// Writes the recovery points and high watermarks of open partitions. Appending raises the high watermark to the end of the log,
+    /// since there are no other replicas. Retention and compaction leave it where it is.
     ///
     /// # Errors
     /// If a file can't be read or written.
@@ -343,7 +345,7 @@ impl OwnedDirectory {
         // The partition's directory may be new and not durable yet. Without its name, all data below it would be lost.
         disk::sync_directory(self.disk(), &self.open.path)?;
         let log_start = checkpoints.log_starts.get(name).copied();
-        let mut input = RecoveryInput {
+        let input = RecoveryInput {
             recovery_point: Offset(i64::MAX),
             log_start,
             index_interval_bytes: config.index_interval_bytes,
@@ -359,17 +361,8 @@ impl OwnedDirectory {
             let epochs = read_epochs(directory);
             return Ok(OpenedLog { active, end: base, producers: Producers::default(), epochs });
         };
-        let resumed = match resume(directory, last, interval)? {
-            Some(resumed) => Some(resumed),
-            None => {
-                input.recovery_point = last.base;
-                self.repair(name, directory, &input)?;
-                let segments = segments_of(directory, name, self.limits)?;
-                segments.last().map(|last| resume(directory, last, interval)).transpose()?.flatten()
-            }
-        };
-        let (segment_end, end) = resumed.ok_or_else(|| OpenError::NeedsRecovery {
-            cut: format!("{}: its end can't be found", last.path.display()),
+        let (segment_end, end) = resume(directory, last, interval)?.ok_or_else(|| {
+            OpenError::NeedsRecovery { cut: format!("{}: its end can't be found", last.path.display()) }
         })?;
         let (producers, epochs) = state_at(directory, &segments, end, self.limits)?;
         let active = ActiveSegment::open(self.disk(), directory, segment_end)?;
@@ -383,10 +376,7 @@ impl OwnedDirectory {
         directory: &Path,
         input: &RecoveryInput,
     ) -> Result<(), OpenError> {
-        let plan = Plan::new(directory, name, input)?;
-        if let Some(cut) = plan.cuts.iter().find(|cut| !cut.is_expected()) {
-            return Err(OpenError::NeedsRecovery { cut: cut.to_string() });
-        }
+        let plan = Plan::with_end(directory, name, input)?.without_loss()?;
         Ok(self.carry_out(&plan, None)?)
     }
 
@@ -424,8 +414,11 @@ pub fn plan_recovery(
     Ok(partitions
         .into_iter()
         .map(|(name, path)| {
-            let plan =
-                Plan::new(&path, &name, &recovery_input(&checkpoints, &name, interval_of(&name), limits));
+            let plan = Plan::with_end(
+                &path,
+                &name,
+                &recovery_input(&checkpoints, &name, interval_of(&name), limits),
+            );
             PartitionPlan { name, plan }
         })
         .collect())
@@ -442,7 +435,7 @@ pub fn recovery_input_in(
 }
 
 /// The input for a partition's recovery, from the directory's checkpoints.
-fn recovery_input(
+pub(crate) fn recovery_input(
     checkpoints: &Checkpoints,
     name: &TopicPartition,
     index_interval_bytes: u64,

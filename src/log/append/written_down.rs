@@ -88,7 +88,7 @@ impl Checkpoints {
     ///
     /// # Errors
     /// If a checkpoint is malformed or can't be read. Ignoring it could make deleted records visible again.
-    pub(super) fn read_for_writing(directory: &Path) -> Result<Self, CheckpointFileError> {
+    pub(crate) fn read_for_writing(directory: &Path) -> Result<Self, CheckpointFileError> {
         let read = |name| read_checkpoint(directory.join(name));
         Ok(Self {
             recovery_points: read(names::RECOVERY_POINTS)?,
@@ -191,9 +191,10 @@ pub(super) fn mark_clean(disk: &dyn Disk, directory: &Path) -> Result<(), LogErr
 /// # Errors
 /// If the directory can't be listed.
 pub fn partitions(directory: &Path) -> Result<Vec<(TopicPartition, PathBuf)>, LogError> {
-    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
+    let entries = files::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let mut found: Vec<(TopicPartition, PathBuf)> = entries
-        .flatten()
+        .map_err(|error| LogError::io(directory, "list", error))?
+        .into_iter()
         .filter(|entry| entry.file_type().is_ok_and(rustix::fs::FileType::is_dir))
         .filter_map(|entry| {
             let parsed = PartitionDir::parse(entry.file_name().to_str()?)?;

@@ -155,7 +155,10 @@ pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, P
                 (taken, *used) = (true, true);
             }
         }
-        if taken {
+        if taken && let Err(error) = partition.segments() {
+            let (path, cause) = (path.to_owned(), error.to_string());
+            plan.left_out.push(OmittedFile { path, name: None, cause, weight: Weight::Loss });
+        } else if taken {
             let around = roots.iter().enumerate().filter(|(_, root)| path.starts_with(root));
             let root = around.max_by_key(|(_, root)| root.components().count()).map_or(0, |(root, _)| root);
             let directory = plan.directories[root].path.join(partition.name.to_string());
@@ -238,9 +241,16 @@ fn check_conflicts(jobs: &[Job]) -> Result<(), PlanError> {
 /// Checks that `out` can be written to.
 ///
 /// # Errors
-/// If it isn't new or empty, or overlaps with the source or another data directory.
+/// If it isn't new or empty, can't be created, or overlaps with the source or another data directory.
 pub fn check_destination(source: &Catalog, out: &Path) -> Result<(), PlanError> {
-    Ok(destination::check(out, &source.directories())?)
+    destination::check(out, &source.directories())?;
+    match out.parent().filter(|parent| !parent.as_os_str().is_empty() && !parent.exists()) {
+        Some(parent) => {
+            let reason = format!("{}: No such file or directory; create it first", parent.display());
+            Err(DestinationError { path: out.to_owned(), reason }.into())
+        }
+        None => Ok(()),
+    }
 }
 
 impl Plan {

@@ -5,6 +5,9 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::io::Errno;
+
 use crate::format::names::{self, FileType, PartitionDir, SegmentFile};
 use crate::log::files;
 
@@ -18,7 +21,7 @@ pub struct DestinationError {
     pub reason: String,
 }
 
-/// Checks that `path` is new or empty, and doesn't overlap with any of `sources` or another data directory. Creates nothing.
+/// Checks that `path` is new or empty, can be written to, and doesn't overlap with any of `sources` or another data directory. Creates nothing.
 ///
 /// # Errors
 /// If the directory can't be used.
@@ -39,6 +42,12 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
             "{} is a broker's data directory: choose a place outside of it",
             above.display()
         ));
+    }
+    if let Some(there) = real.ancestors().find(|above| above.exists()).filter(|there| there.is_dir())
+        && let Err(error @ (Errno::ACCESS | Errno::PERM | Errno::ROFS)) =
+            accessat(CWD, there, Access::WRITE_OK | Access::EXEC_OK, AtFlags::EACCESS)
+    {
+        return refuse(format!("{} can't be written to: {}", there.display(), io::Error::from(error)));
     }
     match files::read_dir(path).map(|mut entries| entries.next()) {
         Ok(None) => Ok(()),

@@ -14,6 +14,7 @@ use crate::format::index::{AbortedTxn, OFFSET_ENTRY_LEN, TIME_ENTRY_LEN};
 use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::snapshot;
 use crate::log::LogError;
+use crate::log::append::lock::DirectoryLock;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::recovery::RecoveryError;
 use crate::log::append::recovery::files::{
@@ -279,8 +280,9 @@ impl<'a> Rebuild<'a> {
     }
 
     fn index(&mut self, base: Offset, file_type: FileType, bytes: &[u8]) -> Result<(), LogError> {
-        // A running broker preallocates the indexes of its active segment, so zeros may follow the entries.
-        let may_have_zeros = matches!(self.to, Output::Nowhere);
+        // A running broker preallocates the indexes of its active segment, and removes the zeros when it stops.
+        let may_have_zeros = matches!(self.to, Output::Nowhere)
+            && self.directory.parent().is_some_and(DirectoryLock::is_taken);
         let is_rest = |rest: &[u8]| rest.is_empty() || may_have_zeros && rest.iter().all(|byte| *byte == 0);
         let is_same = |old: &[u8]| old.strip_prefix(bytes).is_some_and(is_rest);
         self.file(&SegmentFile::live(base, file_type).to_string(), bytes, is_same)

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 
 use crate::format::batch::{HEADER_V2_LEN, Header, Limits};
 use crate::format::snapshot::ProducerEntry;
@@ -36,7 +37,7 @@ pub struct Bounds {
 /// The state of a log that is open for appending.
 #[derive(Debug, Clone, Copy)]
 pub struct OpenLog {
-    /// The log end offset. It is also the high watermark, since there are no other replicas.
+    /// The log end offset.
     pub end: Offset,
     /// The last stable offset.
     pub last_stable: Offset,
@@ -82,13 +83,12 @@ impl Survey {
             (None, Some(last)) => end_of(directory, last, limits)?,
             (None, None) => start,
         };
-        let high_watermark = bounds.high_watermark.filter(|_| bounds.open.is_none());
         Ok(Self {
             directory: directory.to_owned(),
             segments,
             start,
             end,
-            high_watermark: high_watermark.map_or(end, |mark| mark.min(end)),
+            high_watermark: bounds.high_watermark.map_or(end, |mark| mark.min(end)),
             name: name.clone(),
             cleaned: bounds.cleaned,
             open: bounds.open,
@@ -109,17 +109,49 @@ impl Survey {
         Decision::new(&self.log(now), policy, |number| self.largest(number))
     }
 
-    /// Like [`Self::retention`], but for the real removal: a time index is only believed if the log confirms it.
+    /// Returns how many segments topicfs removes. Unlike in [`Self::retention`], a time index is only believed if the log confirms it.
     ///
     /// # Errors
     /// If a segment's timestamps can't be read.
-    pub(in crate::log) fn confirmed_retention(
+    pub(crate) fn segments_to_remove(&self, policy: &Policy, now: Timestamp) -> Result<usize, LogError> {
+        if self.retention(policy, now)?.gone.is_empty() {
+            return Ok(0);
+        }
+        let confirmed = |number| self.time_of(number, ListedSegment::confirmed);
+        Ok(Decision::new(&self.log(now), policy, confirmed)?.gone.len())
+    }
+
+    /// The log as it will be without its first `count` segments.
+    pub(crate) fn without(&self, count: usize) -> Self {
+        let segments = self.segments.get(count..).unwrap_or_default().to_vec();
+        let start = segments.first().map_or(self.end, |first| first.base).max(self.start);
+        Self { segments, start, directory: self.directory.clone(), name: self.name.clone(), ..*self }
+    }
+
+    /// Checks that all records that are due for compaction have a key.
+    ///
+    /// # Errors
+    /// If a record has no key, or the log can't be read.
+    pub(crate) fn check_keys(
         &self,
         policy: &Policy,
-        now: Timestamp,
-    ) -> Result<Decision, LogError> {
-        let confirmed = |number| self.time_of(number, ListedSegment::confirmed);
-        Decision::new(&self.log(now), policy, confirmed)
+        settings: Settings,
+        stop: &AtomicBool,
+    ) -> Result<(), CompactionError> {
+        let cleanable = self.cleanable(policy, settings.now)?;
+        if !policy.compact || !cleanable.is_due(policy) {
+            return Ok(());
+        }
+        let callbacks = Callbacks { stop, read: &|_| {}, set_aside: &|_| {} };
+        self.compaction(cleanable, &SystemDisk, &[], settings).check_keys(&callbacks)
+    }
+
+    /// Whether an interrupted compaction has to be finished first. Until then, segments may be missing here.
+    ///
+    /// # Errors
+    /// If the directory can't be listed.
+    pub(crate) fn is_half_done(&self) -> Result<bool, LogError> {
+        listing::has_swap(&self.directory)
     }
 
     /// Returns the part of the log that may be compacted.
@@ -208,7 +240,7 @@ impl Survey {
     /// The last stable offset. A producer snapshot and the batches after it say which transactions are open.
     fn last_stable(&self) -> Result<Offset, LogError> {
         if let Some(open) = self.open {
-            return Ok(open.last_stable);
+            return Ok(open.last_stable.min(self.high_watermark));
         }
         let partition = partition_of(&self.directory, &self.name, self.limits);
         let decided = open_at_end(&partition, u64::MAX)?;

@@ -13,7 +13,6 @@ use crate::log::upkeep::compaction::{Callbacks, Compacted, CompactionError, Sett
 use crate::log::upkeep::listing;
 use crate::log::upkeep::policy::Policy;
 use crate::log::upkeep::removal;
-use crate::log::upkeep::retention::Decision;
 use crate::log::upkeep::survey::Survey;
 use crate::units::{Timestamp, TopicPartition};
 
@@ -112,23 +111,22 @@ impl Job<'_> {
         };
         // Leftovers of a process that was killed or failed.
         removal::left_over(self.directory, first)?.into_iter().for_each(|path| self.set_aside(path));
-        if survey.retention(self.policy, self.now)?.gone.is_empty() {
+        let mut count = survey.segments_to_remove(self.policy, self.now)?;
+        if count == 0 {
             return Ok(RetentionResult::default());
         }
-        let Decision { gone, .. } = survey.confirmed_retention(self.policy, self.now)?;
         let appender = self.owned.appender(self.name, self.directory, self.config)?;
-        let mut count = gone.len();
         // A log needs at least one segment, so begin an empty one if all are old. If records were appended meanwhile, the last segment
         // is no longer old, and stays.
         if count == survey.segments.len() && !appender.roll_at(survey.end)? {
             count -= 1;
         }
         let (disk, mut retained) = (self.owned.disk(), RetentionResult::default());
-        let (gone, stays) = survey.segments.split_at_checked(count).unwrap_or_default();
+        let gone = survey.segments.get(..count).unwrap_or_default();
         if gone.is_empty() {
             return Ok(retained);
         }
-        let start = stays.first().map_or(survey.end, |first| first.base).max(survey.start);
+        let start = survey.without(count).start;
         // Write the new log start offset first. The renames may reach the disk in any order, and readers must not see segments with a
         // gap between them.
         self.owned.change_checkpoints(|checkpoints| {
@@ -202,14 +200,7 @@ impl Job<'_> {
     /// # Errors
     /// If a record has no key, or the log can't be read.
     pub fn check_keys(&self) -> Result<(), UpkeepError> {
-        let survey = self.survey()?;
-        let cleanable = survey.cleanable(self.policy, self.now)?;
-        if self.policy.compact && cleanable.is_due(self.policy) {
-            let compaction = survey.compaction(cleanable, self.owned.disk(), &[], self.settings(0));
-            let stop = self.owned.upkeep_stop();
-            compaction.check_keys(&Callbacks { stop, read: &|_| {}, set_aside: &|_| {} })?;
-        }
-        Ok(())
+        Ok(self.survey()?.check_keys(self.policy, self.settings(0), self.owned.upkeep_stop())?)
     }
 
     const fn settings(&self, map_bytes: usize) -> Settings {

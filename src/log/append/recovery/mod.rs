@@ -5,7 +5,7 @@
 //! undone. We differ from Kafka where Kafka would lose sound data. `docs/recover.md` has the reasons.
 //!
 //! | case | Kafka | topicfs |
-//! | more than a torn or zero tail | cut, and gone | cut only into a quarantine directory |
+//! |---|---|---|
 //! | more than a torn or zero tail | cuts and loses it | cuts it only if it can be saved in a quarantine directory |
 //! | segments behind one that was cut | deletes them | keeps them; the missing offsets look like those of a compacted log |
 //! | offsets that go back | empties the segment, but only notices if index entries show it | cuts the segment there |
@@ -37,7 +37,9 @@ use crate::format::batch::{Decoder, Limits};
 use crate::format::index::AbortedTxn;
 use crate::format::names::FileType;
 use crate::log::LogError;
+use crate::log::append::owned::OpenError;
 use crate::log::append::replay::Replay;
+use crate::log::append::resume::resume;
 use crate::log::batches::scan::{Scanner, Step, Tail};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
@@ -132,6 +134,41 @@ impl Plan {
         }
         let files = Files::list(directory, &segments)?;
         Planner { directory, input, segments: &segments, files, cuts: Vec::new() }.plan()
+    }
+
+    /// Like [`Self::new`], but after a clean stop it also recovers the last segment if that doesn't end as a clean stop leaves it.
+    /// Nothing could be appended behind it otherwise.
+    ///
+    /// # Errors
+    /// If a file can't be read, or the partition can't be recovered.
+    pub(crate) fn with_end(
+        directory: &Path,
+        name: &TopicPartition,
+        input: &RecoveryInput,
+    ) -> Result<Self, RecoveryError> {
+        let plan = Self::new(directory, name, input)?;
+        let segments = files::segments_of(directory, name, input.limits)?;
+        let is_unread = |last: &&Arc<Segment>| {
+            input.recovery_point == Offset(i64::MAX)
+                && plan.rebuilt.last().is_none_or(|read| read.base != last.base)
+        };
+        match segments.last().filter(is_unread) {
+            Some(last) if resume(directory, last, input.index_interval_bytes)?.is_none() => {
+                Self::new(directory, name, &RecoveryInput { recovery_point: last.base, ..*input })
+            }
+            _ => Ok(plan),
+        }
+    }
+
+    /// Returns the plan if it may be carried out without a quarantine.
+    ///
+    /// # Errors
+    /// If it cuts more than torn and zero tails.
+    pub(crate) fn without_loss(self) -> Result<Self, OpenError> {
+        match self.cuts.iter().find(|cut| !cut.is_expected()) {
+            Some(cut) => Err(OpenError::NeedsRecovery { cut: cut.to_string() }),
+            None => Ok(self),
+        }
     }
 
     /// Whether the plan cuts more than torn and zero tails.

@@ -208,11 +208,7 @@ fn check(
     let segments = segments_of(directory, name, input.limits)?;
     let last = segments.iter().rev().find(|segment| segment.base <= to);
     let from = last.map_or(Offset(0), |last| last.base).min(input.recovery_point);
-    let plan = Plan::new(directory, name, &RecoveryInput { recovery_point: from, ..*input })?;
-    match plan.cuts.iter().find(|cut| !cut.is_expected()) {
-        Some(cut) => Err(OpenError::NeedsRecovery { cut: cut.to_string() }),
-        None => Ok(plan),
-    }
+    Plan::new(directory, name, &RecoveryInput { recovery_point: from, ..*input })?.without_loss()
 }
 
 impl Cut {

@@ -1,0 +1,211 @@
+//! `topicfs clean --dry-run`: makes the decisions of `topicfs clean` with the same functions, and explains them.
+
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+
+use parking_lot::Mutex;
+
+use super::{check, due, explained, selected_partitions};
+use crate::cli::args::upkeep::CleanArgs;
+use crate::cli::own::{self, Configs};
+use crate::cli::progress;
+use crate::config::Config;
+use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
+use crate::log::append::lock::DirectoryLock;
+use crate::log::append::now;
+use crate::log::append::owned::{OpenError, recovery_input};
+use crate::log::append::recovery::{Plan, RecoveryInput};
+use crate::log::append::written_down::Checkpoints;
+use crate::log::side_by_side::Crew;
+use crate::log::upkeep::compaction::{Callbacks, CompactionError, RoundCounts, Settings};
+use crate::log::upkeep::policy::Policy;
+use crate::log::upkeep::survey::{Bounds, Survey};
+use crate::log::upkeep::work::UpkeepError;
+use crate::units::TopicPartition;
+use crate::units::printable::Printable;
+
+/// The number of threads. They mostly wait for the disk.
+const THREADS: usize = 8;
+
+/// A partition that the arguments select.
+struct Selected {
+    name: TopicPartition,
+    directory: PathBuf,
+    bounds: Bounds,
+    due: Due,
+    /// The input for the repair that precedes any change. `None` while a broker runs: it completes the log when it stops.
+    repair: Option<RecoveryInput>,
+}
+
+/// Explains what is due, without changes. Returns false if `topicfs clean` would skip a partition, or fail there.
+///
+/// # Errors
+/// If `topicfs clean` couldn't run.
+pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
+    let all = select(args, config)?;
+    let explainer = Explainer { config, key_map_lock: Mutex::new(()) };
+    let check_keys = |one: &Selected| explainer.check_keys(&explainer.survey(one)?, &one.due);
+    let refused = refused_topics(&all, |one| (&one.name, &one.due), check_keys);
+    let explain = |one: &Selected| (one.name.clone(), explainer.explain(one, refused.get(&*one.name.topic)));
+    let bar = progress::counter(all.len() as u64);
+    let mut all_done = true;
+    let printed: Result<(), std::convert::Infallible> =
+        Crew::of(THREADS).each(&all, explain, |(name, (text, is_done))| {
+            all_done &= is_done;
+            bar.inc(1);
+            // Print several lines. Only the partition's name comes from outside and must be escaped.
+            bar.suspend(|| print!("{}: {text}\n", Printable(&name)));
+            Ok(())
+        });
+    bar.finish_and_clear();
+    let Ok(()) = printed;
+    Ok(all_done)
+}
+
+fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
+    let (configs, limits) = (Configs::new(&args.source, config), config.options.of_source().limits);
+    let mut all = Vec::new();
+    for data in own::check_lock_and_recovery(&args.source, config)? {
+        let (written, is_stopped) = (Checkpoints::read(&data), !DirectoryLock::is_taken(&data));
+        for (name, directory) in selected_partitions(&data, args)? {
+            let due = due(args, &configs, &written, &name, &directory);
+            let interval = due.configs.log_config().index_interval_bytes;
+            let repair = is_stopped.then(|| recovery_input(&written, &name, interval, limits));
+            all.push(Selected { bounds: written.bounds(&name), name, directory, due, repair });
+        }
+    }
+    check(args, all.iter().map(|one| &one.name))?;
+    Ok(all)
+}
+
+/// Explains the state of partitions without changing them.
+struct Explainer<'a> {
+    config: &'a Config,
+    /// Locked while records are counted, since the map of keys can take much memory.
+    key_map_lock: Mutex<()>,
+}
+
+impl Explainer<'_> {
+    /// Explains a broker's retention and compaction of a partition. The last line says what `topicfs clean` would do. Also returns
+    /// whether it would succeed. `refused` is why it would leave the whole topic alone.
+    fn explain(&self, one: &Selected, refused: Option<&UpkeepError>) -> (String, bool) {
+        let survey = match self.survey(one) {
+            Ok(survey) => survey,
+            Err(error) => return (Printable(error).to_string(), false),
+        };
+        let mut lines = vec![explained::log(&survey, &one.due)];
+        let counted = self.explain_broker(&survey, &one.due, &mut lines);
+        lines.extend(counted.as_ref().err().map(|error| Printable(error).to_string()));
+        let mut steps = Vec::new();
+        let failure = match (&one.due.doubt, refused) {
+            (Some(doubt), _) => Some(format!("nothing: {doubt}")),
+            (None, Some(error)) => Some(explained::failure(&survey, error, &steps)),
+            (None, None) => {
+                let planned = self.plan(one, &survey, counted.ok().flatten(), &mut steps);
+                planned.err().map(|error| explained::failure(&survey, &error, &steps))
+            }
+        };
+        let is_done = failure.is_none();
+        steps.extend(failure);
+        let steps = if steps.is_empty() { "nothing is due".to_owned() } else { steps.join(", ") };
+        lines.push(format!("topicfs clean: {}", Printable(steps)));
+        (lines.join("\n  "), is_done)
+    }
+
+    /// Adds lines that say what a broker does. Returns the counts of its compaction.
+    fn explain_broker(
+        &self,
+        survey: &Survey,
+        due: &Due,
+        lines: &mut Vec<String>,
+    ) -> Result<Option<RoundCounts>, UpkeepError> {
+        let (brokers, _) = &due.brokers;
+        // If the policy can't be read, retention and compaction can't be predicted.
+        if matches!(due.doubt, Some(ReasonToKeep::Unreadable(_))) {
+            return Ok(None);
+        }
+        lines.extend(explained::retention(survey, brokers, now())?);
+        if !brokers.compact {
+            return Ok(None);
+        }
+        let counted = self.count(survey, due, brokers)?;
+        lines.push(explained::compaction(survey, brokers, now(), counted.as_ref())?);
+        Ok(counted)
+    }
+
+    /// Adds the steps of `topicfs clean`, up to the first one that would fail. `of_broker` are the counts of a broker's compaction.
+    fn plan(
+        &self,
+        one: &Selected,
+        survey: &Survey,
+        of_broker: Option<RoundCounts>,
+        steps: &mut Vec<String>,
+    ) -> Result<(), UpkeepError> {
+        let Due { policy, brokers, .. } = &one.due;
+        if !policy.delete && !policy.compact {
+            steps.push("nothing, until a policy is named, as with -o cleanup.policy=...".to_owned());
+            return Ok(());
+        }
+        if survey.is_half_done()? {
+            one.check_repair()?;
+            steps.push("finishes an interrupted compaction, then does what is due".to_owned());
+            return Ok(());
+        }
+        let count = survey.segments_to_remove(policy, now())?;
+        let rest = survey.without(count);
+        if count > 0 {
+            one.check_repair()?;
+            steps.push(explained::deleting(survey, count));
+        }
+        let counted = match of_broker {
+            _ if !policy.compact || rest.segments.is_empty() => None,
+            Some(counted) if count == 0 && brokers.0 == *policy => Some(counted),
+            _ => self.count(&rest, &one.due, policy)?,
+        };
+        let Some(counted) = counted else { return Ok(()) };
+        one.check_repair()?;
+        let has_more_rounds = counted.end < rest.cleanable(policy, now())?.first_uncleanable;
+        if has_more_rounds || counted.without_key.is_some() {
+            self.check_keys(&rest, &one.due)?;
+        }
+        let at_least = if has_more_rounds { "at least " } else { "" };
+        steps.push(format!("removes {at_least}{} superseded records", counted.gone()));
+        Ok(())
+    }
+
+    fn survey(&self, one: &Selected) -> Result<Survey, UpkeepError> {
+        Ok(Survey::new(&one.directory, &one.name, &one.bounds, self.config.options.of_source().limits)?)
+    }
+
+    fn check_keys(&self, survey: &Survey, due: &Due) -> Result<(), UpkeepError> {
+        if survey.is_half_done()? {
+            return Ok(());
+        }
+        Ok(survey.check_keys(&due.policy, self.settings(due, &due.policy), &AtomicBool::new(false))?)
+    }
+
+    fn count(
+        &self,
+        survey: &Survey,
+        due: &Due,
+        policy: &Policy,
+    ) -> Result<Option<RoundCounts>, CompactionError> {
+        let callbacks = Callbacks { stop: &AtomicBool::new(false), read: &|_| {}, set_aside: &|_| {} };
+        let _one_at_a_time = self.key_map_lock.lock();
+        survey.count_compacted(policy, self.settings(due, policy), &callbacks)
+    }
+
+    fn settings(&self, due: &Due, policy: &Policy) -> Settings {
+        let options = &self.config.options;
+        let limits = options.of_source().limits;
+        Settings::new(policy, &due.configs.log_config(), now(), options.dedupe_buffer_bytes, limits)
+    }
+}
+
+impl Selected {
+    /// Checks that the log can be opened for changes.
+    fn check_repair(&self) -> Result<(), OpenError> {
+        let Some(input) = &self.repair else { return Ok(()) };
+        Plan::with_end(&self.directory, &self.name, input)?.without_loss().map(drop)
+    }
+}

@@ -1,0 +1,71 @@
+//! The errors of appending, to a log or to a live cluster.
+
+use std::path::PathBuf;
+
+use crate::client::ClientError;
+use crate::log::LogError;
+use crate::units::{Offset, ProducerId};
+
+/// Why a record can't be appended.
+#[derive(Debug, thiserror::Error)]
+pub enum AppendError {
+    /// The record alone makes a batch above `max.message.bytes`.
+    #[error("the record makes a batch of more than max.message.bytes = {limit}")]
+    TooLarge {
+        /// The largest batch in bytes.
+        limit: usize,
+    },
+    /// The directory or its lock file was moved or replaced, so another writer may use the directory.
+    #[error(
+        "{}: moved, removed or replaced after it was locked, so another writer may use the data directory. Nothing more is written \
+         here: unmount, and mount the right directory again", path.display()
+    )]
+    LockLost {
+        /// The lock file or the data directory.
+        path: PathBuf,
+    },
+    /// A write or sync failed before. The log has to be recovered first.
+    #[error("{}: writing failed before; unmount, and mount again: that recovers the log", path.display())]
+    Broken {
+        /// The partition's directory.
+        path: PathBuf,
+    },
+    /// A producer's transaction is open. Until it ends, `read_committed` consumers don't see records behind its first offset.
+    #[error(
+        "producer {} has a transaction open since offset {since}: consumers with read_committed see nothing behind it until it ends; \
+         append_to_open_transactions=true appends all the same", producer.0
+    )]
+    OpenTransaction {
+        /// The producer that began the transaction.
+        producer: ProducerId,
+        /// The first offset of the transaction.
+        since: Offset,
+    },
+    /// The topic is compacted, so each record needs a key.
+    #[error("the record has no key, which each needs in a topic with cleanup.policy=compact")]
+    NoKey,
+    /// The partition was removed, or another directory has its name.
+    #[error("{}: the partition was removed or replaced", path.display())]
+    Gone {
+        /// The partition's directory.
+        path: PathBuf,
+    },
+    /// The log was closed, for example by unmounting.
+    #[error("{}: the log was closed", path.display())]
+    Closed {
+        /// The partition's directory.
+        path: PathBuf,
+    },
+    /// A live cluster refuses the records, or couldn't be asked to take them.
+    #[error(transparent)]
+    Cluster(#[from] ClientError),
+    /// A live cluster was asked to take the records, but didn't say in time whether it has them.
+    #[error("{error}. The log may have the records all the same: read its end before you write them again")]
+    Unconfirmed {
+        /// The last answer, or why there is none.
+        error: ClientError,
+    },
+    /// A file can't be read or written.
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
