@@ -32,6 +32,7 @@ mod cluster;
 mod common;
 mod compact;
 mod cookbook;
+mod created_rights;
 mod damage;
 mod deleting;
 mod demo;

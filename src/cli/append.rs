@@ -112,8 +112,9 @@ fn open(
             name.topic
         ));
     }
-    let id = same.map(|(_, path)| path).find_map(|path| topics::topic_id(path));
-    let path = directory.create_partition(name, id.unwrap_or_else(topics::new_topic_id))?;
+    let others: Vec<_> = same.map(|(_, path)| path.clone()).collect();
+    let id = others.iter().find_map(|path| topics::topic_id(path)).unwrap_or_else(topics::new_topic_id);
+    let path = directory.create_partition_beside(name, id, None, &others)?;
     Ok(directory.appender(name, &path, &log_config)?)
 }
 

@@ -1,7 +1,7 @@
 //! Creates and deletes topics and partitions by `mkdir` and `rmdir`, in mounts for appending.
 
 use std::ffi::OsStr;
-use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::format::names;
@@ -116,10 +116,14 @@ impl Fs {
         let id = partitions.iter().find_map(|partition| topics::topic_id(partition.origin.path()));
         let name = TopicPartition { topic: topic.to_owned(), partition: next };
         let directory = emptiest(writing, &self.directories_in_use())?;
-        let others =
-            partitions.iter().filter_map(|partition| std::fs::metadata(partition.origin.path()).ok());
-        let mode = others.fold(mode, |mode, other| mode & other.mode());
-        directory.create_partition_with(&name, id.unwrap_or_else(topics::new_topic_id), Some(mode))?;
+        let others: Vec<_> =
+            partitions.iter().filter_map(|other| other.origin.directory().map(Path::to_owned)).collect();
+        directory.create_partition_beside(
+            &name,
+            id.unwrap_or_else(topics::new_topic_id),
+            Some(mode),
+            &others,
+        )?;
         self.source.look_again();
         Ok(())
     }

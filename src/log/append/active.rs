@@ -12,6 +12,7 @@ use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
 use crate::log::files::FileId;
+use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk, DiskFile};
 use crate::log::segment::beside::live_path as path;
 use crate::units::{Offset, Position, Timestamp};
@@ -302,4 +303,21 @@ impl OwnFile {
 pub(in crate::log) fn write_empty(disk: &dyn Disk, directory: &Path, base: Offset) -> Result<(), LogError> {
     let files = [FileType::OffsetIndex, FileType::TimeIndex, FileType::Log];
     files.into_iter().try_for_each(|file_type| disk::replace(disk, &path(directory, base, file_type), &[]))
+}
+
+/// Like [`write_empty`], and gives the files `access` if there is one.
+///
+/// # Errors
+/// If a file can't be written, or can't get the access.
+pub(super) fn write_empty_with(
+    disk: &dyn Disk,
+    directory: &Path,
+    base: Offset,
+    access: Option<Access>,
+) -> Result<(), LogError> {
+    write_empty(disk, directory, base)?;
+    let Some(access) = access else { return Ok(()) };
+    let files = [FileType::OffsetIndex, FileType::TimeIndex, FileType::Log]
+        .map(|file_type| path(directory, base, file_type));
+    files.iter().try_for_each(|path| access.for_new_file().give_to(path).map_err(access::failed(path)))
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::log::LogError;
 use crate::log::files;
-use crate::log::files::access::Access;
+use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk};
 use crate::units::Position;
 
@@ -34,13 +34,16 @@ pub(in crate::log) fn save<'a>(
     pieces: impl Iterator<Item = CutBytes<'a>>,
 ) -> Result<PathBuf, LogError> {
     let directory = to.join(partition.file_name().unwrap_or_default());
-    match disk.create_directory(&directory) {
-        Ok(()) => give_access(partition, &directory)?,
-        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
+    let is_new = match disk.create_directory(&directory) {
+        Ok(()) => access::keep_private(&directory).map(|()| true)?,
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => false,
         Err(error) => return Err(disk::failed(&directory, "create", error)),
-    }
+    };
     for piece in pieces {
         piece.copy(disk, &directory)?;
+    }
+    if is_new {
+        give_access(partition, &directory)?;
     }
     for directory in [&*directory, to] {
         disk::sync_directory(disk, directory)?;
@@ -48,10 +51,9 @@ pub(in crate::log) fn save<'a>(
     Ok(directory)
 }
 
-/// Gives a new file or directory the owner and mode of the one that it is copied from.
+/// Gives a new file or directory the access of the one that it is copied from.
 fn give_access(from: &Path, to: &Path) -> Result<(), LogError> {
-    let given = Access::of(from).and_then(|access| access.give_to(to));
-    given.map_err(|error| disk::failed(to, "set the rights of", error))
+    Access::of_copy(from, to).and_then(|access| access.give_to(to)).map_err(access::failed(to))
 }
 
 impl CutBytes<'_> {

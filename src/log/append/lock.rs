@@ -8,9 +8,8 @@
 //! an operator may move the directory away and put a backup in its place. So [`DirectoryLock::lost`] compares both names with the
 //! locked files. It is called before each batch and before each change of a file's name. We never unlink the lock file.
 
-use std::fs::{File, Metadata, OpenOptions};
+use std::fs::{File, Metadata};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -132,10 +131,7 @@ impl Drop for DirectoryLock {
 /// Opens or creates the lock file, and locks it.
 fn lock_file(path: &Path) -> Result<File, LockError> {
     let opened = |source| LockError::Io { path: path.to_owned(), source };
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create(true).truncate(false).custom_flags(libc::O_NOFOLLOW);
-    let file = options.open(path).map_err(opened)?;
-    disk::give_to_owner(path);
+    let file = disk::open_or_create(path).map_err(opened)?;
     match sys::try_lock(&file) {
         Ok(true) => Ok(file),
         Ok(false) => {

@@ -2,17 +2,20 @@
 
 use std::fs::Permissions;
 use std::hash::{BuildHasher, RandomState};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::format::names::{self, Kind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
 use crate::log::LogError;
-use crate::log::append::active::write_empty;
+use crate::log::append::active::write_empty_with;
 use crate::log::append::owned::OwnedDirectory;
+use crate::log::append::written_down;
 use crate::log::files;
+use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk};
+use crate::log::files::neighbours::newest_log;
 use crate::units::{Offset, TopicPartition};
 
 /// The largest `partition.metadata` that is read.
@@ -100,6 +103,21 @@ impl OwnedDirectory {
         topic_id: Uuid,
         mode: Option<u32>,
     ) -> Result<PathBuf, LogError> {
+        self.create_partition_beside(name, topic_id, mode, &[])
+    }
+
+    /// Like [`Self::create_partition_with`]. `siblings` are the topic's partitions, of which only those in other data directories
+    /// have to be named. The new partition is no more open than any of them. A new topic is no more open than the most open other one.
+    ///
+    /// # Errors
+    /// If a file can't be written; `AlreadyExists` if the partition exists.
+    pub(crate) fn create_partition_beside(
+        &self,
+        name: &TopicPartition,
+        topic_id: Uuid,
+        mode: Option<u32>,
+        siblings: &[PathBuf],
+    ) -> Result<PathBuf, LogError> {
         let (disk, parent) = (self.disk(), self.path());
         let _one_at_a_time = self.lock_creation();
         self.remove_unfinished(name)?;
@@ -110,14 +128,7 @@ impl OwnedDirectory {
         }
         let made = parent.join(deleted_dir(name).to_string());
         disk.create_directory(&made).map_err(|error| disk::failed(&made, "create", error))?;
-        if let Some(mode) = mode {
-            // The files inside get at most these permissions, see `disk`.
-            let set = std::fs::set_permissions(&made, Permissions::from_mode(mode & 0o777));
-            set.map_err(|error| disk::failed(&made, "set the mode of", error))?;
-        }
-        let metadata = partition_metadata::format(topic_id);
-        disk::replace(disk, &made.join(names::PARTITION_METADATA), metadata.as_bytes())?;
-        write_empty(disk, &made, Offset(0))?;
+        fill(disk, &made, topic_id, mode, &self.models(name, siblings)?)?;
         disk::sync_directory(disk, &made)?;
         // Checkpoints may still have offsets of a deleted partition with this name. A broker would empty a log that ends before its
         // start offset.
@@ -125,6 +136,23 @@ impl OwnedDirectory {
         disk.rename(&made, &to).map_err(|error| disk::failed(&to, "create", error))?;
         disk::sync_directory(disk, parent)?;
         Ok(to)
+    }
+
+    /// The partitions whose access a new partition gets.
+    fn models(&self, name: &TopicPartition, siblings: &[PathBuf]) -> Result<Vec<PathBuf>, LogError> {
+        let (same, others): (Vec<_>, Vec<_>) = written_down::current_partitions(self.path())?
+            .into_iter()
+            .partition(|(other, _)| other.topic == name.topic);
+        let mut models: Vec<PathBuf> = same.into_iter().map(|(_, path)| path).collect();
+        models.extend(siblings.iter().filter(|path| path.parent() != Some(self.path())).cloned());
+        if models.is_empty() {
+            // Only the modes are compared. With an ACL, the mode is the most that anybody may do.
+            let openness = |path: &PathBuf| {
+                path.metadata().map_or((0, 0), |metadata| (metadata.mode() & 0o007, metadata.mode() & 0o070))
+            };
+            models.extend(others.into_iter().map(|(_, path)| path).max_by_key(openness));
+        }
+        Ok(models)
     }
 
     /// Removes `-delete` directories of this partition that have no records. An interrupted [`Self::create_partition`] or
@@ -161,6 +189,35 @@ impl OwnedDirectory {
         self.change_checkpoints(|checkpoints| checkpoints.remove_partition(name))?;
         remove_all(disk, &to)
     }
+}
+
+/// Writes the files of a new partition. They and their directory get no more permissions than `mode` or the umask leave, and than all
+/// `models` have.
+fn fill(
+    disk: &dyn Disk,
+    directory: &Path,
+    topic_id: Uuid,
+    mode: Option<u32>,
+    models: &[PathBuf],
+) -> Result<(), LogError> {
+    let failed = access::failed(directory);
+    if let Some(mode) = mode {
+        // The files inside get at most these permissions, see `disk`.
+        std::fs::set_permissions(directory, Permissions::from_mode(mode & 0o777)).map_err(&failed)?;
+    }
+    let mode = directory.metadata().map_err(&failed)?.mode();
+    let of_models: Result<Vec<_>, _> = models.iter().map(|model| Access::of_copy(model, directory)).collect();
+    let of_directory =
+        of_models.map_err(&failed)?.into_iter().reduce(Access::and).map(|access| access.within(mode));
+    let of_logs = Access::of_all(models.iter().filter_map(|model| newest_log(model))).map_err(&failed)?;
+    let of_files = of_directory.map(|around| of_logs.unwrap_or(around).within(around.mode()));
+    if of_directory.is_some() {
+        access::keep_private(directory)?;
+    }
+    write_empty_with(disk, directory, Offset(0), of_files)?;
+    let metadata = partition_metadata::format(topic_id);
+    disk::replace(disk, &directory.join(names::PARTITION_METADATA), metadata.as_bytes())?;
+    of_directory.map_or(Ok(()), |access| access.for_new_directory().give_to(directory)).map_err(&failed)
 }
 
 /// Whether no log in a partition's directory has any bytes.

@@ -2,9 +2,9 @@
 //! can make each operation fail, and simulate a crash after each.
 
 use std::fmt;
-use std::fs::{File, Metadata, OpenOptions, Permissions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -13,8 +13,7 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
 use crate::log::LogError;
 use crate::log::counter::Counter;
-use crate::log::files::read_dir;
-use crate::log::files::{ReadAt, sys};
+use crate::log::files::{ReadAt, neighbours, sys};
 use crate::units::Timestamp;
 
 /// The suffix of a file that isn't complete yet. Kafka uses the same one for its checkpoints.
@@ -119,7 +118,7 @@ pub trait DiskFile: ReadAt + fmt::Debug + Send + Sync {
 
 /// Writes to the real file system.
 ///
-/// New files get owner and mode from existing files ([`create_like_neighbours`]), and new directories get the
+/// New files get owner, mode and ACL from existing files, and new directories get the
 /// owner of their parent. So a broker can write to files that root has created, and other users can't read
 /// more than before.
 #[derive(Debug, Clone, Copy)]
@@ -127,15 +126,7 @@ pub struct SystemDisk;
 
 impl Disk for SystemDisk {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).custom_flags(libc::O_NOFOLLOW);
-        let file = match options.open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                create_like_neighbours(path, &mut options)?
-            }
-            other => other?,
-        };
-        Ok(Arc::new(file))
+        Ok(Arc::new(open_or_create(path)?))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -227,38 +218,44 @@ fn longest_file() -> u64 {
     })
 }
 
-/// Creates a file with the owner and mode of the file that it will replace, or else of a log in the same
-/// directory, or else of the directory.
-fn create_like_neighbours(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
+/// Opens a file for reading and writing. If it doesn't exist, creates it with the access of its neighbours.
+///
+/// # Errors
+/// If the file can't be opened or created.
+pub(in crate::log) fn open_or_create(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).custom_flags(libc::O_NOFOLLOW);
+    let file = match options.open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            match create_like_neighbours(path, options.clone()) {
+                // Another process was faster, as may happen with the lock file.
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => options.open(path)?,
+                created => return created,
+            }
+        }
+        opened => opened?,
+    };
+    // A temporary file that a crash has left may be older than the rights of its neighbours.
+    if path.as_os_str().as_encoded_bytes().ends_with(TEMPORARY.as_bytes())
+        && let Some(access) = neighbours::access_for(path)?
+    {
+        access.give(&file)?;
+    }
+    Ok(file)
+}
+
+/// Creates a file with the access of its neighbours, or else with the owner and at most the mode of its directory.
+fn create_like_neighbours(path: &Path, mut options: OpenOptions) -> io::Result<File> {
     options.create_new(true);
-    if let Some(model) = model_of(path) {
+    if let Some(access) = neighbours::access_for(path)? {
         let file = options.mode(0o600).open(path)?;
-        // Only root can change the owner. For other users, this fails and the file stays their own.
-        let _ = std::os::unix::fs::fchown(&file, Some(model.uid()), Some(model.gid()));
-        file.set_permissions(Permissions::from_mode(model.mode() & 0o666))?;
-        return Ok(file);
+        // The next attempt would take a file that is left for a finished one.
+        return access.give(&file).inspect_err(|_| _ = std::fs::remove_file(path)).map(|()| file);
     }
     let around = path.parent().map(std::fs::metadata).transpose()?;
     let file = options.mode(around.map_or(0o666, |around| around.mode() & 0o666)).open(path)?;
     give_to_owner(path);
     Ok(file)
-}
-
-/// Finds the file whose owner and mode a new file gets.
-fn model_of(path: &Path) -> Option<Metadata> {
-    /// Suffixes of files that will replace the file without the suffix.
-    const UNFINISHED: [&str; 3] = ["tmp", "cleaned", "swap"];
-    let is_file = |metadata: &Metadata| metadata.is_file();
-    let extension =
-        |path: &Path| path.extension().and_then(|extension| extension.to_str().map(str::to_owned));
-    let is_unfinished = extension(path).is_some_and(|extension| UNFINISHED.contains(&&*extension));
-    let replaced = is_unfinished.then(|| path.with_extension(""));
-    if let Some(metadata) = replaced.and_then(|path| std::fs::symlink_metadata(path).ok()).filter(is_file) {
-        return Some(metadata);
-    }
-    let neighbours = read_dir(path.parent()?).ok()?.flatten().map(|entry| entry.path());
-    let mut logs = neighbours.filter(|other| other != path && extension(other).as_deref() == Some("log"));
-    logs.find_map(|log| std::fs::symlink_metadata(log).ok().filter(is_file))
 }
 
 /// Changes the owner of a new file or directory to that of its parent directory. Does nothing if that isn't
@@ -374,6 +371,9 @@ pub fn failed(path: &Path, action: &'static str, source: io::Error) -> LogError 
 
 #[cfg(test)]
 mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     fn mode(path: &Path) -> u32 {

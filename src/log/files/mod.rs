@@ -10,7 +10,8 @@
 //! | [`hashing`] | a file that is hashed while it is read |
 //! | `tolerant` | files on broken disks |
 //! | [`unpacked`] | segments that a backup tool has compressed |
-//! | [`access`] | gives copies the owner and mode of their source |
+//! | [`access`] | gives copies the owner, mode and ACL of their source |
+//! | `neighbours` | finds the access for a new file from the files beside it |
 //! | [`disk`] | files and directories that are ours to write, through a trait that tests make fail |
 //! | [`durable`] | new files of a directory that is ours |
 //! | [`sys`] | the system calls that `std` lacks |
@@ -19,6 +20,7 @@ pub mod access;
 pub mod disk;
 pub mod durable;
 pub mod hashing;
+pub(in crate::log) mod neighbours;
 pub mod page_cache;
 mod pool;
 mod read_dir;

@@ -1,7 +1,7 @@
 //! Copies one partition, batch after batch.
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -14,9 +14,9 @@ use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::{Contents, Producers};
 use crate::log::files::ReadAt;
-use crate::log::files::access::{self, Access};
+use crate::log::files::access;
+use crate::log::files::durable;
 use crate::log::files::tolerant::{Stretch, Tolerant};
-use crate::log::files::{disk, durable};
 use crate::log::partition::Partition;
 use crate::log::salvage::files::SmallFiles;
 use crate::log::salvage::plan::Job;
@@ -24,7 +24,6 @@ use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, PartitionRepo
 use crate::log::salvage::segments::{NewBatch, NewSegment, takes_offset, write_snapshot};
 use crate::log::salvage::{LeaderEpochs, Options, Writing};
 use crate::log::segment::Segment;
-use crate::log::source::Origin;
 use crate::units::{LeaderEpoch, Offset, Position};
 
 /// The number of lost pieces per partition that the report lists. Others are only counted.
@@ -38,6 +37,7 @@ pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result
     let directory = (options.writing == Writing::Files).then(|| job.directory.clone());
     if let Some(directory) = &directory {
         durable::create_directory(directory)?;
+        access::keep_private(directory)?;
     }
     let segments = job.partition.segments()?;
     let mut copier = Copier::new(job, *options, directory);
@@ -49,27 +49,10 @@ pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result
         copier.segment(segment, progress)?;
     }
     let report = copier.finish(segments.last())?;
-    if options.writing == Writing::Files {
-        give_access(&job.partition.origin, &job.directory)?;
+    if let Some(from) = job.partition.origin.local().filter(|_| options.writing == Writing::Files) {
+        access::copy_to_partition(from, &job.directory)?;
     }
     Ok(report)
-}
-
-/// Gives the copies the owner and mode of their source.
-fn give_access(from: &Origin, to: &Path) -> Result<(), LogError> {
-    let failed = |error| disk::failed(to, "set the rights of", error);
-    match from {
-        Origin::Directory(directory) => {
-            access::copy_to_files(directory, to)?;
-            Access::of(directory).and_then(|access| access.give_to(to)).map_err(failed)
-        }
-        Origin::File(file) => {
-            let access = Access::of(file).map_err(failed)?;
-            let entries = std::fs::read_dir(to).map_err(|error| LogError::io(to, "list", error))?;
-            entries.flatten().try_for_each(|entry| access.give_to(&entry.path())).map_err(failed)
-        }
-        Origin::Elsewhere(_) => Ok(()),
-    }
 }
 
 /// The source segment that is being read.

@@ -267,8 +267,9 @@ impl Plan {
             // An existing directory keeps the permissions that its owner gave it.
             if !path.is_dir() {
                 durable::create_directory(path)?;
-                let access = Access::below_all(around).and_then(|access| access.narrow(path));
-                access.map_err(|error| disk::failed(path, "set the rights of", error))?;
+                Access::below_all(around)
+                    .and_then(|access| access.narrow(path))
+                    .map_err(access::failed(path))?;
             }
             durable::create_directory(&path.join(UNFINISHED))?;
         }

@@ -26,7 +26,7 @@ use crate::log::derived::epochs::Epochs;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
 use crate::log::derived::producers::Producers;
 use crate::log::files;
-use crate::log::files::access::Access;
+use crate::log::files::access;
 use crate::log::files::disk::{self, Disk};
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
@@ -154,14 +154,15 @@ pub fn elsewhere(
     disk: &dyn Disk,
     progress: &dyn Fn(u64),
 ) -> Result<Reindexed, LogError> {
-    let directory = out.join(partition.name.to_string());
+    let (segments, directory) = (partition.segments()?, out.join(partition.name.to_string()));
     disk.create_directory(&directory).map_err(|error| disk::failed(&directory, "create", error))?;
-    let access = Access::of(partition.origin.path()).and_then(|access| access.narrow(&directory));
-    access.map_err(|error| disk::failed(&directory, "set the rights of", error))?;
-    let segments = partition.segments()?;
+    access::keep_private(&directory)?;
     let limits = segments.first().map_or_else(Limits::default, |segment| segment.limits());
     let mut rebuild = Rebuild::new(&directory, partition.origin.directory(), sizes, Output::Disk(disk));
     rebuild.run(&segments, Some(partition.log_start()?), limits, progress)?;
+    if let Some(from) = partition.origin.local() {
+        access::copy_to_partition(from, &directory)?;
+    }
     disk::sync_directory(disk, &directory)?;
     disk::sync_directory(disk, out)?;
     Ok(rebuild.done)

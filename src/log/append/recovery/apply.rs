@@ -8,10 +8,12 @@ use crate::format::checkpoint;
 use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::snapshot;
 use crate::log::LogError;
-use crate::log::append::active::write_empty;
+use crate::log::append::active::write_empty_with;
 use crate::log::append::cut_bytes::{self, CutBytes};
 use crate::log::derived::producers::Producers;
+use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk};
+use crate::log::files::neighbours::newest_log;
 use crate::log::files::read_dir;
 use crate::units::Offset;
 
@@ -89,11 +91,12 @@ impl Plan {
 
     /// Replaces all segments by an empty one at the log start offset.
     fn begin_anew(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        let access = Access::of_all(newest_log(&self.directory)).map_err(access::failed(&self.directory))?;
         for name in names_in(&self.directory)? {
             disk::remove_if_there(disk, &self.directory.join(name))?;
         }
         let directory = &*self.directory;
-        write_empty(disk, directory, self.start)?;
+        write_empty_with(disk, directory, self.start, access)?;
         self.write_derived(disk)?;
         disk::sync_directory(disk, directory)
     }

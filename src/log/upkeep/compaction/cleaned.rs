@@ -8,6 +8,7 @@ use crate::format::index::{AbortedTxn, relative};
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes, MAX_SEGMENT_BYTES};
+use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk};
 use crate::log::upkeep::compaction::aligned::LogFile;
 use crate::units::{Offset, Position, Timestamp};
@@ -115,6 +116,30 @@ impl CleanedSegment {
         };
         make_durable().map_err(|error| disk::failed(path, "sync", error))
     }
+}
+
+/// Gives the complete segments `new` only the permissions that all segments `old` have, from which they were made.
+///
+/// # Errors
+/// If the access of a file can't be read or set.
+pub(super) fn give_access(directory: &Path, new: &[Offset], old: &[Offset]) -> Result<(), LogError> {
+    let files = |bases: &[Offset], file_type, state| -> Vec<PathBuf> {
+        bases
+            .iter()
+            .map(|base| path(directory, *base, file_type, state))
+            .filter(|path| path.exists())
+            .collect()
+    };
+    let of_old =
+        |file_type| Access::of_all(files(old, file_type, FileState::Live)).map_err(access::failed(directory));
+    let Some(of_logs) = of_old(FileType::Log)? else { return Ok(()) };
+    for file_type in FILE_TYPES {
+        let access = of_old(file_type)?.map_or(of_logs, |of_type| of_logs.and(of_type)).for_new_file();
+        for path in files(new, file_type, FileState::Cleaned) {
+            access.give_to(&path).map_err(access::failed(&path))?;
+        }
+    }
+    Ok(())
 }
 
 /// The path of a segment's file in this state.

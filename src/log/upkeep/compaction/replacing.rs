@@ -139,6 +139,7 @@ fn do_all(
         writes.finish()?;
         writer.finish(compaction.disk, modified)?;
         let old: Vec<Offset> = group.iter().map(|segment| segment.base).collect();
+        cleaned::give_access(compaction.directory, &writer.bases, &old)?;
         swap::replace(compaction.disk, compaction.directory, &writer.bases, &old, set_aside)
             .map_err(|source| CompactionError::HalfDone { source })?;
         replaced.bytes += writer.bytes;
