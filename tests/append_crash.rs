@@ -201,7 +201,7 @@ fn an_interrupted_recovery_with_quarantine_is_completed_by_the_next() {
     let (_, journal) = run_story(SHAPES[3]);
     let mut tried = 0;
     crashes(&initial_files(), &journal, 2, |case| {
-        if tried < ENOUGH && case.crash == Crash::PowerFailure && case.count.is_multiple_of(5) {
+        if tried < ENOUGH && case.crash == Crash::PowerFailure && case.count.is_multiple_of(3) {
             let (whole, journal, cut) = recover(&case.tree);
             if cut > 0 {
                 tried += 1;
