@@ -176,7 +176,7 @@ fn serve(job: MountJob, reporter: Reporter) -> anyhow::Result<ExitCode> {
     match start(job, &reporter) {
         Ok((mounted, fs)) => {
             let ended = until_unmounted(mounted, reporter);
-            if is_all_stored(&fs, fs.stop_writing()) { ended } else { Ok(ExitCode::from(COULD_NOT_RUN)) }
+            if is_all_stored(&fs, &fs.stop_writing()) { ended } else { Ok(ExitCode::from(COULD_NOT_RUN)) }
         }
         Err(error) if reporter.report_failure(&with_causes(&error)) => Ok(ExitCode::from(COULD_NOT_RUN)),
         Err(error) => Err(error),
@@ -184,8 +184,8 @@ fn serve(job: MountJob, reporter: Reporter) -> anyhow::Result<ExitCode> {
 }
 
 /// Whether a mount that has ended has stored all input. If not, logs why. `closed` is the result of closing its logs.
-fn is_all_stored(fs: &Fs, closed: Result<(), AppendError>) -> bool {
-    if let Err(error) = &closed {
+fn is_all_stored(fs: &Fs, closed: &Result<(), AppendError>) -> bool {
+    if let Err(error) = closed {
         tracing::error!(%error, "the logs could not be closed; the next mount recovers them");
     }
     if fs.has_lost_input() {
@@ -202,7 +202,7 @@ fn stop_while_open(fs: &Arc<Fs>) {
     const TIMEOUT: Duration = Duration::from_secs(5);
     let (closing, (sender, closed)) = (fs.clone(), mpsc::channel());
     std::thread::spawn(move || sender.send(closing.stop_writing_while_open()));
-    if !closed.recv_timeout(TIMEOUT).is_ok_and(|closed| is_all_stored(fs, closed)) {
+    if !closed.recv_timeout(TIMEOUT).is_ok_and(|closed| is_all_stored(fs, &closed)) {
         own::close_all();
         std::process::exit(COULD_NOT_RUN.into());
     }
