@@ -70,6 +70,7 @@ mod recover_files;
 mod reindex;
 mod rights;
 mod salvage;
+mod secrets;
 mod sources;
 mod suspects;
 mod template;

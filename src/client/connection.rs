@@ -90,10 +90,12 @@ impl Connection {
         let mut lifetime_ms = 0;
         sasl::exchange(credentials, deadline, |message| {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-            let answer = self.exchange_known(&request)?;
+            let answer = self.exchange_known(&request).map_err(|error| (error, String::new()))?;
             if let Some(code) = ErrorCode::of(answer.error_code) {
-                let reason = answer.error_message.unwrap_or_default();
-                return Err(ClientError::of_code(code).because(&reason));
+                return Err((
+                    ClientError::of_code(code),
+                    answer.error_message.unwrap_or_default().to_string(),
+                ));
             }
             lifetime_ms = answer.session_lifetime_ms;
             Ok(answer.auth_bytes)

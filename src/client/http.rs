@@ -76,11 +76,16 @@ impl Endpoint {
     }
 }
 
-/// Leaves out the query, which may contain a key.
+/// Leaves out the query and other parameters, which may contain a key.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        write!(f, "{scheme}://{}{}", self.authority, self.target.split('?').next().unwrap_or_default())
+        write!(
+            f,
+            "{scheme}://{}{}",
+            self.authority,
+            self.target.split(['?', '#', ';']).next().unwrap_or_default()
+        )
     }
 }
 
@@ -130,8 +135,9 @@ fn joined_chunks(mut bytes: &[u8]) -> Result<Option<Vec<u8>>, ClientError> {
     Ok(None)
 }
 
-fn malformed(error: impl fmt::Display) -> ClientError {
-    ClientError::new(ErrorKind::Other, format!("the answer is not HTTP: {error}"))
+/// Drops the parser's error, since the answer may contain a token.
+fn malformed<E>(_: E) -> ClientError {
+    ClientError::new(ErrorKind::Other, "the answer is not HTTP")
 }
 
 #[cfg(test)]

@@ -114,7 +114,10 @@ impl Settings {
 
 /// Checks `host:port`, `host`, `[::1]:port` or `[::1]`, and adds the port if it is missing.
 fn with_port(address: &str) -> Result<String, SettingsError> {
-    let wrong = || SettingsError::Address(address.to_owned());
+    // After a backslash at the end of a line, the value includes the next line, which may have a password.
+    let shown =
+        address.split_once(' ').map_or_else(|| address.to_owned(), |(first, _)| format!("{first} ..."));
+    let wrong = || SettingsError::Address(shown.clone());
     // Java allows the name of a listener in front: PLAINTEXT://host:port.
     let broker = address.rsplit("://").next().unwrap_or(address);
     let (host, port) = match broker.rsplit_once(':') {

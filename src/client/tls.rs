@@ -2,26 +2,26 @@
 //!
 //! Files are told apart by their content, so that the settings of Java and librdkafka need no types: PEM,
 //! PKCS12, or JKS, which is refused with the command that converts it.
+//!
+//! The errors of the libraries that parse keys and stores can quote their input. So no text of theirs is shown.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
 use super::ec_key;
-use super::security::Secret;
+use super::security::{Secret, SecretFile};
 
 /// The first bytes of a JKS and of a JCEKS key store.
 const JAVA_STORES: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce, 0xce, 0xce, 0xce]];
 
-/// The content of a file with certificates or a key.
-#[derive(Debug)]
+/// The content of a file with certificates or a key. It has no `Debug`, which would print the key.
 pub(super) struct Store {
     /// For messages: the file, or the key of the setting that has the content.
     pub(super) name: String,
@@ -43,7 +43,7 @@ pub(super) enum Check {
 }
 
 /// What the settings say about TLS.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct TlsFiles {
     /// Without any, the system's certificates are trusted.
     pub(super) trusted: Vec<Store>,
@@ -99,7 +99,7 @@ impl TlsFiles {
         };
         let key = completed.map_or(key, |key| PrivatePkcs8KeyDer::from(key).into());
         let config = builder.with_client_auth_cert(own.certificates, key);
-        Ok(Arc::new(config.map_err(|error| format!("{}: {}", names.join(", "), explain(&error)))?))
+        Ok(Arc::new(config.map_err(|error| format!("{}: {}", names.join(", "), identity_fault(&error)))?))
     }
 
     fn trusted_signatures(
@@ -123,14 +123,19 @@ impl TlsFiles {
         }
         WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider))
             .build()
-            .map_err(|error| error.to_string())
+            .map_err(|_| "the trusted certificates can't be used".to_owned())
     }
 }
 
-/// Describes an error of the library. Java and OpenSSL accept some certificates that it refuses, so the text says what to do.
+/// Describes an error of a handshake. It concerns the peer's certificate or the protocol, so it has no secret.
 pub(super) fn explain(error: &rustls::Error) -> String {
-    let rustls::Error::InvalidCertificate(cause) = error else { return error.to_string() };
-    let hint = match cause {
+    certificate_hint(error).map_or_else(|| error.to_string(), |hint| format!("{error}. {hint}"))
+}
+
+/// Java and OpenSSL accept some certificates that the library refuses. Says what to do about them.
+fn certificate_hint(error: &rustls::Error) -> Option<&'static str> {
+    let rustls::Error::InvalidCertificate(cause) = error else { return None };
+    Some(match cause {
         CertificateError::UnknownIssuer => "The trust store lacks the issuer's certificate",
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
             "Only subjectAltName counts, not the CN. For brokers, ssl.endpoint.identification.algorithm=none skips this check"
@@ -142,16 +147,49 @@ pub(super) fn explain(error: &rustls::Error) -> String {
         _ if format!("{cause:?}").contains("CaUsedAsEndEntity") => {
             "The server shows the certificate of a CA. Issue one with basicConstraints=CA:FALSE"
         }
-        _ => return error.to_string(),
-    };
-    format!("{error}. {hint}")
+        _ => return None,
+    })
+}
+
+/// Says why the client's key and certificate can't be used.
+fn identity_fault(error: &rustls::Error) -> &'static str {
+    match error {
+        rustls::Error::NoCertificatesPresented => "there is no certificate for the private key",
+        rustls::Error::InconsistentKeys(_) => "the private key doesn't belong to the first certificate",
+        rustls::Error::InvalidCertificate(_) => {
+            certificate_hint(error).unwrap_or("the certificate is damaged")
+        }
+        _ => "the private key is damaged, or is none of RSA (2048 to 4096 bits), P-256, P-384 and Ed25519",
+    }
+}
+
+const fn pem_fault(error: &pem::Error) -> &'static str {
+    match error {
+        pem::Error::MissingSectionEnd { .. } | pem::Error::IllegalSectionStart { .. } => {
+            "its PEM text is cut off, or -----BEGIN and -----END don't stand on lines of their own. In a client's \
+             file, write each line break as \\n"
+        }
+        _ => "its PEM text has lines that are not base64",
+    }
+}
+
+const fn key_store_fault(error: &p12_keystore::error::Error) -> &'static str {
+    use p12_keystore::error::Error;
+    match error {
+        Error::MacError(_) | Error::UnpadError | Error::Pkcs5Error(_) => {
+            "the password is wrong, or the PKCS12 store is damaged"
+        }
+        Error::UnsupportedEncryptionScheme | Error::UnsupportedMacAlgorithm => {
+            "the PKCS12 store uses an algorithm that is not supported. Export it again with openssl pkcs12"
+        }
+        _ => "it is neither PEM nor a sound PKCS12 store. Convert a key or a certificate in DER to PEM",
+    }
 }
 
 impl Store {
     /// Reads a file, or the PEM certificates in a directory such as `/etc/ssl/certs`.
-    pub(super) fn read(path: &Path, password: Option<Secret>) -> Result<Self, String> {
-        let name = path.display().to_string();
-        let bytes = match std::fs::read_dir(path) {
+    pub(super) fn read(file: &SecretFile, password: Option<Secret>) -> Result<Self, String> {
+        let bytes = match std::fs::read_dir(&file.path) {
             Ok(entries) => {
                 let files = entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file());
                 let is_certificate = |text: &String| text.contains("BEGIN CERTIFICATE");
@@ -159,13 +197,13 @@ impl Store {
                     files.filter_map(|path| std::fs::read_to_string(path).ok()).filter(is_certificate);
                 texts.collect::<Vec<_>>().join("\n").into_bytes()
             }
-            Err(_) => std::fs::read(path).map_err(|error| format!("{name}: {error}"))?,
+            Err(_) => std::fs::read(&file.path).map_err(|error| format!("{file}: {error}"))?,
         };
-        Ok(Self { name, bytes, password })
+        Ok(Self { name: file.to_string(), bytes, password })
     }
 
     fn contents(&self) -> Result<Contents, String> {
-        let fail = |reason: &dyn std::fmt::Display| format!("{}: {reason}", self.name);
+        let fail = |reason: &str| format!("{}: {reason}", self.name);
         if JAVA_STORES.iter().any(|start| self.bytes.starts_with(start)) {
             let name = &self.name;
             return Err(format!(
@@ -177,20 +215,20 @@ impl Store {
         if self.bytes.first() == Some(&0x30) {
             let password = self.password.as_ref().map_or("", Secret::reveal);
             let store = KeyStore::from_pkcs12(&self.bytes, password, Pkcs12ImportPolicy::Relaxed);
-            return Ok(Contents::of_key_store(&store.map_err(|error| fail(&error))?));
+            return Ok(Contents::of_key_store(&store.map_err(|error| fail(key_store_fault(&error)))?));
+        }
+        if memchr::memmem::find(&self.bytes, b"ENCRYPTED").is_some() {
+            return Err(fail("its key is encrypted. Decrypt it with openssl pkey, or use a PKCS12 store"));
         }
         let certificates = CertificateDer::pem_slice_iter(&self.bytes).collect::<Result<Vec<_>, _>>();
-        let certificates = certificates.map_err(|error| fail(&error))?;
-        if memchr::memmem::find(&self.bytes, b"ENCRYPTED").is_some() {
-            return Err(fail(&"its key is encrypted. Decrypt it with openssl pkey, or use a PKCS12 store"));
-        }
+        let certificates = certificates.map_err(|error| fail(pem_fault(&error)))?;
         let key = match PrivateKeyDer::from_pem_slice(&self.bytes) {
             Ok(key) => Some(key),
-            Err(rustls::pki_types::pem::Error::NoItemsFound) => None,
-            Err(error) => return Err(fail(&error)),
+            Err(pem::Error::NoItemsFound) => None,
+            Err(error) => return Err(fail(pem_fault(&error))),
         };
         if certificates.is_empty() && key.is_none() {
-            return Err(fail(&"there is neither a certificate nor a private key in it"));
+            return Err(fail("there is neither a certificate nor a private key in it"));
         }
         Ok(Contents { certificates, key })
     }

@@ -1,6 +1,5 @@
 //! Tokens for `OAUTHBEARER`: from an identity provider, from a file, or without a signature.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -11,19 +10,37 @@ use serde_json::{Value, json};
 
 use super::error::{ClientError, ErrorKind};
 use super::http::Endpoint;
-use super::security::Secret;
+use super::security::{Secret, SecretFile};
 
 /// The part of its lifetime for which a token is used, as in Java's client.
 const USED_LIFETIME: f64 = 0.8;
 /// The lifetime that is assumed if the provider states none.
 const UNKNOWN_LIFETIME: Duration = Duration::from_secs(60);
 
+/// Returns the error code of OAuth (RFC 6749 and 6750) that `value` is. Other text may quote the request.
+pub(super) fn error_code(value: &Value) -> Option<&'static str> {
+    const CODES: [&str; 11] = [
+        "access_denied",
+        "insufficient_scope",
+        "invalid_client",
+        "invalid_grant",
+        "invalid_request",
+        "invalid_scope",
+        "invalid_token",
+        "server_error",
+        "temporarily_unavailable",
+        "unauthorized_client",
+        "unsupported_grant_type",
+    ];
+    CODES.into_iter().find(|code| value == code)
+}
+
 /// Where a token comes from.
 #[derive(Debug, Clone)]
 pub(super) enum Token {
     Provider(Arc<Provider>),
     /// The file is read for each authentication, since another program may renew the token.
-    File(PathBuf),
+    File(SecretFile),
     /// A token without a signature, which only brokers for tests accept. It is made for each authentication.
     Unsecured {
         principal: String,
@@ -47,9 +64,9 @@ impl Token {
     pub(super) fn get(&self, deadline: Instant) -> Result<Secret, ClientError> {
         match self {
             Self::Provider(provider) => provider.token(deadline),
-            Self::File(path) => {
-                let text = std::fs::read_to_string(path).map_err(|error| {
-                    ClientError::new(ErrorKind::Authentication, format!("{}: {error}", path.display()))
+            Self::File(file) => {
+                let text = std::fs::read_to_string(&file.path).map_err(|error| {
+                    ClientError::new(ErrorKind::Authentication, format!("{file}: {error}"))
                 })?;
                 Ok(Secret::new(text.trim()))
             }
@@ -97,9 +114,7 @@ impl Provider {
             let lifetime = seconds.map_or(UNKNOWN_LIFETIME, |seconds| Duration::from_secs(seconds.into()));
             return Ok((Secret::new(token), lifetime));
         }
-        // The rest of the answer isn't shown, since a provider may quote the request in it.
-        let is_code = |code: &&str| code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-        let code = answer["error"].as_str().filter(is_code).unwrap_or("the answer has no access_token");
+        let code = error_code(&answer["error"]).unwrap_or("the answer has no access_token");
         let kind =
             if status == 429 || status >= 500 { ErrorKind::Unreachable } else { ErrorKind::Authentication };
         Err(ClientError::new(kind, format!("HTTP status {status}: {code}")))

@@ -62,6 +62,9 @@ const IGNORED: &[&str] = &[
     "loud",
 ];
 
+/// Parts of the names of settings whose values may be secrets.
+const SECRET_WORDS: [&str; 7] = ["auth", "key", "pass", "sasl", "secret", "ssl", "token"];
+
 /// The parsed `-o` options.
 #[derive(Default)]
 pub(super) struct ParsedOptions {
@@ -128,7 +131,13 @@ fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), Conf
         (name, value) => match AnyKey::find(name) {
             Some(key) => words.settings.push((key, OptionValue(value))),
             None if caller == Caller::SloppyMountHelper => {}
-            None => return Err(error(format!("unknown option{}", suggest_option(name)))),
+            None => {
+                // People also try the settings of a client here.
+                let is_secret = SECRET_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word));
+                let option = if is_secret { name } else { word }.escape_debug().to_string();
+                let message = format!("unknown option{}", suggest_option(name));
+                return Err(ConfigError::CommandLine { option, message });
+            }
         },
     }
     Ok(())

@@ -6,10 +6,10 @@
 mod oauth;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use super::security::{PasswordMechanism, Sasl, Secret, Security};
+use super::security::{PasswordMechanism, Sasl, Secret, SecretFile, Security};
 use super::settings::{Settings, SettingsError};
 use super::tls::{Check, Store, TlsFiles};
 use crate::format::properties::Properties;
@@ -109,21 +109,19 @@ impl<'a> Keys<'a> {
         Ok(Security { tls, sasl })
     }
 
-    fn path(&self, path: &str) -> PathBuf {
-        self.directory.join(path.strip_prefix("file://").unwrap_or(path))
-    }
-
     /// The file that one of the keys names, or the text that one of them contains.
     fn store(
         &self,
-        locations: &[&str],
+        locations: &[&'static str],
         texts: &[&str],
         password: &str,
     ) -> Result<Option<Store>, SettingsError> {
         let password = self.get(password).map(Secret::new);
+        let location = locations.iter().find_map(|key| Some((*key, self.get(key)?)));
         // `probe` is librdkafka's word for the system's certificates.
-        if let Some(path) = locations.iter().find_map(|key| self.get(key)).filter(|path| *path != "probe") {
-            return Store::read(&self.path(path), password).map(Some).map_err(SettingsError::Tls);
+        if let Some((key, path)) = location.filter(|(_, path)| *path != "probe") {
+            let file = SecretFile::new(key, path, self.directory);
+            return Store::read(&file, password).map(Some).map_err(SettingsError::Tls);
         }
         let found = texts.iter().find_map(|key| Some((*key, self.get(key)?)));
         // librdkafka's files have one line for each key, so line breaks are written as `\n`.
@@ -239,8 +237,8 @@ mod tests {
     #[test]
     fn tokens_come_from_a_file_or_are_unsecured() {
         let file = "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file:///run/token";
-        let Ok(Some(Sasl::Token { token: Token::File(path), .. })) = sasl(file) else { panic!("no file") };
-        assert_eq!(path, Path::new("/run/token"));
+        let Ok(Some(Sasl::Token { token: Token::File(file), .. })) = sasl(file) else { panic!("no file") };
+        assert_eq!(file.path, Path::new("/run/token"));
         let kcat =
             "sasl.mechanisms=OAUTHBEARER\nsasl.oauthbearer.config=principal=admin scope=a,b lifeSeconds=60";
         let Ok(Some(Sasl::Token { token: Token::Unsecured { principal, scope, lifetime_s }, .. })) =

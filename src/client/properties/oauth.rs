@@ -7,7 +7,7 @@ use rustls::ClientConfig;
 
 use super::{Keys, value};
 use crate::client::http::Endpoint;
-use crate::client::security::Secret;
+use crate::client::security::{Secret, SecretFile};
 use crate::client::settings::SettingsError;
 use crate::client::tls::{Store, TlsFiles};
 use crate::client::token::{Provider, Token};
@@ -26,7 +26,7 @@ impl Keys<'_> {
         };
         let endpoint = match url.split_once(':').map(|(scheme, rest)| (scheme, rest.trim_start_matches("//")))
         {
-            Some(("file", path)) => return Ok(Token::File(self.path(path))),
+            Some(("file", path)) => return Ok(Token::File(SecretFile::new(ENDPOINT, path, self.directory))),
             Some(("http", rest)) => Endpoint::new(rest, None),
             Some(("https", rest)) => Endpoint::new(rest, Some(self.provider_tls()?)),
             _ => None,
@@ -74,7 +74,8 @@ impl Keys<'_> {
         let path = self
             .first_of(&["ssl.truststore.location", "oauth.ssl.truststore.location"], &["https.ca.location"]);
         let password = self.first_of(&["ssl.truststore.password", "oauth.ssl.truststore.password"], &[]);
-        let read = |path| Store::read(&self.path(path), password.map(Secret::new));
+        let file = |path| SecretFile::new("the identity provider's trust store", path, self.directory);
+        let read = |path| Store::read(&file(path), password.map(Secret::new));
         let store = path.filter(|path| *path != "probe").map(read).transpose().map_err(SettingsError::Tls)?;
         TlsFiles { trusted: store.into_iter().collect(), ..TlsFiles::default() }
             .config()

@@ -12,7 +12,7 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::client::Settings;
+use crate::client::{Settings, SettingsError};
 use crate::format::names::{self, Kind, PartitionDir, RemoteIndexFile, SegmentFile};
 use crate::format::properties::Properties;
 use crate::log::LogError;
@@ -422,6 +422,10 @@ pub(in crate::log) fn not_a_source(path: &Path, reason: &str) -> LogError {
 }
 
 pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
+    if has_credentials(path) && !path.exists() {
+        let reason = format!("no such file or directory; {}", SettingsError::Credentials);
+        return not_a_source(Path::new("...:...@..."), &reason);
+    }
     let reason = match source.kind() {
         std::io::ErrorKind::NotFound if is_broker(path) => {
             format!("no such file or directory; a live cluster is {CLUSTER_SCHEME}{}", path.display())
@@ -434,6 +438,11 @@ pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogE
         _ => source.to_string(),
     };
     LogError::NotASource { path: path.to_owned(), reason }
+}
+
+/// Whether the user has given an address like `user:password@host` instead of a path.
+fn has_credentials(path: &Path) -> bool {
+    path.to_string_lossy().rsplit_once('@').is_some_and(|(user, _)| user.contains(':'))
 }
 
 /// Whether the user has given the address of a broker instead of a path.
