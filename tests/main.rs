@@ -52,6 +52,7 @@ mod groups;
 mod hanging;
 mod hanging_transactions;
 mod hidden;
+mod huge_batches;
 mod info;
 mod internal_topics;
 mod live;

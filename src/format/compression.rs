@@ -33,6 +33,8 @@ pub struct Decoder {
     zstd: Option<DCtx<'static>>,
     /// The number of decoded batches, and the bytes of their records.
     decoded: (u64, u64),
+    /// The size of an allocation that has failed, see [`Self::take_failed_allocation`].
+    failed_allocation: Option<usize>,
 }
 
 impl Decoder {
@@ -40,6 +42,17 @@ impl Decoder {
     /// records.
     pub fn take_decoded(&mut self) -> (u64, u64) {
         std::mem::take(&mut self.decoded)
+    }
+
+    /// Returns the size of an allocation that has failed since the last call. Code that skips batches which it can't
+    /// decode has to ask this afterwards, since such a batch is not damaged.
+    pub(crate) const fn take_failed_allocation(&mut self) -> Option<usize> {
+        self.failed_allocation.take()
+    }
+
+    /// Notes that the memory for the records of a batch, or for their text, was not available.
+    pub(crate) const fn note_failed_allocation(&mut self, bytes: usize) {
+        self.failed_allocation = Some(bytes);
     }
 
     /// Counts a batch whose records have `bytes` bytes.
@@ -88,6 +101,11 @@ impl Decoder {
                 Ok(self.output.filled())
             }
             Err(Stop::Full) => Err(BatchError::DecodedLimit { limit: limits.max_decoded_bytes }),
+            Err(Stop::NoMemory(bytes)) => {
+                self.output = Output::default();
+                self.note_failed_allocation(bytes);
+                Err(BatchError::NoMemory { bytes })
+            }
             Err(Stop::Bad(cause)) => Err(BatchError::Decompress { codec, cause }),
         }
     }
@@ -104,6 +122,8 @@ impl fmt::Debug for Decoder {
 enum Stop {
     /// The output reached the limit.
     Full,
+    /// The output could not grow to this number of bytes.
+    NoMemory(usize),
     /// The data is damaged, with a description for people.
     Bad(&'static str),
 }

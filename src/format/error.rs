@@ -91,6 +91,12 @@ pub enum BatchError {
         /// [`Limits::max_decoded_bytes`](crate::format::batch::Limits::max_decoded_bytes).
         limit: usize,
     },
+    /// The memory for the decompressed records is not available. The batch may be sound.
+    #[error("there is not enough memory for a batch: {bytes} bytes are needed")]
+    NoMemory {
+        /// The size of the allocation that failed.
+        bytes: usize,
+    },
     /// A record is malformed.
     #[error("record {index} of the batch: {fault}")]
     Record {

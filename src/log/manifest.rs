@@ -17,6 +17,7 @@ use crate::log::LogError;
 use crate::log::batches::heads;
 use crate::log::batches::scan::{Damage, Scanner, Start, Step, Tail};
 use crate::log::files::hashing::{HashedFile, Sum};
+use crate::log::files::memory;
 use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::files::{self, FileId, ReadAt};
 use crate::log::segment::file_state::may_be_written;
@@ -317,6 +318,7 @@ fn contents(file: impl ReadAt, item: &Item, len: u64, limits: Limits) -> io::Res
             Step::Damage(damage) => contents.add_damage(damage.position, damage.len, damage.fault),
             Step::End(tail) => break tail,
         }
+        memory::check(&mut decoder)?;
     };
     let is_active = item.kind.state == FileState::Live && item.next_base == Offset(i64::MAX);
     contents.end(tail, is_active && may_be_written(&item.path));

@@ -9,10 +9,10 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::format::batch::{Batch, Header};
+use crate::format::batch::Header;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
-use crate::log::files::TIME_GRAIN;
+use crate::log::files::{TIME_GRAIN, memory};
 use crate::log::listed::{InPlaceCheck, LastListing, SegmentListing, is_cheap_to_check};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::{Segment, SegmentUid};
@@ -496,12 +496,12 @@ fn find_in_segment(segment: &Arc<Segment>, target: Offset) -> Result<Option<Loca
     loop {
         match scanner.step().map_err(|error| segment.error(error))? {
             Step::Batch { position, batch } if batch.header.last_offset >= target => {
-                let Batch { bytes, header } = batch;
+                let bytes = memory::copy(batch.bytes).map_err(|error| segment.error(error))?;
                 return Ok(Some(LocatedBatch {
                     segment: segment.clone(),
                     position,
-                    bytes: bytes.to_vec(),
-                    header,
+                    bytes,
+                    header: batch.header,
                 }));
             }
             Step::Batch { .. } | Step::Damage(_) => {}

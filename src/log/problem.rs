@@ -113,6 +113,7 @@ impl Kind {
     pub const fn of_records(error: &BatchError) -> Self {
         match error {
             BatchError::DecodedLimit { .. } => Self::TooLarge,
+            BatchError::NoMemory { .. } => Self::Unreadable,
             _ => Self::BadRecords,
         }
     }

@@ -45,23 +45,15 @@ fn push_time(renderer: &Renderer, ms: i64, out: &mut Vec<u8>) {
 }
 
 fn push_field(encoding: Encoding, bytes: &[u8], formulas_as_text: bool, out: &mut Vec<u8>) {
-    if encoding.is_plain() && !bytes.is_empty() {
-        let start = out.len();
-        encoding.push(bytes, out);
-        // Base64 can begin with a plus sign.
-        if formulas_as_text && out.get(start) == Some(&b'+') {
-            out.insert(start, b'\'');
-        }
-        return;
-    }
-    let apostrophe = formulas_as_text && is_formula(bytes);
-    let needs_quotes =
-        bytes.is_empty() || bytes.iter().any(|byte| matches!(byte, b',' | b'"' | b'\n' | b'\r'));
+    let (needs_quotes, apostrophe) = marks(encoding, bytes, formulas_as_text);
     if needs_quotes {
         out.push(b'"');
     }
     if apostrophe {
         out.push(b'\'');
+    }
+    if encoding.is_plain() && !bytes.is_empty() {
+        return encoding.push(bytes, out);
     }
     for (index, part) in bytes.split(|byte| *byte == b'"').enumerate() {
         if index > 0 {
@@ -71,6 +63,27 @@ fn push_field(encoding: Encoding, bytes: &[u8], formulas_as_text: bool, out: &mu
     }
     if needs_quotes {
         out.push(b'"');
+    }
+}
+
+/// Returns the number of bytes that [`push_field`] appends.
+pub(super) fn field_len(encoding: Encoding, bytes: &[u8], formulas_as_text: bool) -> usize {
+    let (needs_quotes, apostrophe) = marks(encoding, bytes, formulas_as_text);
+    let quotes = if needs_quotes { 2 + memchr::memchr_iter(b'"', bytes).count() } else { 0 };
+    encoding.len(bytes) + quotes + usize::from(apostrophe)
+}
+
+/// Returns whether a field needs quotes around it, and an apostrophe before it.
+fn marks(encoding: Encoding, bytes: &[u8], formulas_as_text: bool) -> (bool, bool) {
+    match bytes.first() {
+        None => (true, false),
+        // The base64 of these bytes begins with a plus sign.
+        Some(0xf8..=0xfb) if encoding == Encoding::Base64 => (false, formulas_as_text),
+        Some(_) if encoding.is_plain() => (false, false),
+        Some(_) => {
+            let needs_quotes = bytes.iter().any(|byte| matches!(byte, b',' | b'"' | b'\n' | b'\r'));
+            (needs_quotes, formulas_as_text && is_formula(bytes))
+        }
     }
 }
 

@@ -43,7 +43,7 @@ impl EarlyOutput {
     // Not inlined, since that would slow down plain measuring.
     #[inline(never)]
     pub(super) fn render(&mut self, renderer: &Renderer, format: Format, record: &Record<'_>) -> Option<u64> {
-        let input_len = record.value.map_or(0, <[u8]>::len);
+        let input_len = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         let before = self.open.len();
         self.has_stopped |= self.is_full() || before - self.batch_start + input_len > MAX_BATCH_BYTES;
         if self.has_stopped {

@@ -72,7 +72,12 @@ impl Encoding {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         match self {
             Self::Text | Self::Json | Self::Decoded => out.extend_from_slice(bytes),
-            Self::Base64 => out.extend_from_slice(STANDARD.encode(bytes).as_bytes()),
+            Self::Base64 => {
+                let start = out.len();
+                out.resize(start + self.len(bytes), 0);
+                // This only fails if the slice is too short.
+                let _ = STANDARD.encode_slice(bytes, &mut out[start..]);
+            }
             Self::Hex => {
                 let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
                 out.extend(digits.map(|digit| DIGITS[usize::from(digit)]));

@@ -12,17 +12,17 @@ use crate::format::batch::Header;
 use crate::log::LogError;
 use crate::log::segment::times::TimeMatch;
 use crate::units::Offset;
-use crate::view::buffers::Buffer;
 use crate::view::format::Format;
 use crate::view::layout::{Block, to_index};
 use crate::view::partition_view::{ViewError, damaged};
 use crate::view::passing::{Candidate, Passing, Step, Walk};
 use crate::view::record_file::Effort;
-use crate::view::render::push_batch;
+use crate::view::render::batch_bytes;
 use crate::view::rendered::Rendered;
 use crate::view::reply_bytes::ReplyBytes;
 use crate::view::segment_map::{Goal, SegmentMap};
 use crate::view::snapshot::Snapshot;
+use crate::view::spool::Spool;
 
 /// A block that was rendered to learn its length is kept for the next read if it isn't larger.
 const KEPT_BYTES: usize = 16 * 1024;
@@ -34,7 +34,7 @@ pub struct Filtered {
     format: Format,
     generation: u64,
     found: Mutex<KnownPieces>,
-    rendered: Mutex<Option<(usize, Arc<Buffer>)>>,
+    rendered: Mutex<Option<(usize, Arc<Spool>)>>,
 }
 
 /// The known part of the file.
@@ -86,6 +86,11 @@ impl Filtered {
             return Err(partition.stale());
         }
         Ok(())
+    }
+
+    /// Adds the partition's path to an error of reading rendered records.
+    pub(super) fn error(&self, error: std::io::Error) -> LogError {
+        LogError::io(self.passing.view.partition.origin.path(), "read", error)
     }
 
     pub(super) const fn format(&self) -> Format {
@@ -197,8 +202,7 @@ impl Filtered {
                 Step::Done => return Ok(None),
                 Step::Damage(map, offset) => return Err(damaged(&map.segment, offset)),
                 Step::Block(candidate) => {
-                    let mut rendered = Rendered::default();
-                    self.render(snapshot, &candidate, |part, timed| rendered.push(part, timed))?;
+                    let rendered = self.render(snapshot, &candidate)?;
                     if !rendered.is_empty() {
                         return Ok(Some(rendered));
                     }
@@ -273,10 +277,8 @@ impl Filtered {
                 let bytes = match kept {
                     Some((_, bytes)) => bytes,
                     None => {
-                        let mut bytes = snapshot.shared.buffers.take();
                         let candidate = Candidate { map: piece.map.clone(), block, from, all: false };
-                        self.render(snapshot, &candidate, |part, _| bytes.extend_from_slice(part))?;
-                        let bytes = Arc::new(bytes);
+                        let bytes = Arc::new(self.render(snapshot, &candidate)?.into_bytes());
                         *self.rendered.lock() = Some((index, bytes.clone()));
                         bytes
                     }
@@ -285,49 +287,41 @@ impl Filtered {
                 if bytes.len() < part.end {
                     return Err(piece.map.stale());
                 }
-                out.share(&bytes, part);
+                let mut buffer = snapshot.shared.buffers.take_sized(part.len());
+                bytes.read(part.start, &mut buffer).map_err(|error| piece.map.segment.error(error))?;
+                out.share(&Arc::new(buffer), 0..part.len());
                 Ok(())
             }
         }
     }
 
-    /// Passes each record of a block that passes to `put`, with its timestamp. For a format of whole batches, passes
-    /// the batches with such records.
-    ///
-    /// # Errors
-    /// If the log can't be read.
-    pub(super) fn render(
-        &self,
-        snapshot: &Snapshot,
-        candidate: &Candidate,
-        mut put: impl FnMut(&[u8], TimeMatch),
-    ) -> Result<(), LogError> {
-        let mut bytes = 0;
-        let rendered = self.render_each(snapshot, candidate, |part, timed| {
-            bytes += part.len() as u64;
-            put(part, timed);
-        });
-        snapshot.shared.counts.rendered_bytes.add(bytes);
-        rendered
+    /// Renders the records of a block that pass. For a format of whole batches, renders the batches with such records.
+    fn render(&self, snapshot: &Snapshot, candidate: &Candidate) -> Result<Rendered, LogError> {
+        let Candidate { map, block, from, .. } = candidate;
+        let mut rendered = snapshot.shared.queue();
+        if self.format.is_of_batches() {
+            self.render_batches(snapshot, candidate, &mut rendered)?;
+        } else {
+            let mut pushed = Ok(());
+            map.for_each_record(snapshot, block, |record, _| {
+                if self.passing.wants(record, *from) {
+                    pushed = rendered.push_record(&snapshot.renderer, self.format, record);
+                }
+                pushed.is_ok() && record.offset < self.passing.range.end
+            })?;
+            pushed.map_err(|error| map.segment.error(error))?;
+        }
+        snapshot.shared.counts.rendered_bytes.add(rendered.len() as u64);
+        Ok(rendered)
     }
 
-    fn render_each(
+    fn render_batches(
         &self,
         snapshot: &Snapshot,
         Candidate { map, block, from, .. }: &Candidate,
-        mut put: impl FnMut(&[u8], TimeMatch),
+        rendered: &mut Rendered,
     ) -> Result<(), LogError> {
         let mut scratch = Vec::new();
-        if !self.format.is_of_batches() {
-            return map.for_each_record(snapshot, block, |record, _| {
-                if self.passing.wants(record, *from) {
-                    scratch.clear();
-                    snapshot.renderer.render(self.format, record, &mut scratch);
-                    put(&scratch, TimeMatch { offset: record.offset, timestamp: record.timestamp });
-                }
-                record.offset < self.passing.range.end
-            });
-        }
         let (limits, visibility) = (map.segment.limits(), snapshot.visibility(&map.segment)?);
         map.for_each_batch(snapshot, block, |batch, position, decoder| {
             let mut holds_some = false;
@@ -337,10 +331,11 @@ impl Filtered {
                 }
             }
             if holds_some {
-                scratch.clear();
-                push_batch(self.format, batch, position, decoder, &map.segment, &mut scratch);
+                let bytes = batch_bytes(self.format, batch, position, decoder, &map.segment, &mut scratch);
                 let Header { last_offset: offset, max_timestamp: timestamp, .. } = batch.header;
-                put(&scratch, TimeMatch { offset, timestamp });
+                rendered
+                    .push(bytes, TimeMatch { offset, timestamp })
+                    .map_err(|error| map.segment.error(error))?;
             }
             Ok(true)
         })
@@ -417,17 +412,13 @@ impl Filtered {
                 }
             }
         }
-        let mut bytes = snapshot.shared.buffers.take();
-        self.render(snapshot, candidate, |part, _| bytes.extend_from_slice(part))?;
-        if bytes.is_empty() {
+        let bytes = self.render(snapshot, candidate)?.into_bytes();
+        if bytes.len() == 0 {
             return Ok(());
         }
         let end = found.size() + bytes.len() as u64;
         if bytes.len() <= KEPT_BYTES {
-            // A small buffer is enough. The one from the pool has room for much more.
-            let mut kept = Buffer::default();
-            kept.extend_from_slice(&bytes);
-            *self.rendered.lock() = Some((found.pieces.len(), Arc::new(kept)));
+            *self.rendered.lock() = Some((found.pieces.len(), Arc::new(bytes)));
         }
         found.pieces.push(Piece { map: map.clone(), source: PieceSource::Block(*block, *from), end });
         Ok(())

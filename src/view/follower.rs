@@ -5,11 +5,13 @@
 //! after a compaction. If the last record that it returned is no longer in the log, or if the next one was deleted, it
 //! fails. So it never skips records silently, and never mixes old and new ones.
 
+use std::io;
 use std::sync::Arc;
 
 use crate::format::batch::{Batch, BatchError, Header};
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
+use crate::log::files::memory;
 use crate::log::partition::{LocatedBatch, Partition};
 use crate::log::segment::Segment;
 use crate::log::segment::times::TimeMatch;
@@ -17,7 +19,7 @@ use crate::units::{LeaderEpoch, Offset, Position};
 use crate::view::format::Format;
 use crate::view::partition_view::{PartitionView, ViewError, damaged};
 use crate::view::passing::Filter;
-use crate::view::render::push_batch;
+use crate::view::render::batch_bytes;
 use crate::view::rendered::Rendered;
 use crate::view::shared::Workspace;
 use crate::view::snapshot::{Isolation, Snapshot};
@@ -86,7 +88,7 @@ impl Follower {
     /// [`LogError::Stale`] if the log was replaced since the last record. [`ViewError::Damaged`] at damage, if the
     /// mount is configured to report it. Also if the log can't be read.
     pub(super) fn find_next(&mut self) -> Result<NewRecords, ViewError> {
-        let mut found = Rendered::default();
+        let mut found = self.view.shared.queue();
         loop {
             // Each segment needs a new snapshot, since there may be more records now.
             let snapshot = self.view.snapshot(self.isolation);
@@ -101,6 +103,11 @@ impl Follower {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Adds the partition's path to an error of reading rendered records.
+    pub(super) fn error(&self, error: io::Error) -> LogError {
+        LogError::io(self.view.partition.origin.path(), "read", error)
     }
 
     /// Continues in the current segment.
@@ -233,13 +240,14 @@ impl Follower {
             return Ok(());
         }
         let _permit = snapshot.shared.permit(batch, &segment.limits());
-        let rendered = snapshot
-            .shared
-            .with_workspace(|workspace| self.render(snapshot, segment, (batch, position), workspace));
-        match rendered {
+        let rendered = snapshot.shared.with_workspace(|workspace| {
+            let rendered = self.render(snapshot, segment, (batch, position), workspace)?;
+            memory::check(&mut workspace.decoder).map(|()| rendered)
+        });
+        match rendered.map_err(|error| segment.error(error))? {
             Ok(rendered) => {
                 snapshot.shared.counts.rendered_bytes.add(rendered.len() as u64);
-                found.append(&rendered);
+                found.append(rendered).map_err(|error| segment.error(error))?;
             }
             Err(error) => {
                 let (len, first) = (batch.bytes.len() as u64, batch.header.first_known());
@@ -253,38 +261,41 @@ impl Follower {
         Ok(())
     }
 
-    /// If one record of a batch is unreadable, none of them is shown.
+    /// The inner error is damage: if one record of a batch is unreadable, none of them is shown.
     fn render(
         &self,
         snapshot: &Snapshot,
         segment: &Segment,
         (batch, position): (&Batch<'_>, Position),
         Workspace { decoder, scratch, .. }: &mut Workspace,
-    ) -> Result<Rendered, BatchError> {
-        let mut rendered = Rendered::default();
+    ) -> io::Result<Result<Rendered, BatchError>> {
+        let mut rendered = snapshot.shared.queue();
         if self.format.is_of_batches() {
-            scratch.clear();
-            push_batch(self.format, batch, position, decoder, segment, scratch);
+            let bytes = batch_bytes(self.format, batch, position, decoder, segment, scratch);
             let Header { last_offset: offset, max_timestamp: timestamp, .. } = batch.header;
-            rendered.push(scratch, TimeMatch { offset, timestamp });
-            return Ok(rendered);
+            rendered.push(bytes, TimeMatch { offset, timestamp })?;
+            return Ok(Ok(rendered));
         }
-        let mut records = batch.readable_records(decoder, &segment.limits())?;
+        let mut records = match batch.readable_records(decoder, &segment.limits()) {
+            Ok(records) => records,
+            Err(error) => return Ok(Err(error)),
+        };
         for record in records.by_ref() {
-            let record = record?;
-            if record.offset >= self.next && self.filter.passes(&record) {
-                scratch.clear();
-                snapshot.renderer.render(self.format, &record, scratch);
-                rendered.push(scratch, TimeMatch { offset: record.offset, timestamp: record.timestamp });
+            match record {
+                Ok(record) if record.offset >= self.next && self.filter.passes(&record) => {
+                    rendered.push_record(&snapshot.renderer, self.format, &record)?;
+                }
+                Ok(_) => {}
+                Err(error) => return Ok(Err(error)),
             }
         }
         if let Some(bad) = records.bad_messages() {
             if self.view.scope.fail_on_damage {
-                return Err(bad.error);
+                return Ok(Err(bad.error));
             }
             snapshot.problems.note_messages(segment, position, batch.bytes.len() as u64, &bad);
         }
-        Ok(rendered)
+        Ok(Ok(rendered))
     }
 }
 

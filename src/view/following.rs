@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::log::files::memory;
 use crate::units::Offset;
 use crate::view::follower::{Follower, NewRecords};
 use crate::view::format::Format;
@@ -68,17 +69,20 @@ impl Following {
         let goal = out.len().saturating_add(len);
         let begun = out.len();
         let now = streams.left.len().min(len);
-        let rest = streams.left.split_off(now);
-        out.append(&mut streams.left);
-        streams.left = rest;
+        out.extend(streams.left.drain(..now));
+        if streams.left.is_empty() {
+            streams.left = Vec::new();
+        }
         while streams.left.is_empty() && out.len() < goal {
             match streams.find() {
                 Ok(FollowResult::Some) => {}
                 _ if out.len() > begun => break,
                 other => return other,
             }
-            if !streams.push_earliest(goal, out, begun) {
-                break;
+            match streams.push_earliest(goal, out, begun) {
+                Ok(true) => {}
+                Err(error) if out.len() == begun => return Err(error),
+                Ok(false) | Err(_) => break,
             }
         }
         Ok(FollowResult::Some)
@@ -119,21 +123,23 @@ impl Streams {
     }
 
     /// Returns the earliest of the waiting records, if it fits or is the first one. Returns whether it did.
-    fn push_earliest(&mut self, goal: usize, out: &mut Vec<u8>, begun: usize) -> bool {
+    fn push_earliest(&mut self, goal: usize, out: &mut Vec<u8>, begun: usize) -> Result<bool, ViewError> {
         let head =
             |source: &Source| source.found.as_ref().and_then(Rendered::head).map(|head| head.timestamp);
         let heads = self.sources.iter().enumerate();
         let earliest = heads.filter_map(|(number, source)| Some((head(source)?, number))).min();
         let source = earliest.and_then(|(_, number)| self.sources.get_mut(number));
-        let Some(found) = source.and_then(|source| source.found.as_mut()) else { return false };
+        let Some(Source { follower, found: Some(found) }) = source else { return Ok(false) };
         let room = goal.saturating_sub(out.len());
         if found.head_len() > room && out.len() > begun {
-            return false;
+            return Ok(false);
         }
-        let Some((_, bytes)) = found.take() else { return false };
+        let failed = |error| follower.error(error);
+        memory::reserve(&mut self.left, found.head_len().saturating_sub(room)).map_err(failed)?;
+        let Some((_, bytes)) = found.take().map_err(failed)? else { return Ok(false) };
         let (now, later) = bytes.split_at(bytes.len().min(room));
         out.extend_from_slice(now);
         self.left.extend_from_slice(later);
-        true
+        Ok(true)
     }
 }

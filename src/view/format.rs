@@ -1,5 +1,6 @@
 //! The formats that a record can be rendered in.
 
+use std::io;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -9,6 +10,7 @@ use jiff::tz::TimeZone;
 use crate::format::crc32c::crc32c;
 use crate::format::record::Record;
 use crate::format::schema::InternalTopic;
+use crate::log::files::memory;
 use crate::units::TopicPartition;
 use crate::view::encoding::{Encoding, Encodings};
 use crate::view::template::Template;
@@ -57,6 +59,14 @@ const RESERVED: [&str; 3] = ["json", "key", "follow"];
 const MAX_TEMPLATES: usize = 32;
 /// The largest length of a template's name, which is a part of file names.
 const MAX_NAME: usize = 32;
+
+/// Memory for the output of a record with more bytes than this is reserved first, which may fail.
+const LARGE_RECORD_BYTES: usize = 1024 * 1024;
+
+#[inline]
+fn is_large(record: &Record<'_>) -> bool {
+    record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) > LARGE_RECORD_BYTES
+}
 
 impl Format {
     /// Whether the format shows whole batches, including batches without visible records.
@@ -241,6 +251,39 @@ impl Renderer {
         }
     }
 
+    /// Like [`Self::render`], but fails if a large record or a large `out` gets no memory.
+    #[inline]
+    pub(crate) fn try_render(
+        &self,
+        format: Format,
+        record: &Record<'_>,
+        out: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        if is_large(record)
+            || out.len() > LARGE_RECORD_BYTES && out.capacity() - out.len() < LARGE_RECORD_BYTES
+        {
+            self.reserve(format, record, out)?;
+        }
+        self.render(format, record, out);
+        Ok(())
+    }
+
+    #[cold]
+    fn reserve(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) -> io::Result<()> {
+        /// Escaping JSON writes whole vectors, and so a little beyond its output.
+        const SLACK: usize = 64;
+        let len = usize::try_from(self.measure(format, record, &mut Vec::new())).unwrap_or(usize::MAX);
+        memory::reserve(out, len.saturating_add(SLACK).max(LARGE_RECORD_BYTES))
+    }
+
+    /// Returns the record's value if its output is just that value and a newline.
+    #[inline]
+    pub(super) fn unchanged_line<'a>(&self, format: Format, record: &Record<'a>) -> Option<&'a [u8]> {
+        let is_unchanged =
+            format == Format::Text && self.decoded.is_none() && !self.encodings.value.is_plain();
+        record.value.filter(|_| is_unchanged)
+    }
+
     // Not inlined, since that would slow down the rendering of all other topics.
     #[cold]
     #[inline(never)]
@@ -295,8 +338,22 @@ impl Renderer {
             return len;
         }
         scratch.clear();
+        if matches!(format, Format::Tsv | Format::Csv) && self.decoded.is_none() {
+            return self.measure_row(format, record, scratch) as u64;
+        }
         self.render(format, record, scratch);
         scratch.len() as u64
+    }
+
+    /// Measures a line of `.tsv` or `.csv` without a copy of its key and value, which may be large.
+    fn measure_row(&self, format: Format, record: &Record<'_>, scratch: &mut Vec<u8>) -> usize {
+        self.render(format, &Record { key: None, value: None, ..*record }, scratch);
+        let fields = [(self.encodings.key, record.key), (self.encodings.value, record.value)];
+        let fields = fields.into_iter().filter_map(|(encoding, field)| Some((encoding, field?)));
+        fields.fold(scratch.len(), |len, (encoding, bytes)| match format {
+            Format::Tsv => len - tsv::NULL.len() + tsv::field_len(encoding, bytes),
+            _ => len + csv::field_len(encoding, bytes, self.formulas_as_text),
+        })
     }
 
     /// Formats a timestamp as ISO 8601 in the topic's timezone. `None` if there is none, or if the year is out of range.
@@ -349,5 +406,39 @@ impl Renderer {
         }
         key.extend_from_slice(&self.json_prefix);
         crc32c(&key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::format::record::Headers;
+    use crate::units::Offset;
+
+    fn field() -> impl Strategy<Value = Option<Vec<u8>>> {
+        let byte = proptest::sample::select(b"a1+-=@,\"\\\t\n\r\xf8\xfb\xfc\0".to_vec());
+        proptest::option::of(proptest::collection::vec(byte, 0..6))
+    }
+
+    proptest! {
+        #![proptest_config(crate::format::testing::seeded(512))]
+
+        #[test]
+        fn a_row_is_as_long_as_it_was_measured(key in field(), value in field(), formulas_as_text: bool) {
+            let name = TopicPartition { topic: "t".to_owned(), partition: 3 };
+            let (key, value, headers) = (key.as_deref(), value.as_deref(), Headers::default());
+            let record = Record { offset: Offset(7), timestamp: crate::units::Timestamp(5), key, value, headers };
+            for (key, value) in [(Encoding::Text, Encoding::Base64), (Encoding::Hex, Encoding::Text)] {
+                let rendering = Rendering { encodings: Encodings { key, value }, formulas_as_text, ..Rendering::default() };
+                let renderer = Renderer::new(&name, rendering);
+                for format in [Format::Tsv, Format::Csv] {
+                    let mut out = Vec::new();
+                    renderer.render(format, &record, &mut out);
+                    prop_assert_eq!(renderer.measure(format, &record, &mut Vec::new()), out.len() as u64);
+                }
+            }
+        }
     }
 }

@@ -3,7 +3,7 @@
 use crate::format::batch::{BadMessages, Batch, BatchError, Codec};
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
-use crate::log::files::ReadAt;
+use crate::log::files::{ReadAt, memory};
 use crate::log::transactions::events::TxnEvent;
 use crate::units::Position;
 use crate::view::early_output::EarlyOutput;
@@ -74,7 +74,7 @@ impl<'a> Frontier<'a> {
                     return Ok((self, at, Some(false)));
                 }
                 Step::Batch { position, batch } => {
-                    let closed = self.add_batch(snapshot, &batch, position, workspace);
+                    let closed = self.add_batch(snapshot, &batch, position, workspace)?;
                     if closed && (position >= stop || self.early.as_ref().is_some_and(EarlyOutput::is_full)) {
                         return Ok((self, scanner.at(), None));
                     }
@@ -98,13 +98,14 @@ impl<'a> Frontier<'a> {
         batch: &Batch<'_>,
         position: Position,
         workspace: &mut Workspace,
-    ) -> bool {
+    ) -> Result<bool, LogError> {
         let len = batch.bytes.len() as u64;
         let first = batch.header.first_known();
         let permit = snapshot.shared.permit(batch, &self.map.segment.limits());
         let totals = self.totals(snapshot, batch, position, workspace);
         workspace.decoder.shrink();
         drop(permit);
+        memory::check(&mut workspace.decoder).map_err(|error| self.map.segment.error(error))?;
         let (totals, counted) = match totals {
             Ok((totals, counted, None)) => (totals, counted),
             // Some messages of the set are damaged. The others are shown, but count as behind damage.
@@ -119,7 +120,7 @@ impl<'a> Frontier<'a> {
                     early.discard_batch();
                 }
                 self.close_before_damage();
-                return false;
+                return Ok(false);
             }
         };
         let closed = match &mut self.building {
@@ -137,7 +138,7 @@ impl<'a> Frontier<'a> {
             early.accept_batch();
         }
         self.last.add(&batch.header, &counted);
-        closed
+        Ok(closed)
     }
 
     /// Completes the current block. Returns whether there was one.
@@ -180,7 +181,7 @@ impl<'a> Frontier<'a> {
         let mut totals = BatchTotals::new(span, (first, batch.header.last_offset));
         let Workspace { decoder, scratch, .. } = workspace;
         totals.output = self.format.map_or(0, |format| {
-            render::batch_output(format, batch, position, decoder, &self.map.segment, scratch)
+            render::batch_bytes(format, batch, position, decoder, &self.map.segment, scratch).len() as u64
         });
         let limits = &self.map.segment.limits();
         let bytes = batch.bytes.len() as u64;

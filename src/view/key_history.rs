@@ -166,21 +166,22 @@ impl KeyHistory {
         let found = keys::batch(&self.view.partition, entry)?;
         let cost = found.as_ref().map_or(0, |found| found.bytes.len() as u64);
         if let Some(found) = found {
-            snapshot.with_records(&found, |records, _| {
+            let rendered = snapshot.with_records(&found, |records, _| {
                 let mut is_there = false;
                 for record in records {
                     // If one record of a batch is unreadable, none of them is shown.
-                    let Ok(record) = record else { return out.clear() };
+                    let Ok(record) = record else { return Ok(false) };
                     is_there |= record.offset == entry.offset();
                     if self.bounds.hold(record.offset) && record.key == Some(&*self.key) {
-                        snapshot.renderer.render(self.format, &record, &mut out);
+                        snapshot.renderer.try_render(self.format, &record, &mut out)?;
                     }
                 }
                 // If the batch of the entry was removed, this is a later one, which has an entry of its own.
-                if !is_there {
-                    out.clear();
-                }
+                Ok(is_there)
             })?;
+            if rendered.transpose().map_err(|error| found.segment.error(error))? != Some(true) {
+                out.clear();
+            }
         }
         snapshot.shared.counts.rendered_bytes.add(out.len() as u64);
         let out = Arc::new(out);

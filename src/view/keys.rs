@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::format::batch::{Batch, Records};
 use crate::format::record::Record;
 use crate::log::LogError;
+use crate::log::files::memory;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry};
 use crate::log::partition::LocatedBatch;
@@ -282,7 +283,9 @@ impl Snapshot {
         let _permit = self.shared.permit(&batch, &found.segment.limits());
         self.shared.with_workspace(|workspace| {
             let records = batch.readable_records(&mut workspace.decoder, &found.segment.limits());
-            Ok(records.ok().map(|records| work(records, &place)))
+            let result = records.ok().map(|records| work(records, &place));
+            memory::check(&mut workspace.decoder).map_err(|error| found.segment.error(error))?;
+            Ok(result)
         })
     }
 }

@@ -12,12 +12,15 @@
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 
 use crate::log::LogError;
+use crate::log::files::memory;
 use crate::units::{Offset, Timestamp};
 use crate::view::filtered::Filtered;
 use crate::view::format::Format;
@@ -87,7 +90,7 @@ struct Reader {
     /// The position in the file at which the next record begins.
     at: u64,
     /// The end of the previous record, if the last read stopped within it.
-    left: Vec<u8>,
+    left: Bytes,
     /// The position from which on a new checkpoint may be needed.
     next_checkpoint: u64,
     round: usize,
@@ -101,7 +104,7 @@ struct Reader {
 }
 
 /// The position in one partition.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 struct Cursor {
     /// The next offset. All records below it are merged.
     next: Offset,
@@ -164,12 +167,14 @@ impl Merged {
         let mut reader = self.reader_at(at);
         let from = reader.offsets();
         let mut skip = at - reader.position();
-        let left = std::mem::take(&mut reader.left);
-        reader.left = copy_part(&left, &mut skip, goal, out);
+        let rest_len = copy_part(&reader.left, &mut skip, goal, out).len();
+        reader.left.advance(reader.left.len() - rest_len);
         while out.len() < goal {
             let mut rest = Vec::new();
-            match self.next(&mut reader, |bytes| rest = copy_part(bytes, &mut skip, goal, out)) {
-                Ok(Some(_)) => reader.left = rest,
+            let put =
+                |bytes: &[u8]| memory::copy(copy_part(bytes, &mut skip, goal, out)).map(|copy| rest = copy);
+            match self.next(&mut reader, put) {
+                Ok(Some(_)) => reader.left = rest.into(),
                 Ok(None) => break,
                 // Return the bytes before the damage first. The next read will fail.
                 Err(ViewError::Damaged { .. }) if out.len() > begun => return self.check_from(&from),
@@ -209,7 +214,7 @@ impl Merged {
     /// If a partition can't be read.
     pub fn first(&self, count: u64) -> Result<Arc<[Offset]>, ViewError> {
         let (mut reader, mut left) = (self.reader_at(0), count);
-        while left > 0 && self.next(&mut reader, |_| ())?.is_some() {
+        while left > 0 && self.next(&mut reader, |_| Ok(()))?.is_some() {
             left -= 1;
         }
         Ok(reader.cursors.iter().map(|cursor| cursor.next).collect())
@@ -222,7 +227,7 @@ impl Merged {
     pub fn last(&self, count: u64) -> Result<Arc<[Offset]>, ViewError> {
         let mut reader = self.reader_at(0);
         let mut last = VecDeque::new();
-        while let Some(given) = self.next(&mut reader, |_| ())? {
+        while let Some(given) = self.next(&mut reader, |_| Ok(()))? {
             last.push_back(given);
             if last.len() as u64 > count {
                 last.pop_front();
@@ -242,7 +247,7 @@ impl Merged {
     fn next(
         &self,
         reader: &mut Reader,
-        put: impl FnOnce(&[u8]),
+        put: impl FnOnce(&[u8]) -> io::Result<()>,
     ) -> Result<Option<(usize, Offset)>, ViewError> {
         while reader.heads.is_empty() {
             if !self.begin_round(reader)? {
@@ -251,9 +256,13 @@ impl Merged {
         }
         let Some(Reverse((_, number))) = reader.heads.peek().copied() else { return Ok(None) };
         self.load(reader, number)?;
-        let Some(cursor) = reader.cursors.get_mut(number) else { return Ok(None) };
-        let Some((timed, bytes)) = cursor.block.as_mut().and_then(Rendered::take) else { return Ok(None) };
-        put(bytes);
+        let Some((share, cursor)) = self.shares.get(number).zip(reader.cursors.get_mut(number)) else {
+            return Ok(None);
+        };
+        let failed = |error| share.records.error(error);
+        let taken = cursor.block.as_mut().map_or(Ok(None), Rendered::take).map_err(failed)?;
+        let Some((timed, bytes)) = taken else { return Ok(None) };
+        put(bytes).map_err(failed)?;
         reader.at += bytes.len() as u64;
         cursor.next = timed.offset.next();
         reader.heads.pop();
@@ -390,7 +399,7 @@ impl Merged {
         let cursors = offsets.iter().map(cursor).collect();
         Reader {
             at: behind,
-            left: Vec::new(),
+            left: Bytes::new(),
             next_checkpoint: 0,
             round,
             ends: None,
@@ -411,13 +420,13 @@ impl Merged {
 
 /// Appends `bytes` to `out`, without the first `skip` bytes, until `out` has the length `goal`. Returns the
 /// rest. Reduces `skip` by the number of skipped bytes.
-fn copy_part(bytes: &[u8], skip: &mut u64, goal: usize, out: &mut Vec<u8>) -> Vec<u8> {
+fn copy_part<'a>(bytes: &'a [u8], skip: &mut u64, goal: usize, out: &mut Vec<u8>) -> &'a [u8] {
     let from = to_index(*skip).min(bytes.len());
     *skip -= from as u64;
     let bytes = bytes.get(from..).unwrap_or_default();
     let (now, rest) = bytes.split_at(bytes.len().min(goal.saturating_sub(out.len())));
     out.extend_from_slice(now);
-    rest.to_vec()
+    rest
 }
 
 impl Reader {

@@ -16,6 +16,7 @@
 //! | [`summary`] | statistics that are collected while measuring |
 //! | [`render`] | reads the blocks of a segment: renders them, or visits their records |
 //! | [`reply_bytes`], [`buffers`], [`rendered_blocks`] | the result of a read; memory for reading; a cache of rendered blocks |
+//! | `spool` | the output of a huge block, in a file without a name |
 //! | [`ahead`], `early_output` | renders blocks ahead of sequential readers: in other threads, or while measuring |
 //! | [`record_file`] | the records between two offsets as one file |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
@@ -73,6 +74,7 @@ pub mod segment_map;
 pub mod shared;
 mod shown;
 pub mod snapshot;
+mod spool;
 pub mod summary;
 pub mod suspects;
 pub mod template;

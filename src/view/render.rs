@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::format::batch::{Batch, Decoder};
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::files;
+use crate::log::files::{self, memory};
 use crate::log::segment::Segment;
 use crate::units::{Offset, Position};
 use crate::view::dump::{self, entry::Tools};
@@ -17,12 +17,10 @@ use crate::view::reply_bytes::ReplyBytes;
 use crate::view::segment_map::{BlockInFile, SegmentMap};
 use crate::view::shared::Workspace;
 use crate::view::snapshot::Snapshot;
-
-/// The largest initial capacity for a block's output, in bytes. If the output is larger, the buffer grows.
-const MAX_RESERVED: usize = 64 * 1024 * 1024;
+use crate::view::spool::{HUGE_BYTES, Spool};
 
 /// Appends a batch to `out` in a format that shows whole batches. Appends nothing in other formats.
-pub(super) fn push_batch(
+fn push_batch(
     format: Format,
     batch: &Batch<'_>,
     position: Position,
@@ -40,21 +38,21 @@ pub(super) fn push_batch(
     }
 }
 
-/// Returns the number of bytes that [`push_batch`] appends. Overwrites `scratch`.
-pub(super) fn batch_output(
+/// Returns the bytes that [`push_batch`] appends. Overwrites `scratch`.
+pub(super) fn batch_bytes<'a>(
     format: Format,
-    batch: &Batch<'_>,
+    batch: &Batch<'a>,
     position: Position,
     decoder: &mut Decoder,
     segment: &Segment,
-    scratch: &mut Vec<u8>,
-) -> u64 {
+    scratch: &'a mut Vec<u8>,
+) -> &'a [u8] {
     if format == Format::Log {
-        return batch.bytes.len() as u64;
+        return batch.bytes;
     }
     scratch.clear();
     push_batch(format, batch, position, decoder, segment, scratch);
-    scratch.len() as u64
+    scratch
 }
 
 /// The edge of a file. If it is in the middle of a batch, formats that show whole batches include this batch.
@@ -81,10 +79,15 @@ impl SegmentMap {
     ) -> Result<(), LogError> {
         let (key, shared) = (self.rendered_key(format, &in_file.block), &snapshot.shared);
         shared.was_used.store(true, Ordering::Relaxed);
-        let help = || shared.ahead.help(self.segment.uid);
-        let is_made_here = shared.blocks.read(key, (part, in_file.len()), out, help, |buffer| {
-            self.render(snapshot, format, in_file, buffer)
-        })?;
+        let (help, part) = (|| shared.ahead.help(self.segment.uid), (part, in_file.len()));
+        let is_made_here = if in_file.len() > HUGE_BYTES {
+            let render = |spool: &mut Spool| self.render_huge(snapshot, format, in_file, spool);
+            shared.blocks.read_huge(key, part, out, |error| self.segment.error(error), render)?
+        } else {
+            shared
+                .blocks
+                .read(key, part, out, help, |buffer| self.render(snapshot, format, in_file, buffer))?
+        };
         if !is_made_here {
             shared.counts.rendered_hits.add(1);
         }
@@ -124,7 +127,7 @@ impl SegmentMap {
     ) -> Result<(), LogError> {
         let begun = out.len();
         let len = in_file.len();
-        out.reserve(len.min(MAX_RESERVED));
+        memory::reserve(out, len.min(HUGE_BYTES)).map_err(|error| self.segment.error(error))?;
         if format.is_of_batches() {
             self.for_each_batch(snapshot, &in_file.block, |batch, position, decoder| {
                 push_batch(format, batch, position, decoder, &self.segment, out);
@@ -142,6 +145,33 @@ impl SegmentMap {
         }
         snapshot.shared.counts.rendered(len);
         Ok(())
+    }
+
+    /// Like [`Self::render`], for a block whose output should not be in memory beside its decoded batch.
+    fn render_huge(
+        &self,
+        snapshot: &Snapshot,
+        format: Format,
+        in_file: &BlockInFile,
+        out: &mut Spool,
+    ) -> Result<(), LogError> {
+        let failed = |error| self.segment.error(error);
+        if format.is_of_batches() {
+            let mut scratch = Vec::new();
+            self.for_each_batch(snapshot, &in_file.block, |batch, position, decoder| {
+                let bytes = batch_bytes(format, batch, position, decoder, &self.segment, &mut scratch);
+                out.push(bytes).map(|()| true).map_err(failed)
+            })?;
+        } else {
+            let mut pushed = Ok(());
+            self.for_each_record(snapshot, &in_file.block, |record, _| {
+                pushed = out.push_record(&snapshot.renderer, format, record);
+                pushed.is_ok()
+            })?;
+            pushed.map_err(failed)?;
+        }
+        snapshot.shared.counts.rendered(out.len());
+        if out.len() == in_file.len() { Ok(()) } else { Err(self.stale()) }
     }
 
     /// Calls `visit` with each visible record of a block, until it returns false.
@@ -184,7 +214,7 @@ impl SegmentMap {
             let Workspace { input, decoder, .. } = workspace;
             let (start, end) = block.span();
             let len = usize::try_from(end.saturating_sub(start)).map_err(|_| self.stale())?;
-            input.resize(len, 0);
+            memory::resize(input, len).map_err(|error| self.segment.error(error))?;
             let read = files::read_full(&file, input, start).map_err(|error| self.segment.error(error))?;
             // The file may have been truncated and written again during the read.
             if read < len || self.segment.open().is_err() {
@@ -198,6 +228,7 @@ impl SegmentMap {
                 let visited = visit(&batch, position, decoder);
                 decoder.shrink();
                 drop(permit);
+                memory::check(decoder).map_err(|error| self.segment.error(error))?;
                 if !visited? {
                     break;
                 }
@@ -252,7 +283,8 @@ impl SegmentMap {
                     }
                 };
                 if before {
-                    output += batch_output(format, batch, position, decoder, &self.segment, &mut scratch);
+                    output += batch_bytes(format, batch, position, decoder, &self.segment, &mut scratch).len()
+                        as u64;
                 }
                 Ok(before)
             })?;

@@ -1,30 +1,64 @@
 //! A queue of rendered records.
 
+use std::io;
 use std::ops::Range;
 
+use crate::format::record::Record;
 use crate::log::segment::times::TimeMatch;
+use crate::view::format::{Format, Renderer};
+use crate::view::spool::Spool;
 
 /// Rendered records of a partition, which are taken one after another.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug)]
 pub(super) struct Rendered {
-    bytes: Vec<u8>,
+    bytes: Spool,
     /// Each record, and where it ends in `bytes`.
     records: Vec<(TimeMatch, usize)>,
     index: usize,
+    /// The record that was taken last, if it came from a file.
+    scratch: Vec<u8>,
 }
 
 impl Rendered {
-    /// Adds a rendered record.
-    pub(super) fn push(&mut self, bytes: &[u8], timed: TimeMatch) {
-        self.bytes.extend_from_slice(bytes);
-        self.records.push((timed, self.bytes.len()));
+    /// Creates a queue that stores its bytes in an empty spool.
+    pub(super) const fn new(bytes: Spool) -> Self {
+        Self { bytes, records: Vec::new(), index: 0, scratch: Vec::new() }
     }
 
-    /// Adds the records of `other` at the end.
-    pub(super) fn append(&mut self, other: &Self) {
-        let len = self.bytes.len();
-        self.bytes.extend_from_slice(&other.bytes);
-        self.records.extend(other.records.iter().map(|(timed, end)| (*timed, len + end)));
+    /// Adds the output of a whole batch, which counts as one record.
+    pub(super) fn push(&mut self, bytes: &[u8], timed: TimeMatch) -> io::Result<()> {
+        self.bytes.push(bytes)?;
+        self.records.push((timed, self.bytes.len()));
+        Ok(())
+    }
+
+    /// Renders a record and adds it.
+    pub(super) fn push_record(
+        &mut self,
+        renderer: &Renderer,
+        format: Format,
+        record: &Record<'_>,
+    ) -> io::Result<()> {
+        self.bytes.push_record(renderer, format, record)?;
+        self.records
+            .push((TimeMatch { offset: record.offset, timestamp: record.timestamp }, self.bytes.len()));
+        Ok(())
+    }
+
+    /// Adds the records of `other` at the end. After an error it has added none, and no more may be added.
+    pub(super) fn append(&mut self, mut other: Self) -> io::Result<()> {
+        if self.is_empty() {
+            *self = other;
+            return Ok(());
+        }
+        let count = self.records.len();
+        let mut copy_all = || {
+            while let Some((timed, bytes)) = other.take()? {
+                self.push(bytes, timed)?;
+            }
+            Ok(())
+        };
+        copy_all().inspect_err(|_| self.records.truncate(count))
     }
 
     /// Whether no records were added. Taken records count, too.
@@ -33,8 +67,13 @@ impl Rendered {
     }
 
     /// The total length of all records in bytes, including taken ones.
-    pub(super) fn len(&self) -> usize {
+    pub(super) const fn len(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// The bytes of all records.
+    pub(super) fn into_bytes(self) -> Spool {
+        self.bytes
     }
 
     /// The next record to take.
@@ -48,10 +87,11 @@ impl Rendered {
     }
 
     /// Takes the next record.
-    pub(super) fn take(&mut self) -> Option<(TimeMatch, &[u8])> {
-        let (timed, span) = self.span()?;
+    pub(super) fn take(&mut self) -> io::Result<Option<(TimeMatch, &[u8])>> {
+        let Some((timed, span)) = self.span() else { return Ok(None) };
+        let bytes = self.bytes.get(span, &mut self.scratch)?;
         self.index += 1;
-        Some((timed, self.bytes.get(span)?))
+        Ok(Some((timed, bytes)))
     }
 
     fn span(&self) -> Option<(TimeMatch, Range<usize>)> {

@@ -3,21 +3,24 @@
 //! A reader takes a block in several pieces, and blocks are also rendered ahead of readers. When small blocks take too
 //! much memory, the least recently used one is dropped, since rendering it again is cheap. A large block would have to
 //! be rendered again for each of its pieces. So it moves to a file without a name, in the space for unpacked segments,
-//! and is read from there. If that space is full, it is rendered again.
+//! and is read from there. If that space is full, it is rendered again. A huge block is rendered directly into such a
+//! file, see [`Spool`].
 
 use std::collections::VecDeque;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
 use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
 
-use crate::log::files::unpacked::{SetAside, UnpackedFiles};
+use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::segment::SegmentUid;
 use crate::view::buffers::{Buffer, Buffers};
 use crate::view::format::Format;
 use crate::view::reply_bytes::ReplyBytes;
 use crate::view::snapshot::Isolation;
+use crate::view::spool::{HUGE_BYTES, Spool};
 
 /// The maximum size of a small block: the length of one large read.
 const SMALL: usize = 1024 * 1024;
@@ -90,15 +93,18 @@ enum BlockState {
     Wanted,
     BeingMade,
     InMemory(Arc<Buffer>),
-    InFile(Arc<SetAside>),
+    InFile(Arc<Spool>),
     /// The thread that was rendering it has failed, and reports the error to its own caller.
     Failed,
 }
 
+/// A buffer, and the part of it that was requested.
+type Piece = (Arc<Buffer>, Range<usize>);
+
 /// The place of a rendered block.
 enum RenderedAs {
     InMemory(Arc<Buffer>),
-    InFile(Arc<SetAside>),
+    InFile(Arc<Spool>),
 }
 
 impl Block {
@@ -209,10 +215,16 @@ impl Blocks {
         let mut large = older.filter(|(_, entry)| is_large(entry.len) && entry.is_in_memory);
         let found =
             large.find_map(|(key, entry)| Some((*key, entry.block.clone(), entry.block.in_memory()?)))?;
-        let entry = self.by_use.peek_mut(&found.0)?;
-        entry.is_in_memory = false;
-        self.large_bytes -= entry.len;
+        self.note_in_file(&found.0);
         Some(found)
+    }
+
+    /// Stops counting the memory of a large block.
+    fn note_in_file(&mut self, key: &RenderedKey) {
+        if let Some(entry) = self.by_use.peek_mut(key).filter(|entry| entry.is_in_memory) {
+            entry.is_in_memory = false;
+            self.large_bytes -= entry.len;
+        }
     }
 }
 
@@ -242,6 +254,48 @@ impl RenderedBlocks {
         help: impl Fn() -> bool,
         render: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
     ) -> Result<bool, E> {
+        self.read_or_make(key, (part, len), out, help, |block, part| {
+            Ok((self.make(&key, block, render)?, part))
+        })
+    }
+
+    /// Like [`Self::read`], for a block above [`HUGE_BYTES`]. `failed` converts an error of its file.
+    pub(super) fn read_huge<E>(
+        &self,
+        key: RenderedKey,
+        (part, len): (Range<usize>, usize),
+        out: &mut ReplyBytes,
+        failed: impl FnOnce(io::Error) -> E,
+        render: impl FnOnce(&mut Spool) -> Result<(), E>,
+    ) -> Result<bool, E> {
+        let make = |block: &Block, part: Range<usize>| {
+            self.move_surplus();
+            let _making = RenderGuard(block);
+            let mut spool = Spool::in_file(self.files.clone());
+            render(&mut spool).inspect_err(|_| self.blocks.lock().forget(&key))?;
+            let spool = match spool.into_memory() {
+                Err(spool) => Arc::new(spool),
+                Ok(bytes) => {
+                    let mut buffer = Buffer::default();
+                    *buffer = bytes;
+                    return Ok((self.keep_in_memory(block, buffer), part));
+                }
+            };
+            block.set(BlockState::InFile(spool.clone()));
+            self.blocks.lock().note_in_file(&key);
+            self.read_file(&spool, &part).map_err(failed)
+        };
+        self.read_or_make(key, (part, len), out, || false, make)
+    }
+
+    fn read_or_make<E>(
+        &self,
+        key: RenderedKey,
+        (part, len): (Range<usize>, usize),
+        out: &mut ReplyBytes,
+        help: impl Fn() -> bool,
+        make: impl FnOnce(&Block, Range<usize>) -> Result<Piece, E>,
+    ) -> Result<bool, E> {
         let is_to_its_end = part.end == len;
         let block = {
             let mut blocks = self.blocks.lock();
@@ -254,16 +308,11 @@ impl RenderedBlocks {
         let found = match block.made(help) {
             Some(RenderedAs::InMemory(buffer)) => Some((buffer, part.clone())),
             // If the file can't be read, the block is rendered again.
-            Some(RenderedAs::InFile(file)) => {
-                self.read_file(&file, &part).map(|piece| (piece, 0..part.len()))
-            }
+            Some(RenderedAs::InFile(file)) => self.read_file(&file, &part).ok(),
             None => None,
         };
         let is_found = found.is_some();
-        let (buffer, part) = match found {
-            Some(found) => found,
-            None => (self.make(&key, &block, render)?, part),
-        };
+        let (buffer, part) = found.map_or_else(|| make(&block, part), Ok)?;
         out.share(&buffer, part);
         if is_to_its_end {
             self.blocks.lock().forget(&key);
@@ -271,13 +320,13 @@ impl RenderedBlocks {
         Ok(!is_found)
     }
 
-    fn read_file(&self, file: &SetAside, part: &Range<usize>) -> Option<Arc<Buffer>> {
+    fn read_file(&self, file: &Spool, part: &Range<usize>) -> io::Result<Piece> {
         let mut piece = self.buffers.take_sized(part.len());
-        file.read(&mut piece, part.start as u64).ok()?;
-        Some(Arc::new(piece))
+        file.read(part.start, &mut piece)?;
+        Ok((Arc::new(piece), 0..part.len()))
     }
 
-    /// Renders a block before it is needed. Does nothing if the block is cached, or if there is no free memory.
+    /// Renders a block before it is needed. Does nothing if the block is cached or huge, or if there is no free memory.
     ///
     /// # Errors
     /// Any error of `render`.
@@ -289,7 +338,8 @@ impl RenderedBlocks {
     ) -> Result<(), E> {
         let block = {
             let mut blocks = self.blocks.lock();
-            if is_large(len) && blocks.large_bytes > 0 && blocks.large_bytes + len > LARGE_BYTES {
+            let is_full = is_large(len) && blocks.large_bytes > 0 && blocks.large_bytes + len > LARGE_BYTES;
+            if is_full || len > HUGE_BYTES {
                 return Ok(());
             }
             blocks.block(key, len)
@@ -334,17 +384,21 @@ impl RenderedBlocks {
             self.blocks.lock().forget(key);
             return Err(error);
         }
+        Ok(self.keep_in_memory(block, buffer))
+    }
+
+    fn keep_in_memory(&self, block: &Block, buffer: Buffer) -> Arc<Buffer> {
         let buffer = Arc::new(buffer);
         block.set(BlockState::InMemory(buffer.clone()));
         self.move_surplus();
-        Ok(buffer)
+        buffer
     }
 
     /// Moves large blocks to files until the rest fits into memory.
     fn move_surplus(&self) {
         loop {
             let Some((key, block, buffer)) = self.blocks.lock().surplus() else { return };
-            match self.files.set_aside(&buffer) {
+            match Spool::set_aside(&self.files, &buffer) {
                 Ok(file) => block.set(BlockState::InFile(Arc::new(file))),
                 Err(error) => {
                     tracing::debug!(%error, "a large block is made again for its next reader");

@@ -17,9 +17,11 @@ use crate::view::ahead::Ahead;
 use crate::view::buffers::{Buffers, LARGEST};
 use crate::view::counts::Counts;
 use crate::view::permits::{LARGE_BYTES, Permit, Permits};
+use crate::view::rendered::Rendered;
 use crate::view::rendered_blocks::RenderedBlocks;
 use crate::view::segment_map::SegmentMap;
 use crate::view::snapshot::Isolation;
+use crate::view::spool::Spool;
 use crate::view::times::KnownTimes;
 
 /// How many measured segments are kept in memory, besides those in use. A partition may have a thousand segments, and a
@@ -48,6 +50,7 @@ pub struct Shared {
     pace: Option<Pace>,
     workspaces: Mutex<Vec<Workspace>>,
     permits: Permits,
+    files: Arc<UnpackedFiles>,
     /// Whether blocks or buffers were used since the last check.
     pub(super) was_used: AtomicBool,
     pub(super) maps: Mutex<SegmentMaps>,
@@ -105,7 +108,8 @@ impl Shared {
             counts: Counts::default(),
             times: KnownTimes::default(),
             pace: max_read_rate.map(Pace::new),
-            blocks: RenderedBlocks::new(buffers.clone(), files),
+            blocks: RenderedBlocks::new(buffers.clone(), files.clone()),
+            files,
             buffers,
             ahead: Ahead::default(),
             workspaces: Mutex::default(),
@@ -120,14 +124,24 @@ impl Shared {
         self.permits.take(batch.max_decoded_len(limits))
     }
 
+    /// Returns an empty queue for the rendered records of a block.
+    pub(super) fn queue(&self) -> Rendered {
+        Rendered::new(Spool::new(self.files.clone()))
+    }
+
     /// Calls `work` with buffers from the pool.
     pub fn with_workspace<T>(&self, work: impl FnOnce(&mut Workspace) -> T) -> T {
         self.was_used.store(true, Ordering::Relaxed);
         let mut workspace = self.workspaces.lock().pop().unwrap_or_default();
         let result = work(&mut workspace);
-        workspace.input.shrink_to(LARGEST);
-        workspace.scratch.shrink_to(LARGEST);
+        for buffer in [&mut workspace.input, &mut workspace.scratch] {
+            if buffer.capacity() > LARGEST {
+                *buffer = Vec::new();
+            }
+        }
         workspace.decoder.shrink();
+        // The failure must not be blamed on the next user of the workspace.
+        workspace.decoder.take_failed_allocation();
         self.counts.decoded(workspace.decoder.take_decoded());
         let mut idle = self.workspaces.lock();
         if idle.len() < IDLE_WORKSPACES {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use crate::log::LogError;
 use crate::log::batches::suspects::{self, Suspect};
+use crate::log::files::memory;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::view::format::Format;
 use crate::view::jsonl;
@@ -186,6 +187,7 @@ fn render(
                 decoder.shrink();
                 visit(suspect, scratch);
             })
+            .and_then(|()| memory::check(decoder))
         })
         .map_err(|error| segment.error(error).into())
 }

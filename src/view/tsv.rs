@@ -7,11 +7,14 @@ use crate::format::record::Record;
 use crate::view::encoding::{Encoding, Encodings};
 use crate::view::jsonl::{push_integer, push_timestamp};
 
+/// A field that is null.
+pub(super) const NULL: &[u8] = b"\\N";
+
 /// Appends `record` to `out`.
 pub fn render(encodings: Encodings, record: &Record<'_>, out: &mut Vec<u8>) {
     push_integer(record.offset.0, out);
     out.push(b'\t');
-    push_timestamp(record.timestamp, b"\\N", out);
+    push_timestamp(record.timestamp, NULL, out);
     out.push(b'\t');
     push_field(encodings.key, record.key, out);
     out.push(b'\t');
@@ -19,16 +22,27 @@ pub fn render(encodings: Encodings, record: &Record<'_>, out: &mut Vec<u8>) {
     out.push(b'\n');
 }
 
+const fn is_escaped(byte: u8) -> bool {
+    matches!(byte, b'\t' | b'\n' | b'\r' | b'\\')
+}
+
+/// Returns the number of bytes that [`push_field`] appends for a field that isn't null.
+pub(super) fn field_len(encoding: Encoding, bytes: &[u8]) -> usize {
+    let escapes =
+        if encoding.is_plain() { 0 } else { bytes.iter().filter(|byte| is_escaped(**byte)).count() };
+    encoding.len(bytes) + escapes
+}
+
 pub(super) fn push_field(encoding: Encoding, field: Option<&[u8]>, out: &mut Vec<u8>) {
     let Some(mut rest) = field else {
-        out.extend_from_slice(b"\\N");
+        out.extend_from_slice(NULL);
         return;
     };
     if encoding.is_plain() {
         encoding.push(rest, out);
         return;
     }
-    while let Some(at) = rest.iter().position(|byte| matches!(byte, b'\t' | b'\n' | b'\r' | b'\\')) {
+    while let Some(at) = rest.iter().position(|byte| is_escaped(*byte)) {
         let (plain, special) = rest.split_at(at);
         out.extend_from_slice(plain);
         let Some((byte, after)) = special.split_first() else { return };

@@ -3,7 +3,7 @@
 use flate2::{Decompress, FlushDecompress, Status};
 
 use crate::format::compression::Stop;
-use crate::format::compression::output::Output;
+use crate::format::compression::output::{Output, STEP_BYTES};
 
 const CUT: Stop = Stop::Bad("it is cut short");
 /// Length of a member's trailer in bytes: CRC-32 and length, little-endian.
@@ -50,7 +50,7 @@ fn inflate_body<'a>(
 ) -> Result<&'a [u8], Stop> {
     inflate.reset(false);
     loop {
-        let spare = output.spare(rest.len().saturating_mul(2))?;
+        let spare = output.spare(rest.len().saturating_mul(2).min(STEP_BYTES))?;
         let (room, in_before, out_before) = (spare.len(), inflate.total_in(), inflate.total_out());
         let status = inflate
             .decompress(rest, spare, FlushDecompress::Finish)

@@ -1,9 +1,13 @@
 //! The output buffer of all codecs. It is reused, grows as needed, and never exceeds the limit.
 
+use zerocopy::FromZeros;
+
 use crate::format::compression::Stop;
 
 /// The smallest size of the buffer. Most batches need no more.
 const FIRST_BYTES: usize = 64 << 10;
+/// The buffer doubles up to this size, and then grows in steps of it. So a large batch takes little more than its size.
+pub(super) const STEP_BYTES: usize = 4 << 20;
 
 #[derive(Default)]
 pub(super) struct Output {
@@ -42,7 +46,8 @@ impl Output {
         let most = self.limit.saturating_add(1);
         let needed = self.len.saturating_add(wanted.max(1)).min(most);
         if needed > self.bytes.len() {
-            self.grow(needed.max(self.bytes.len().saturating_mul(2)).max(FIRST_BYTES).min(most))?;
+            let next = self.bytes.len().saturating_add(self.bytes.len().min(STEP_BYTES));
+            self.grow(needed.max(next).max(FIRST_BYTES).min(most))?;
         }
         let end = self.bytes.len().min(most);
         self.bytes.get_mut(self.len..end).ok_or(Stop::Full)
@@ -50,11 +55,13 @@ impl Output {
 
     fn grow(&mut self, new_len: usize) -> Result<(), Stop> {
         if self.len == 0 {
-            // There is no data to keep, and a new buffer is cheaper than copying the old one.
+            // There is no data to keep. The pages of a new buffer take no memory until they are written to.
             self.bytes = Vec::new();
+            self.bytes = u8::new_vec_zeroed(new_len).map_err(|_| Stop::NoMemory(new_len))?;
+            return Ok(());
         }
         let more = new_len.saturating_sub(self.bytes.len());
-        self.bytes.try_reserve_exact(more).map_err(|_| Stop::Full)?;
+        self.bytes.try_reserve_exact(more).map_err(|_| Stop::NoMemory(new_len))?;
         self.bytes.resize(new_len, 0);
         Ok(())
     }

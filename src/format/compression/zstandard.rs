@@ -23,7 +23,7 @@ pub(super) fn decode(context: &mut DCtx<'static>, data: &[u8], output: &mut Outp
         match context.decompress(spare, data) {
             Ok(written) => return output.advance(written),
             Err(OUTPUT_TOO_SMALL) if output.is_at_limit() => return Err(Stop::Full),
-            Err(OUTPUT_TOO_SMALL) => wanted = room.saturating_mul(4),
+            Err(OUTPUT_TOO_SMALL) => wanted = next_guess(data, room),
             Err(code) => return Err(Stop::Bad(get_error_name(code))),
         }
     }
@@ -33,4 +33,10 @@ fn first_guess(data: &[u8]) -> usize {
     let claimed = get_frame_content_size(data).ok().flatten().and_then(|size| usize::try_from(size).ok());
     let believed = data.len().saturating_mul(BELIEVED_RATIO);
     claimed.unwrap_or_else(|| bound::zstd(data)).min(believed)
+}
+
+/// Returns the size to try after `room` bytes were too few. It stays within the bound from the headers of the blocks.
+fn next_guess(data: &[u8], room: usize) -> usize {
+    let (larger, bound) = (room.saturating_mul(4), bound::zstd(data));
+    if bound > room { larger.min(bound) } else { larger }
 }

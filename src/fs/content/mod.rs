@@ -7,6 +7,7 @@ pub mod overview;
 pub mod readmes;
 
 use std::ffi::OsStr;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -27,7 +28,7 @@ use crate::fs::open_files::handles::{Content, PinnedSegments};
 use crate::fs::request::Request;
 use crate::log::LogError;
 use crate::log::coordinators::TRANSACTIONS_TOPIC;
-use crate::log::files::{self as source_files, FileId};
+use crate::log::files::{self as source_files, FileId, memory};
 use crate::log::segment::Segment;
 use crate::view::configs::TopicDetails;
 use crate::view::dump::{self, entry::Tools};
@@ -45,15 +46,10 @@ use crate::view::snapshot::{RecordPlace, Snapshot};
 const KEPT_RECORD_BYTES: usize = 64 * 1024;
 
 /// Returns the text of the batch that holds a record.
-fn dump_of(place: &RecordPlace<'_>) -> Vec<u8> {
-    let (mut out, limits) = (Vec::new(), &place.segment.limits());
-    dump::push_sound(
-        place.batch,
-        place.position,
-        &mut Tools { decoder: &mut Decoder::default(), limits },
-        &mut out,
-    );
-    out
+fn dump_of(place: &RecordPlace<'_>) -> io::Result<Vec<u8>> {
+    let (mut out, decoder, limits) = (Vec::new(), &mut Decoder::default(), &place.segment.limits());
+    dump::push_sound(place.batch, place.position, &mut Tools { decoder, limits }, &mut out);
+    memory::check(decoder).map(|()| out)
 }
 
 /// Fails if segments were replaced since the look-up. Call it after creating a file, which notices later changes itself.
@@ -77,21 +73,21 @@ impl RecordContent {
         form: RecordForm,
         record: &Record<'_>,
         place: &RecordPlace<'_>,
-    ) -> Self {
+    ) -> Result<Self, LogError> {
         let bytes = match form {
-            RecordForm::Value => record.value.unwrap_or_default().to_vec(),
-            RecordForm::Key => record.key.unwrap_or_default().to_vec(),
-            RecordForm::Json => record_json::render(&view.renderer, record, place),
-            RecordForm::Rendered(Format::Log) => place.batch.bytes.to_vec(),
+            RecordForm::Value => memory::copy(record.value.unwrap_or_default()),
+            RecordForm::Key => memory::copy(record.key.unwrap_or_default()),
+            RecordForm::Json => Ok(record_json::render(&view.renderer, record, place)),
+            RecordForm::Rendered(Format::Log) => memory::copy(place.batch.bytes),
             RecordForm::Rendered(Format::Dump) => dump_of(place),
             RecordForm::Rendered(format) => {
                 let mut out = format.header().to_vec();
-                view.renderer.render(format, record, &mut out);
-                out
+                view.renderer.try_render(format, record, &mut out).map(|()| out)
             }
         };
+        let bytes = bytes.map_err(|error| place.segment.error(error))?;
         let (mtime, xattrs) = (record_time(record.timestamp), Xattrs::of(record, place));
-        Self { bytes: Arc::new(bytes), mtime, xattrs }
+        Ok(Self { bytes: Arc::new(bytes), mtime, xattrs })
     }
 }
 
@@ -258,7 +254,7 @@ impl Request<'_> {
         let found = self
             .snapshot(key)?
             .record(*offset, |record, place| RecordContent::new(&partition, *form, record, place))?;
-        let content = Arc::new(found.ok_or(FsError::NotFound)?);
+        let content = Arc::new(found.ok_or(FsError::NotFound)??);
         self.keep_record(node.clone(), content.clone());
         Ok(content)
     }

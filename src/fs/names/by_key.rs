@@ -72,7 +72,7 @@ impl Request<'_> {
         })?;
         let (offset, content) = found.flatten().ok_or(FsError::NotFound)?;
         let node = Node::Of(key.clone(), Item::Record(offset, form, generation));
-        self.keep_record(node.clone(), Arc::new(content));
+        self.keep_record(node.clone(), Arc::new(content?));
         Ok(node)
     }
 

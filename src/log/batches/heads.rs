@@ -5,6 +5,7 @@ use std::io;
 use crate::format::batch::{Batch, Decoder, Limits, PREFIX_LEN, Prefix};
 use crate::format::names::Packing;
 use crate::log::batches::scan::{Scanner, Start, Step};
+use crate::log::files::memory;
 use crate::log::files::{self, ReadAt};
 use crate::units::{Offset, Position};
 
@@ -47,7 +48,8 @@ pub fn begins_within_set(file: &impl ReadAt, base: Offset, limits: Limits) -> Op
     if prefix.offset < base {
         return None;
     }
-    let mut bytes = vec![0; len];
+    let mut bytes = Vec::new();
+    memory::resize(&mut bytes, len).ok()?;
     if files::read_full(file, &mut bytes, 0).ok()? < len {
         return None;
     }
@@ -73,8 +75,7 @@ pub fn begins_with_batch(file: &impl ReadAt, limits: Limits) -> bool {
     else {
         return false;
     };
-    bytes.resize(len, 0);
-    read(&mut bytes) && Batch::parse(&bytes).is_ok()
+    memory::resize(&mut bytes, len).is_ok() && read(&mut bytes) && Batch::parse(&bytes).is_ok()
 }
 
 /// Returns the first offset of the first sound batch in `file`. `None` if there is none.

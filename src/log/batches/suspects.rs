@@ -8,6 +8,7 @@ use std::io;
 use std::ops::Range;
 
 use crate::format::batch::{Batch, Decoder, Limits, PREFIX_LEN, Prefix, SIZE_OVERHEAD};
+use crate::log::files::memory;
 use crate::log::files::{ReadAt, read_full};
 use crate::units::{Offset, Position};
 
@@ -86,7 +87,7 @@ pub fn for_each<F: ReadAt>(
         // If its own length is wrong, the entry can only fill the whole region.
         let mut found = None;
         for candidate in [len, rest].into_iter().flatten() {
-            bytes.resize(candidate, 0);
+            memory::resize(&mut bytes, candidate)?;
             if read_full(file, &mut bytes, at)? == candidate {
                 found = examine(&mut bytes, stored, limits, decoder);
             }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::log::files::{ReadAt, read_full};
+use crate::log::files::{ReadAt, memory, read_full};
 
 /// The size of reads. This fits a core's second-level cache, so that checking and rendering read from there.
 pub(in crate::log) const CHUNK: usize = 256 * 1024;
@@ -34,8 +34,8 @@ impl Window {
             0
         };
         self.wanted = self.wanted.saturating_mul(2).clamp(FIRST, CHUNK);
-        self.bytes.resize(len.max(self.wanted), 0);
         self.start = position;
+        memory::resize(&mut self.bytes, len.max(self.wanted)).inspect_err(|_| self.bytes.clear())?;
         let read = read_full(file, &mut self.bytes[keep..], position + keep as u64)?;
         self.bytes.truncate(keep + read);
         Ok(())
@@ -54,7 +54,7 @@ impl Window {
             return self.need(file, position, len);
         }
         if let Some(more) = end.checked_sub(have).and_then(|more| usize::try_from(more).ok()) {
-            self.bytes.resize(old + more, 0);
+            memory::resize(&mut self.bytes, old + more)?;
             let read = read_full(file, &mut self.bytes[old..], have)?;
             self.bytes.truncate(old + read);
         }

@@ -16,6 +16,7 @@ use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step};
+use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
@@ -153,6 +154,7 @@ impl Table {
                 Step::Damage(_) => self.is_damaged = true,
                 Step::End(_) => return Ok(scanner.at()),
             }
+            memory::check(decoder).map_err(|error| segment.error(error))?;
         }
     }
 

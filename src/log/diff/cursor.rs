@@ -8,6 +8,7 @@ use crate::format::batch::{Batch, Decoder, Header, Limits};
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Step};
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
+use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{LeaderEpoch, Offset};
@@ -93,7 +94,8 @@ impl Cursor {
                     self.epochs.append(epoch, header.first_known());
                 }
                 if header.last_offset >= self.start {
-                    self.batch = Some((header, batch.bytes.to_vec()));
+                    self.batch =
+                        Some((header, memory::copy(batch.bytes).map_err(|error| segment.error(error))?));
                 }
             }
             Step::Damage(_) => self.damaged += 1,
@@ -122,7 +124,11 @@ impl Cursor {
         let Ok(batch) = Batch::peek(&bytes) else { return Ok(()) };
         let Ok(mut records) = batch.readable_records(&mut self.decoder, &self.limits) else {
             self.damaged += 1;
-            return Ok(());
+            let checked = memory::check(&mut self.decoder);
+            return self
+                .segments
+                .get(self.next.saturating_sub(1))
+                .map_or(Ok(()), |segment| checked.map_err(|error| segment.error(error)));
         };
         for record in records.by_ref() {
             let Ok(record) = record else {

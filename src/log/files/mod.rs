@@ -8,6 +8,7 @@
 //! | `read_dir` | directories, listed without a trace |
 //! | [`remote`] | file systems that may stop answering |
 //! | [`hashing`] | a file that is hashed while it is read |
+//! | `memory` | allocations as large as a batch, which may fail |
 //! | `tolerant` | files on broken disks |
 //! | [`unpacked`] | segments that a backup tool has compressed |
 //! | [`access`] | gives copies the owner, mode and ACL of their source |
@@ -20,6 +21,7 @@ pub mod access;
 pub mod disk;
 pub mod durable;
 pub mod hashing;
+pub(crate) mod memory;
 pub(in crate::log) mod neighbours;
 pub mod page_cache;
 mod pool;

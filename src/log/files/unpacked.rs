@@ -67,6 +67,24 @@ impl SetAside {
     pub fn read(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
         self.file.read_exact_at(buffer, at)
     }
+
+    /// Adds bytes at the end. After an error the file has the same content as before.
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let (limit, len) = (self.files.room.lock().limit_bytes, bytes.len() as u64);
+        {
+            let mut state = self.files.state.lock();
+            if state.bytes() + len > limit {
+                return Err(io::Error::new(io::ErrorKind::StorageFull, "unpack_limit is reached"));
+            }
+            state.in_progress += len;
+        }
+        let written = self.file.write_all_at(bytes, self.len);
+        match written {
+            Ok(()) => self.len += len,
+            Err(_) => self.files.state.lock().in_progress -= len,
+        }
+        written
+    }
 }
 
 impl Drop for SetAside {
@@ -200,18 +218,8 @@ impl UnpackedFiles {
     /// # Errors
     /// `StorageFull` where the room is full, or the system's error.
     pub fn set_aside(self: &Arc<Self>, bytes: &[u8]) -> io::Result<SetAside> {
-        let limit = self.room.lock().limit_bytes;
-        let (mut file, len) = (self.nameless()?, bytes.len() as u64);
-        {
-            let mut state = self.state.lock();
-            if state.bytes() + len > limit {
-                return Err(io::Error::new(io::ErrorKind::StorageFull, "unpack_limit is reached"));
-            }
-            state.in_progress += len;
-        }
-        let written = file.write_all(bytes);
-        let aside = SetAside { file, len, files: self.clone() };
-        written.map(|()| aside)
+        let mut aside = SetAside { file: self.nameless()?, len: 0, files: self.clone() };
+        aside.append(bytes).map(|()| aside)
     }
 
     /// Drops the unpacked copy of the file `id`, for example after the file was deleted.

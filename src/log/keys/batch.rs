@@ -2,6 +2,7 @@
 
 use crate::format::batch::{Batch, PREFIX_LEN, Prefix};
 use crate::log::LogError;
+use crate::log::files::memory;
 use crate::log::files::read_full;
 use crate::log::keys::Entry;
 use crate::log::partition::{LocatedBatch, Partition};
@@ -32,7 +33,7 @@ fn at_place(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>
     let mut read = read_full(&file, &mut bytes, position.0).map_err(|error| segment.error(error))?;
     let len = bytes.get(..read.min(PREFIX_LEN)).and_then(Prefix::read).and_then(|prefix| prefix.entry_len());
     let Some(len) = len.filter(|len| *len <= segment.limits().max_batch_bytes) else { return Ok(None) };
-    bytes.resize(len, 0);
+    memory::resize(&mut bytes, len).map_err(|error| segment.error(error))?;
     if read < len {
         let rest = bytes.get_mut(read..).unwrap_or_default();
         read += read_full(&file, rest, position.0 + read as u64).map_err(|error| segment.error(error))?;

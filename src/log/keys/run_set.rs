@@ -14,6 +14,7 @@ use super::sorted_file::SortedFile;
 use crate::format::batch::{Batch, Decoder};
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
+use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
@@ -164,6 +165,7 @@ impl RunSet {
             match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
                     collected.add(&batch, position, segment);
+                    memory::check(&mut collected.decoder).map_err(|error| segment.error(error))?;
                     if position.since(reported) >= STEP_BYTES {
                         read(position.since(reported));
                         reported = position;

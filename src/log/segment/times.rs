@@ -22,6 +22,7 @@ use crate::format::batch::{Batch, Decoder, Header, Limits};
 use crate::format::record::TimestampType;
 use crate::log::LogError;
 use crate::log::batches::scan::{Context, Start, Step, Tail};
+use crate::log::files::memory;
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{LeaderEpoch, Offset, Period, Position, Timestamp};
 
@@ -287,12 +288,13 @@ impl Times {
             None => self.add_span(max.0, max.0),
             Some(0..=LONGEST_BATCH_MS) => self.add_span(base, max.0),
             Some(_) => {
-                for record in
-                    batch.readable_records(decoder, limits).into_iter().flatten().map_while(Result::ok)
-                {
-                    if record.timestamp.0 >= 0 {
-                        self.add_span(record.timestamp.0, record.timestamp.0);
-                    }
+                let records = batch.readable_records(decoder, limits).into_iter().flatten();
+                for record in records.map_while(Result::ok).filter(|record| record.timestamp.0 >= 0) {
+                    self.add_span(record.timestamp.0, record.timestamp.0);
+                }
+                // Without the memory for its records, the batch counts for its whole span.
+                if memory::check(decoder).is_err() {
+                    self.add_span(base, max.0);
                 }
             }
         }
@@ -416,6 +418,7 @@ impl Times {
                     let is_worth_it = batch.header.max_timestamp >= time;
                     let found =
                         if is_worth_it { first_in(&batch, &mut decoder, segment, &fits) } else { None };
+                    memory::check(&mut decoder).map_err(|error| segment.error(error))?;
                     if found.is_some() || is_last {
                         return Ok(found);
                     }

@@ -18,6 +18,7 @@ use crate::format::schema::InternalTopic;
 use crate::format::unchecked::{
     BatchHeader, MessageHeader, UncheckedHeader, UncheckedMessage, UncheckedRecord,
 };
+use crate::log::files::memory;
 use crate::view::dump::control::{self, ControlFault};
 use crate::view::dump::decoded;
 use crate::view::dump::java::push_text;
@@ -374,7 +375,7 @@ fn push_records(
         match record {
             Ok(record) => {
                 gaps.add_offset(record.offset);
-                result = push_record(batch, &record, shown, out);
+                result = reserve(&record, shown, out).and_then(|()| push_record(batch, &record, shown, out));
             }
             Err(error) => result = Err(error.into()),
         }
@@ -393,7 +394,22 @@ fn push_records(
         gaps.last = before.2;
         gaps.left_out = before.3;
     }
+    if let Err(EntryFault::Batch(BatchError::NoMemory { bytes })) = result {
+        tools.decoder.note_failed_allocation(bytes);
+    }
     result
+}
+
+/// Makes room for the line of a record, since the text of a huge batch may not fit into memory.
+#[inline]
+fn reserve(record: &UncheckedRecord<'_>, shown: &ShownParts, out: &mut Vec<u8>) -> Result<(), EntryFault> {
+    /// More than the names and numbers of a line.
+    const FRAME_BYTES: usize = 256;
+    let contents =
+        [record.key, record.value].into_iter().flatten().filter(|_| shown.level == Level::Contents);
+    // A byte that is not UTF-8 becomes a replacement character of three bytes.
+    let bytes = FRAME_BYTES + 3 * contents.map(<[u8]>::len).sum::<usize>();
+    memory::reserve(out, bytes).map_err(|_| BatchError::NoMemory { bytes: out.len() + bytes }.into())
 }
 
 #[inline]

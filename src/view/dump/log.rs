@@ -9,6 +9,7 @@ use crate::format::batch::{Decoder, Limits};
 use crate::log::batches::entries::{Entries, Resume, Step};
 use crate::log::batches::scan::Tail;
 use crate::log::files::ReadAt;
+use crate::log::files::memory;
 use crate::units::Position;
 use crate::view::dump::entry::{self, EntryInFile, EntryProblems, ShownParts, Tools};
 use crate::view::dump::push_mark;
@@ -88,6 +89,7 @@ impl<F: ReadAt + Clone> LogDump<F> {
                         entry::push(&in_file, shown, tools, observed, out)
                     }
                 };
+                memory::check(&mut self.decoder)?;
                 match result {
                     Ok(()) => return Ok(true),
                     Err(fault) => (position, fault.to_string()),
