@@ -57,6 +57,7 @@ mod info;
 mod internal_topics;
 mod live;
 mod load;
+mod lost_output;
 mod manifest;
 mod model;
 mod mount;

@@ -5,8 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use crate::common::mounted::{Mounted, topicfs};
+use crate::common::batches::{Plan, encode};
+use crate::common::mounted::{Mounted, bash, topicfs};
+use crate::common::shown::ShownRecord;
 use crate::common::users::{open_directory, topicfs_as, users};
+use kafka_protocol::records::Compression;
 use tempfile::TempDir;
 
 /// Colours, a window title, a line that looks like a message of topicfs, and a character that reverses the
@@ -137,4 +140,70 @@ fn a_closed_pipe_does_not_stop_commands_that_change_files() {
     let binary = topicfs().get_program().to_owned();
     let output = Command::new("bash").args(["-c", script]).arg(binary).arg(&data).output().expect("bash");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "0\n3\n", "{output:?}");
+}
+
+#[test]
+fn every_command_and_every_file_escapes_the_names_in_a_source() {
+    let (directory, data) = nasty_source();
+    let log = "00000000000000000000.log";
+    for id in ["first", NASTY] {
+        fs::create_dir(data.join(format!("t-0.{id}-delete"))).unwrap();
+    }
+    fs::write(data.join("recovery-point-offset-checkpoint"), "0\n1\nt\u{1b}[2J 0 5\n").unwrap();
+    fs::copy(data.join("t-0").join(log), data.join(format!("t-0/copy {NASTY}.log"))).unwrap();
+    fs::create_dir_all(directory.path().join("other/t-0")).unwrap();
+    fs::write(directory.path().join("other/t-0").join(log), "").unwrap();
+    let files = "topics.* t/info* t/0/info* t/0/problems .topicfs/{problems,metrics,config.yaml,manifest,manifest.json}";
+    let commands = [
+        r#"ls "$D" t t/0/segments t/0/dump"#,
+        r#"ls -l "$D" 't/0/segments/*' 't/*'"#,
+        &format!(r#"cat "$D" {files}"#),
+        r#"tail -n 0 "$D" 't/0/segments/*'"#,
+        r#"cat "$D" 't/0/dump/odd*'"#,
+        r#"dump "$D"/t-0/*.log "$D"/meta.properties "$D"/*-checkpoint"#,
+        r#"diff "$D" other"#,
+        r#"manifest "$D""#,
+        r#"manifest --format json "$D""#,
+        r#"verify --format json "$D""#,
+        r#"salvage --dry-run -o out "$D""#,
+        r#"salvage --dry-run --format json -o out "$D""#,
+        r#"clean --dry-run "$D""#,
+        r#"truncate --dry-run --to 1 "$D" t/0"#,
+    ];
+    for command in commands {
+        let (_, output, said) = bash(directory.path(), &format!("D=$(echo data*); topicfs {command}"));
+        assert!(!output.is_empty() || said.contains("[31m"), "{command}: {said}");
+        assert_printable(command, (output + &said).as_bytes());
+    }
+}
+
+#[test]
+fn the_files_of_groups_and_transactions_escape_names() {
+    let text = |text: &str| [&(text.len() as i16).to_be_bytes(), text.as_bytes()].concat();
+    let time = 1_700_000_000_000_i64.to_be_bytes();
+    let commit = (
+        [&[0, 1], &text(NASTY)[..], &text(NASTY), &[0; 4]].concat(),
+        [&[0, 3], &[0; 12][..], &text(NASTY), &time].concat(),
+    );
+    let ongoing = [&[0; 16][..], &[1], &[0, 0, 0, 1], &text(NASTY), &[0, 0, 0, 1], &[0; 4], &time, &time];
+    let transaction = ([&[0, 0], &text(NASTY)[..]].concat(), ongoing.concat());
+    let directory = open_directory();
+    for (topic, (key, value)) in [("__consumer_offsets", commit), ("__transaction_state", transaction)] {
+        let record =
+            ShownRecord { offset: 0, timestamp: 1, key: Some(key), value: Some(value), headers: Vec::new() };
+        let partition = directory.path().join(format!("d/{topic}-0"));
+        fs::create_dir_all(&partition).unwrap();
+        let batch = &encode(&Plan::of(vec![record], Compression::None))[0];
+        fs::write(partition.join("00000000000000000000.log"), &batch.bytes).unwrap();
+    }
+    let files =
+        ["groups.tsv", "groups.jsonl", "transactions.tsv", "'groups/*/offsets.tsv'", "'groups/*/info.json'"];
+    let commands = files.map(|file| format!("cat d {file}"));
+    for command in commands.iter().map(String::as_str).chain(["groups d", "ls d groups"]) {
+        let (code, output, said) = bash(directory.path(), &format!("topicfs {command}"));
+        assert!(code == 0 && output.contains("FORGED"), "{command}: {output} {said}");
+        assert_printable(command, (output + &said).as_bytes());
+    }
+    let (_, line, _) = bash(directory.path(), "topicfs cat d groups.jsonl | head -n 1");
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&line).unwrap()["group"], NASTY);
 }

@@ -1,13 +1,12 @@
 //! `topicfs cat`: prints files without a mount.
 
-use std::fs::File;
-use std::io::{self, Write};
-use std::os::fd::AsFd;
+use std::io::Write;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
 use super::mount::open;
-use super::paths::report_invalid_path;
+use super::output::Stdout;
+use super::paths::{existing_paths, report_invalid_path};
 use crate::config::Caller;
 use crate::fs::names::walk::ReadError;
 
@@ -18,25 +17,13 @@ use crate::fs::names::walk::ReadError;
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     let fs = open(&args.source, &args.options.load(Caller::Person)?)?;
-    // Write without a buffer. Data arrives in large pieces, and small pieces come from `follow`, whose
-    // readers want them at once.
-    let mut out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     let mut code = ExitCode::SUCCESS;
     for pattern in &args.paths {
-        let found = match fs.expand(pattern) {
-            Ok(found) => found,
-            Err(error) => {
-                code = report_invalid_path(&fs, pattern, &error);
-                continue;
-            }
-        };
-        for file in found {
-            match fs.read_whole(&file.node, |piece| out.write_all(piece)) {
+        for file in existing_paths(&fs, pattern, &mut code) {
+            match fs.read_whole(&file.node, |piece| Stdout.write_all(piece)) {
                 Ok(()) => {}
                 Err(ReadError::Fs(error)) => code = report_invalid_path(&fs, &file.path, &error),
-                Err(ReadError::Write(error)) => {
-                    return Err(anyhow::Error::new(error).context("standard output"));
-                }
+                Err(ReadError::Write(error)) => return Err(error.into()),
             }
         }
     }

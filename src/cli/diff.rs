@@ -1,22 +1,24 @@
 //! `topicfs diff`: compares two copies of partitions.
 
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::process::ExitCode;
 
-use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
 use super::named::{self, Partitions};
-use super::{FOUND_WRONG, progress};
+use super::output::Stdout;
+use super::{COULD_NOT_RUN, FOUND_WRONG, progress};
 use crate::config::Caller;
+use crate::log::LogError;
 use crate::log::catalog::Catalog;
 use crate::log::derived::epochs::Epochs;
 use crate::log::diff::exchange::PredictedTruncation;
 use crate::log::diff::{Comparison, Copy, Count, Divergence};
 use crate::log::partition::Partition;
 use crate::units::LeaderEpoch;
+use crate::units::printable::{Printable, escape_json};
 
 /// The names of the two copies in the report.
 const NAMES: [&str; 2] = ["A", "B"];
@@ -29,42 +31,56 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let config = args.options.load(Caller::Person)?.options;
     let open = |spec: &str| Catalog::open(spec, config.of_source());
     let sources = [open(&args.a)?, open(&args.b)?];
-    let specs = [&*args.a, &*args.b];
+    let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
     let [a, b] = sources.each_ref().map(|source| partitions(source, &args.partitions));
     named::check(&args.partitions, &a.keys().chain(b.keys()))?;
-    let mut all_equal = true;
     let is_one_partition =
         |source: &Catalog| source.live_cluster().is_none() && source.data_directories().next().is_none();
     let are_alone = sources.iter().all(is_one_partition) && a.len() == 1 && b.len() == 1;
     let pairs = if are_alone { pair(&a, &b) } else { pairs(&a, &b) };
     let bar = progress::counter(pairs.len() as u64);
+    let mut code = 0;
     for (name, pair) in pairs {
         bar.set_message(name.clone());
-        let text = match pair {
-            [Some(a), Some(b)] => {
-                let compared = Comparison::new(a, b).with_context(|| name.clone())?;
-                all_equal &= compared.are_equal();
-                match args.format {
-                    ReportFormat::Text => text_of(&name, &compared, specs, &[a, b].map(path)),
-                    ReportFormat::Json => format!("{}\n", json_of(&name, &compared)),
-                }
+        match report(&name, pair, args.format, specs.each_ref().map(String::as_str)) {
+            Ok((text, are_equal)) => {
+                bar.suspend(|| Stdout.write_all(text.as_bytes()))?;
+                code = code.max(if are_equal { 0 } else { FOUND_WRONG });
             }
-            [a, _] => {
-                all_equal = false;
-                let which = usize::from(a.is_none());
-                match args.format {
-                    ReportFormat::Text => format!("{name}: only in {}\n", NAMES[which]),
-                    ReportFormat::Json => {
-                        format!("{}\n", json!({"partition": name, "only_in": NAMES[which]}))
-                    }
-                }
+            Err(error) => {
+                bar.suspend(|| eprintln!("topicfs: {name}: {error}"));
+                code = COULD_NOT_RUN;
             }
-        };
-        bar.suspend(|| io::stdout().write_all(text.as_bytes()))?;
+        }
         bar.inc(1);
     }
     bar.finish_and_clear();
-    Ok(if all_equal { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
+    Ok(ExitCode::from(code))
+}
+
+/// Compares the copies of a partition. Returns the report, and whether they are equal.
+fn report(
+    name: &str,
+    pair: [Option<&Partition>; 2],
+    format: ReportFormat,
+    specs: [&str; 2],
+) -> Result<(String, bool), LogError> {
+    let line = |json: Value| format!("{}\n", escape_json(&json.to_string()));
+    let [Some(a), Some(b)] = pair else {
+        pair.into_iter().flatten().try_for_each(|only| only.segments().map(drop))?;
+        let which = NAMES[usize::from(pair[0].is_none())];
+        let text = match format {
+            ReportFormat::Text => format!("{name}: only in {which}\n"),
+            ReportFormat::Json => line(json!({"partition": name, "only_in": which})),
+        };
+        return Ok((text, false));
+    };
+    let compared = Comparison::new(a, b)?;
+    let text = match format {
+        ReportFormat::Text => text_of(name, &compared, specs, &[a, b].map(path)),
+        ReportFormat::Json => line(json_of(name, &compared)),
+    };
+    Ok((text, compared.are_equal()))
 }
 
 /// The name of a partition, and its copies in the two sources.

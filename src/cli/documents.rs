@@ -1,13 +1,14 @@
 //! `topicfs completions` and `topicfs man`. Both are generated from the definition of the command line, so
 //! they are always up to date.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::CommandFactory;
 
 use super::args::{CompletionsArgs, ManArgs, TopicFs};
+use super::output::Stdout;
 
 /// Runs `topicfs completions`.
 ///
@@ -16,7 +17,7 @@ use super::args::{CompletionsArgs, ManArgs, TopicFs};
 pub fn completions(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut TopicFs::command(), "topicfs", &mut script);
-    io::stdout().write_all(&script)?;
+    Stdout.write_all(&script)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -32,7 +33,11 @@ pub fn man(args: &ManArgs) -> anyhow::Result<ExitCode> {
             std::fs::create_dir_all(directory).with_context(context)?;
             clap_mangen::generate_to(command, directory).with_context(context)?;
         }
-        None => clap_mangen::Man::new(command).render(&mut io::stdout().lock())?,
+        None => {
+            let mut page = Vec::new();
+            clap_mangen::Man::new(command).render(&mut page)?;
+            Stdout.write_all(&page)?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

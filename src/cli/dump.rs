@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 
 use super::args::{DecoderArgs, DumpArgs};
+use super::output::Stdout;
 use super::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::client::Settings;
 use crate::format::batch::Limits;
@@ -17,6 +18,7 @@ use crate::log::segment::beside::{self, MAX_INDEX_BYTES, SiblingFiles};
 use crate::log::source::CLUSTER_HAS_NO_FILES;
 use crate::log::source::cluster::CLUSTER_SCHEME;
 use crate::units::Position;
+use crate::units::printable::Printable;
 use crate::view::dump::entry::{Decoding, Level, ShownParts};
 use crate::view::dump::index::{IndexFile, Mode};
 use crate::view::dump::kind::{self, Kind};
@@ -51,14 +53,14 @@ struct Outcome {
 /// If the command can't run. The text says what would work.
 pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let options = DumpOptions::of(args)?;
-    let mut out = io::stdout().lock();
+    let mut out = Stdout;
     let mut outcome = Outcome::default();
     for path in args.paths.iter().chain(&args.files) {
         if let Some(address) = path.to_str().filter(|path| path.starts_with(CLUSTER_SCHEME)) {
             let shown = Settings::shown_address(address);
             bail!("{shown}: {CLUSTER_HAS_NO_FILES}; `topicfs cat SOURCE TOPIC/0/log.dump` dumps its batches");
         }
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let name = Printable(path.file_name().unwrap_or_default().display()).to_string();
         let result = match Kind::of(&name) {
             None => unknown(path, &mut outcome, &mut out),
             Some(kind) if kind.is_log() => log(path, &name, kind, &options, &mut outcome, &mut out),
@@ -70,12 +72,9 @@ pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
                 outcome.has_failed = true;
                 eprintln!("topicfs: {}: {error}", path.display());
             }
-            Err(Failure::Write(error)) => {
-                return Err(anyhow::Error::new(error).context("standard output"));
-            }
+            Err(Failure::Write(error)) => return Err(error.into()),
         }
     }
-    out.flush().context("standard output")?;
     let mut err = io::stderr().lock();
     for reports in [&outcome.offset_indexes, &outcome.time_indexes, &outcome.gaps] {
         let _ = err.write_all(reports);
@@ -147,9 +146,9 @@ fn decoding(class: Option<&str>) -> anyhow::Result<Decoding> {
     })
 }
 
-/// Formats a path like Java: without repeated and trailing slashes.
+/// Formats a path like Java, without repeated and trailing slashes. Also escapes it.
 fn shown_path(path: &Path) -> String {
-    let text = path.to_string_lossy();
+    let text = Printable(path.display()).to_string();
     let mut shown = String::with_capacity(text.len());
     for part in text.chars() {
         if part != '/' || !shown.ends_with('/') {

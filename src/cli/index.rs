@@ -23,7 +23,8 @@ use crate::view::record_file::Effort;
 /// If the command can't run. The text says what would work.
 pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let fs = open(&args.source, &args.options.load(Caller::Person)?)?;
-    let partitions = partitions(&fs)?;
+    let mut failed = Vec::new();
+    let partitions = partitions(&fs, &mut failed);
     let bytes: u64 = partitions.iter().map(|partition| partition.bytes).sum();
     let bar = progress::bar(bytes);
     let crew = Crew::of_all_processors();
@@ -51,7 +52,6 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
         bar.inc(partition.bytes - partition.large.iter().map(|(_, bytes)| bytes).sum::<u64>());
         measured.map_err(|error| (partition.path.clone(), error))
     };
-    let mut failed = Vec::new();
     crew.each(&partitions, measure_rest, |measured| {
         failed.extend(measured.err());
         anyhow::Ok(())
@@ -75,12 +75,12 @@ struct Partition {
     large: Vec<(Arc<Segment>, u64)>,
 }
 
-/// Lists all partitions of the source.
-fn partitions(fs: &Fs) -> Result<Vec<Partition>, FsError> {
+/// Lists all partitions of the source. Adds those that can't be listed to `failed`.
+fn partitions(fs: &Fs, failed: &mut Vec<(String, FsError)>) -> Vec<Partition> {
     let mut all = Vec::new();
-    for (topic, partitions) in &fs.source.tree().topics {
-        for partition in partitions {
-            let path = format!("{topic}/{}", partition.label);
+    for partition in fs.source.tree().topics.values().flatten() {
+        let path = format!("{}/{}", partition.name.topic, partition.label);
+        let list = || {
             let (mut bytes, mut large) = (0, Vec::new());
             for segment in partition.segments()?.iter() {
                 let len = segment.stored_len()?;
@@ -89,11 +89,14 @@ fn partitions(fs: &Fs) -> Result<Vec<Partition>, FsError> {
                     large.push((segment.clone(), len));
                 }
             }
-            let node = fs.resolve(&path)?;
-            all.push(Partition { path, node, bytes, large });
+            Ok(Partition { node: fs.resolve(&path)?, path: path.clone(), bytes, large })
+        };
+        match list() {
+            Ok(partition) => all.push(partition),
+            Err(error) => failed.push((path, error)),
         }
     }
-    Ok(all)
+    all
 }
 
 fn measure_segment(fs: &Fs, partition: &Partition, segment: &Arc<Segment>) -> Result<(), FsError> {

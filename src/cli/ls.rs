@@ -1,14 +1,15 @@
 //! `topicfs ls`: lists directories without a mount.
 
 use std::cmp::Reverse;
-use std::io::{self, IsTerminal, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
 
 use super::args::{LsArgs, TopicFs};
 use super::mount::open;
-use super::paths::report_invalid_path;
+use super::output::Stdout;
+use super::paths::existing_paths;
 use super::report_path_error;
 use crate::config::Caller;
 use crate::fs::attributes::Attributes;
@@ -36,30 +37,24 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
         // Without this, the usage line of the help would lack `topicfs`.
         topicfs.build();
         if let Some(command) = topicfs.find_subcommand_mut("ls") {
-            command.print_help()?;
+            super::print_help(&command.render_help());
         }
         return Ok(ExitCode::SUCCESS);
     };
     let fs = open(source, &args.options.load(Caller::Person)?)?;
-    let mut out = io::stdout().lock();
+    let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
     let root = [String::new()];
     let patterns = if args.paths.is_empty() { &root[..] } else { &args.paths };
     let (mut files, mut directories) = (Vec::new(), Vec::new());
     for pattern in patterns {
-        match fs.expand(pattern) {
-            Ok(found) => {
-                let (dirs, others): (Vec<_>, Vec<_>) =
-                    found.into_iter().partition(|found| found.node.is_dir());
-                directories.extend(dirs);
-                files.extend(others);
-            }
-            Err(error) => code = report_invalid_path(&fs, pattern, &error),
+        for found in existing_paths(&fs, pattern, &mut code) {
+            if found.node.is_dir() { &mut directories } else { &mut files }.push(found);
         }
     }
     let mut rows = Vec::new();
     for file in &files {
-        match row(&fs, &file.path, &file.node, args) {
+        match row(&fs, &file.path, || Ok(file.node.clone()), args) {
             Ok(row) => rows.push(row),
             Err(error) => code = report_path_error(&file.path, &error),
         }
@@ -69,9 +64,9 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
     for (index, directory) in directories.iter().enumerate() {
         if titled {
             let gap = if index > 0 || !files.is_empty() { "\n" } else { "" };
-            writeln!(out, "{gap}{}:", directory.path)?;
+            writeln!(out, "{gap}{}:", Printable(&directory.path))?;
         }
-        match rows_of(&fs, directory, args) {
+        match rows_of(&fs, directory, args, &mut code) {
             Ok(rows) => out.write_all(text(rows, args).as_bytes())?,
             Err(error) => code = report_path_error(&directory.path, &error),
         }
@@ -79,32 +74,47 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
     Ok(code)
 }
 
-fn rows_of(fs: &Fs, directory: &ExistingPath, args: &LsArgs) -> Result<Vec<Row>, FsError> {
+/// Reports entries whose attributes are needed and can't be read, and then sets `code`.
+fn rows_of(
+    fs: &Fs,
+    directory: &ExistingPath,
+    args: &LsArgs,
+    code: &mut ExitCode,
+) -> Result<Vec<Row>, FsError> {
     let mut rows = Vec::new();
     if args.all {
         let parent = directory.path.rsplit_once('/').map_or("", |(parent, _)| parent);
-        rows.push(row(fs, ".", &directory.node, args)?);
-        rows.push(row(fs, "..", &fs.resolve(parent)?, args)?);
+        rows.push(row(fs, ".", || Ok(directory.node.clone()), args)?);
+        rows.push(row(fs, "..", || fs.resolve(parent), args)?);
     }
     for entry in fs.list_sorted(&directory.node)? {
         let name = entry.name.to_string_lossy();
         if !name.starts_with('.') || args.all || args.almost_all {
-            rows.push(row(fs, &name, &fs.child(&directory.node, &entry.name)?, args)?);
+            match row(fs, &name, || fs.child(&directory.node, &entry.name), args) {
+                Ok(row) => rows.push(row),
+                Err(error) => {
+                    *code = report_path_error(
+                        format!("{}/{name}", directory.path).trim_start_matches('/'),
+                        &error,
+                    );
+                }
+            }
         }
     }
     Ok(rows)
 }
 
-fn row(fs: &Fs, name: &str, node: &Node, args: &LsArgs) -> Result<Row, FsError> {
+fn row(
+    fs: &Fs,
+    name: &str,
+    node: impl FnOnce() -> Result<Node, FsError>,
+    args: &LsArgs,
+) -> Result<Row, FsError> {
     let is_needed = args.long || args.by_time || args.by_size;
     // A listing never downloads records.
     let effort = if fs.source.live_cluster().is_some() { Effort::Bytes(CHEAP_BYTES) } else { Effort::All };
-    let attributes = is_needed.then(|| fs.attributes(0, node, effort)).transpose()?;
-    // Like GNU ls, escape names for a terminal, which might execute escape sequences in them. Other programs
-    // get the exact names.
-    let is_shown = io::stdout().is_terminal();
-    let name = if is_shown { Printable(name).to_string() } else { name.to_owned() };
-    Ok(Row { name, attributes })
+    let attributes = is_needed.then(|| fs.attributes(0, &node()?, effort)).transpose()?;
+    Ok(Row { name: Printable(name).to_string(), attributes })
 }
 
 /// Formats rows as lines. They keep their order unless an option sorts them.

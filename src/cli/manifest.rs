@@ -1,18 +1,18 @@
 //! `topicfs manifest`: describes every file of a source.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
-
-use anyhow::Context;
 
 use super::FOUND_WRONG;
 use super::args::{ManifestArgs, ManifestFormat};
 use super::mount::default_cache_dir;
+use super::output::Stdout;
 use super::progress;
 use crate::config::Caller;
 use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::manifest::{self, Entry, Examination, Item, Links};
 use crate::log::side_by_side::Crew;
+use crate::units::printable::escape_lines;
 use crate::view::manifest::Form;
 
 /// The output for one file.
@@ -38,7 +38,7 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     }
     let bar = progress::bar(items.iter().map(|item| item.len).sum());
     let form = form_of(args.format);
-    let mut out = io::stdout();
+    let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
     let how = Examination { depth: form.depth(), limits, unpacked: &unpacked };
     let examine = |item: &Item| manifest::examine(item, how, &|bytes| bar.inc(bytes));
@@ -58,13 +58,17 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
         )
     });
     bar.finish_and_clear();
-    printed.and_then(|()| out.flush()).context("standard output")?;
+    printed?;
     Ok(code)
 }
 
 fn line(form: Form, entry: &Entry) -> Line {
     let mut bytes = Vec::new();
     form.render(entry, &mut bytes);
+    // `sha256sum -c` knows no escapes but those of line ends, so only a terminal can get others.
+    if form == Form::Sha256sum && io::stdout().is_terminal() {
+        bytes = escape_lines(&String::from_utf8_lossy(&bytes)).into_bytes();
+    }
     let complaint = entry.error.as_ref().map(|error| format!("{}: {error}", entry.path.display()));
     Line { bytes, complaint, is_sound: entry.is_sound() }
 }

@@ -1,17 +1,23 @@
 //! Prints lines for people. Names in them are escaped, so that each message stays one line.
 //!
 //! In all modules of `cli`, the macros `println!` and `eprintln!` call these functions (see `cli/mod.rs`).
-//! Errors of writing are ignored: a command that changes files must finish its work, even if the reader of
-//! its output has ended, as `head` does.
+//! They return no errors, since a command that changes files must finish its work. If its output could not be
+//! written, it fails afterwards (see `output`).
 
 use std::fmt::Arguments;
 use std::io::{self, Write};
 
-use crate::units::printable::Printable;
+use super::output::Stdout;
+use crate::units::printable::{Printable, escape_lines};
 
 /// Prints one line of a command's result to stdout.
 pub(super) fn result_line(text: Arguments<'_>) {
-    let _ = writeln!(io::stdout(), "{}", Printable(text));
+    result_bytes(format!("{}\n", Printable(text)));
+}
+
+/// Prints a part of a command's result that needs no escaping.
+pub(super) fn result_bytes(bytes: impl AsRef<[u8]>) {
+    let _ = Stdout.write_all(bytes.as_ref());
 }
 
 /// Prints an error, a warning or a summary to stderr.
@@ -33,16 +39,7 @@ pub(super) fn with_causes(error: &anyhow::Error) -> String {
 /// Prints several lines of a command's result to stdout. Names in `text` must be escaped already, since a
 /// newline always ends a line here.
 pub(super) fn result_text(text: Arguments<'_>) {
-    let text = text.to_string();
-    let lines: String = text.split_inclusive('\n').map(printable_line).collect();
-    let _ = io::stdout().write_all(lines.as_bytes());
-}
-
-fn printable_line(line: &str) -> String {
-    match line.strip_suffix('\n') {
-        Some(line) => format!("{}\n", Printable(line)),
-        None => Printable(line).to_string(),
-    }
+    result_bytes(escape_lines(&text.to_string()));
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@
 //! | [`documents`] | generates shell completions and manual pages |
 //! | [`progress`] | progress bars |
 //! | `readers` | tells the user who can read a mount |
+//! | `output` | standard output, which remembers a failed write |
 //! | `messages`, [`logging`] | print messages; send log messages of a mount to their destination |
 
 /// Prints one line of a command's result. This macro hides the standard one in all modules below, so that no
@@ -61,6 +62,7 @@ pub mod manifest;
 mod messages;
 pub mod mount;
 mod named;
+mod output;
 mod own;
 mod paths;
 pub mod progress;
@@ -100,10 +102,18 @@ pub fn main() -> ExitCode {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
         None => TopicFs::try_parse_from(words).map(|topicfs| dispatch(&topicfs)),
     };
-    match result {
-        Ok(Ok(code)) => code,
-        Ok(Err(error)) => fail(&with_causes(&error)),
-        Err(error) => usage(error),
+    let result = result.unwrap_or_else(|error| Ok(usage(error)));
+    match (result, output::failure()) {
+        (Ok(code), None) => code,
+        (Err(error), None) => fail(&with_causes(&error)),
+        (result, Some(unwritten)) => {
+            // The command may have stopped because of the output, or for a reason of its own.
+            let is_same = |error: &anyhow::Error| error.to_string() == unwritten.to_string();
+            if let Some(error) = result.err().filter(|error| !is_same(error)) {
+                fail(&with_causes(&error));
+            }
+            fail(&format!("standard output: {unwritten}"))
+        }
     }
 }
 
@@ -174,7 +184,7 @@ fn report_path_error(path: &str, error: &FsError) -> ExitCode {
 /// Prints the help or version text of clap, or its error on one line.
 fn usage(mut error: clap::Error) -> ExitCode {
     if !error.use_stderr() {
-        let _ = error.print();
+        print_help(&error.render());
         return ExitCode::SUCCESS;
     }
     let text = error.render().to_string();
@@ -184,6 +194,14 @@ fn usage(mut error: clap::Error) -> ExitCode {
     }
     suggest_command(&mut error);
     fail(&one_line_of_clap(&error.render().to_string()))
+}
+
+/// Prints a help text, with its colours if the terminal and the environment allow them.
+fn print_help(text: &clap::builder::StyledStr) {
+    match anstream::AutoStream::choice(&std::io::stdout()) {
+        anstream::ColorChoice::Never => messages::result_bytes(text.to_string()),
+        _ => messages::result_bytes(text.ansi().to_string()),
+    }
 }
 
 /// Replaces clap's guess at a mistyped command by the nearest one. For `cta`, clap would suggest `tail`.

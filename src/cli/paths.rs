@@ -5,6 +5,16 @@ use std::process::ExitCode;
 use super::{FOUND_WRONG, report_path_error};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
+use crate::fs::names::walk::ExistingPath;
+
+/// Returns the paths that `pattern` names. Reports those that can't be looked up, and then sets `code`.
+pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec<ExistingPath> {
+    let (found, failed) = fs.expand_readable(pattern);
+    for (path, error) in failed {
+        *code = report_invalid_path(fs, &path, &error);
+    }
+    found
+}
 
 /// Reports an invalid path, with a suggestion if a similar one exists. Returns the exit code to end with.
 pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitCode {

@@ -1,11 +1,10 @@
 //! `topicfs salvage`: copies undamaged data to clean data directories.
 
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use serde_json::{Value, json};
 
 use super::args::{ReportFormat, SalvageArgs};
@@ -17,7 +16,7 @@ use crate::log::salvage::plan::{self, Job, Plan};
 use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report};
 use crate::log::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::log::side_by_side::Crew;
-use crate::units::printable::Printable;
+use crate::units::printable::{Printable, escape_json};
 
 /// Runs `topicfs salvage`, and prints what was copied and what was left out.
 ///
@@ -42,14 +41,9 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let report = plan.finish(partitions, &options)?;
     let text = match args.format {
         ReportFormat::Text => text_of(&report, writing),
-        ReportFormat::Json => format!("{:#}\n", json_of(&report, writing)),
+        ReportFormat::Json => escape_json(&format!("{:#}\n", json_of(&report, writing))),
     };
-    match io::stdout().write_all(text.as_bytes()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            return Err(error).context("standard output");
-        }
-        _ => {}
-    }
+    print!("{text}");
     Ok(if report.is_whole() { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }
 

@@ -1,6 +1,6 @@
 //! `topicfs tail`: prints the last lines of files without a mount.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -8,13 +8,15 @@ use anyhow::bail;
 
 use super::args::{Lines, TailArgs};
 use super::mount::open;
-use super::paths::report_invalid_path;
+use super::output::Stdout;
+use super::paths::{existing_paths, report_invalid_path};
 use super::{missing_path, report_path_error};
 use crate::config::Caller;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
+use crate::units::printable::Printable;
 use crate::view::record_file::Effort;
 
 /// How many bytes are read at once.
@@ -31,20 +33,17 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let TailRequest { source, paths, lines } = TailRequest::of(args)?;
     let fs = open(source, &args.options.load(Caller::Person)?)?;
-    let mut out = io::stdout().lock();
+    let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
     let mut files = Vec::new();
     for pattern in paths {
-        match fs.expand(pattern) {
-            Ok(found) => files.extend(found),
-            Err(error) => code = report_invalid_path(&fs, pattern, &error),
-        }
+        files.extend(existing_paths(&fs, pattern, &mut code));
     }
     let mut followed = Vec::new();
     let titled = files.len() > 1;
     for (index, file) in files.iter().enumerate() {
         if titled {
-            writeln!(out, "{}==> {} <==", if index > 0 { "\n" } else { "" }, file.path)?;
+            writeln!(out, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
         match open_at_lines(&fs, file, lines) {
             Ok((content, start)) => match copy(&fs, &content, start, &mut out) {
@@ -55,7 +54,6 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             Err(error) => code = report_invalid_path(&fs, &file.path, &error),
         }
     }
-    out.flush()?;
     // With no readable file, `-f` would wait for ever.
     if args.follow && !followed.is_empty() {
         follow(&fs, followed, titled, &mut out)?;
@@ -140,12 +138,10 @@ fn print_new(
         return Ok(at);
     }
     if let Some(title) = title {
-        writeln!(out, "\n==> {title} <==").map_err(ReadError::Write)?;
+        writeln!(out, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
     }
     out.write_all(&piece).map_err(ReadError::Write)?;
-    let end = copy(fs, content, at + piece.len() as u64, out)?;
-    out.flush().map_err(ReadError::Write)?;
-    Ok(end)
+    copy(fs, content, at + piece.len() as u64, out)
 }
 
 /// Opens a file and finds the position at which the requested lines begin.

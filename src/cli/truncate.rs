@@ -16,6 +16,7 @@ use crate::log::append::owned::{OwnedDirectory, recovery_input_in};
 use crate::log::append::written_down;
 use crate::log::source;
 use crate::log::upkeep::truncation::{RemovedBatches, Truncation};
+use crate::units::printable::escape_lines;
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// Runs `topicfs truncate`.
@@ -112,7 +113,7 @@ fn confirm(is_terminal: bool, mut input: impl BufRead, question: &str) -> anyhow
             "nobody can be asked, since standard input is no terminal: --dry-run says what goes, --yes cuts"
         ));
     }
-    eprint!("{question}Type yes to cut it: ");
+    eprint!("{}Type yes to cut it: ", escape_lines(question));
     std::io::stderr().flush()?;
     let mut answer = String::new();
     input.read_line(&mut answer)?;

@@ -26,6 +26,7 @@ use crate::log::source::{PartitionInfo, PartitionList, SharedSource, Source};
 use crate::log::touches::Touches;
 use crate::log::watch::{Watch, Watched};
 use crate::units::PartitionId;
+use crate::units::printable::is_printable;
 
 /// How many files of the source stay open at most.
 const OPEN_FILES: usize = 256;
@@ -332,7 +333,10 @@ fn free_label(partition: &PartitionInfo, used: &mut HashSet<(String, String)>) -
         return plain;
     }
     if let Some(id) = &partition.distinction {
-        let label = format!("{plain}-{}", id.chars().take(8).collect::<String>());
+        let label = format!(
+            "{plain}-{}",
+            id.chars().filter(|letter| is_printable(*letter)).take(8).collect::<String>()
+        );
         if used.insert((topic.clone(), label.clone())) {
             return label;
         }

@@ -2,8 +2,8 @@
 //!
 //! File names and the ids that a cluster has stored can contain anything: escape sequences that recolour or
 //! clear a terminal, newlines that fake another message, and marks that reverse the order of the following
-//! letters. All messages and logs are escaped here. Output for programs is not escaped, so that names in it
-//! are exact.
+//! letters. All messages and logs are escaped here. JSON and tables use their own escapes, so that programs
+//! still get the exact names.
 
 use std::fmt::{self, Display, Write};
 
@@ -23,6 +23,25 @@ impl<T: Display> Display for Printable<T> {
     }
 }
 
+/// Escapes each line of a text. Names in it must have no newlines.
+pub(crate) fn escape_lines(text: &str) -> String {
+    text.split('\n').map(|line| Printable(line).to_string()).collect::<Vec<_>>().join("\n")
+}
+
+/// Escapes the characters that a JSON library leaves as they are, although they control a terminal.
+pub(crate) fn escape_json(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for character in json.chars() {
+        // Newlines in strings are escaped already, so this one stands between tokens.
+        if is_printable(character) || character == '\n' {
+            out.push(character);
+        } else {
+            let _ = write!(out, "\\u{:04x}", u32::from(character));
+        }
+    }
+    out
+}
+
 /// Escapes all text that is written to it.
 struct Escaping<'a, 'b>(&'a mut fmt::Formatter<'b>);
 
@@ -40,7 +59,7 @@ impl Write for Escaping<'_, '_> {
 }
 
 /// Whether a terminal displays this character in its place and does nothing else.
-fn is_printable(c: char) -> bool {
+pub(crate) fn is_printable(c: char) -> bool {
     let is_bidirectional =
         matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     let is_line_end = matches!(c, '\u{2028}' | '\u{2029}');

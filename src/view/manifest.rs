@@ -28,8 +28,9 @@ use crate::format::names::FileState;
 use crate::log::files::hashing::Sum;
 use crate::log::manifest::{Contents, DamageSummary, Depth, Distinct, Entry};
 use crate::units::Timestamp;
+use crate::units::printable::{escape_json, is_printable};
 use crate::view::info::tail_name;
-use crate::view::record_json::{Bytes, escape_controls, iso};
+use crate::view::record_json::{Bytes, iso};
 
 /// The largest number of producer ids, and of leader epochs, that a line lists.
 const MAX_NAMED: usize = 16;
@@ -203,7 +204,7 @@ fn escape(bytes: &[u8], out: &mut Vec<u8>) {
                 '\n' => out.extend_from_slice(b"\\n"),
                 '\r' => out.extend_from_slice(b"\\r"),
                 '\\' => out.extend_from_slice(b"\\\\"),
-                control if control.is_control() => {
+                control if !is_printable(control) => {
                     out.extend_from_slice(format!("\\u{{{:x}}}", u32::from(control)).as_bytes());
                 }
                 other => out.extend_from_slice(other.encode_utf8(&mut [0; 4]).as_bytes()),
@@ -286,8 +287,7 @@ fn json(entry: &Entry, out: &mut Vec<u8>) {
         }),
         error: entry.error.as_deref(),
     };
-    let mut bytes = serde_json::to_vec(&line).unwrap_or_default();
-    escape_controls(&mut bytes);
+    let mut bytes = escape_json(&serde_json::to_string(&line).unwrap_or_default()).into_bytes();
     out.append(&mut bytes);
     out.push(b'\n');
 }

@@ -268,3 +268,23 @@ impl Drop for Volume {
         let _ = Command::new("umount").arg("--lazy").arg(&self.point).output();
     }
 }
+
+/// Runs a bash script in `directory`, where `topicfs` is the binary and has a cache of its own. Returns the exit code,
+/// the output and the messages.
+pub fn bash(directory: &Path, script: &str) -> (i32, String, String) {
+    let binaries = Path::new(env!("CARGO_BIN_EXE_topicfs")).parent().expect("a directory");
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &format!("PATH=$0:$PATH; {script}")]).arg(binaries).current_dir(directory);
+    bash.env("XDG_CACHE_HOME", directory.join("cache")).env_remove("RUST_LOG").stdin(Stdio::null());
+    let output = bash.output().expect("bash can be started");
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (output.status.code().expect("no signal"), text(&output.stdout), text(&output.stderr))
+}
+
+/// Returns a new directory in which a script has run without an error.
+pub fn made_by(script: &str) -> TempDir {
+    let directory = tempfile::tempdir().expect("temporary directory");
+    let (code, _, said) = bash(directory.path(), &format!("set -e; {script}"));
+    assert_eq!(code, 0, "{script}: {said}");
+    directory
+}

@@ -11,11 +11,13 @@ use super::args::DemoArgs;
 use super::logging::{self, Level, LogDestination};
 use super::messages::with_causes;
 use super::mount::{self, open};
+use super::output::Stdout;
 use crate::config::Config;
 use crate::mount::checks::{self, MountpointOptions};
 use crate::mount::session::{MountPlan, Mounted};
 use crate::mount::signals::Signals;
 use crate::mount::sys::{self, ClosedPipe};
+use crate::units::printable::escape_lines;
 use sample::Sample;
 use tour::TourLocation;
 
@@ -72,7 +74,7 @@ fn welcome(sample: &Sample) -> String {
 
 /// Prints to stdout. It is no error if the reader has ended.
 fn say(text: &str) -> io::Result<()> {
-    match io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()) {
+    match Stdout.write_all(escape_lines(text).as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         said => said,
     }

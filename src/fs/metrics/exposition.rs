@@ -2,6 +2,8 @@
 
 use std::fmt::{Display, Write};
 
+use crate::units::printable::is_printable;
+
 /// The text written so far.
 #[derive(Debug, Default)]
 pub(super) struct Exposition {
@@ -80,6 +82,10 @@ impl Family<'_> {
             '\\' => self.text.push_str("\\\\"),
             '"' => self.text.push_str("\\\""),
             '\n' => self.text.push_str("\\n"),
+            // The format has no other escapes, so this one becomes a part of the value.
+            other if other != '\t' && !is_printable(other) => {
+                self.text.push_str(&format!("\\{}", other.escape_default()))
+            }
             c => self.text.push(c),
         }
     }

@@ -32,15 +32,30 @@ impl Fs {
     /// # Errors
     /// [`FsError::NotFound`] if nothing matches, or if the source can't be read.
     pub fn expand(&self, pattern: &str) -> Result<Vec<ExistingPath>, FsError> {
-        let mut found = vec![ExistingPath { path: String::new(), node: Node::Root }];
-        for component in components(pattern) {
+        let (found, failed) = self.expand_readable(pattern);
+        failed.into_iter().next().map_or(Ok(found), |(_, error)| Err(error))
+    }
+
+    /// Like [`Self::expand`], but goes on after an error. Also returns the errors, each with the part of the pattern
+    /// that it concerns.
+    pub(crate) fn expand_readable(&self, pattern: &str) -> (Vec<ExistingPath>, Vec<(String, FsError)>) {
+        let (mut found, mut failed) =
+            (vec![ExistingPath { path: String::new(), node: Node::Root }], Vec::new());
+        let components: Vec<_> = components(pattern).collect();
+        for (index, component) in components.iter().enumerate() {
             let mut next = Vec::new();
             for at in &found {
-                self.expand_component(at, component, &mut next)?;
+                if let Err(error) = self.expand_component(at, component, &mut next) {
+                    let path = format!("{}/{}", at.path, components[index..].join("/"));
+                    failed.push((if found.len() > 1 { path } else { pattern.to_owned() }, error));
+                }
             }
             found = next;
         }
-        if found.is_empty() { Err(FsError::NotFound) } else { Ok(found) }
+        if found.is_empty() && failed.is_empty() {
+            failed.push((pattern.to_owned(), FsError::NotFound));
+        }
+        (found, failed)
     }
 
     fn expand_component(

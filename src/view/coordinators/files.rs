@@ -14,9 +14,10 @@ use serde::Serialize;
 use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::coordinators::spread::Spread;
 use crate::units::PartitionId;
+use crate::units::printable::escape_json;
 use crate::view::coordinators::lag::{GroupLag, GroupPartition, last_commit, total_lag};
 use crate::view::coordinators::{push_gaps, push_number, push_text, push_time};
-use crate::view::record_json::escape_controls;
+use crate::view::info::pretty_json;
 
 /// A line of `groups.jsonl`.
 #[derive(Serialize)]
@@ -145,9 +146,7 @@ pub fn groups_jsonl(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
 }
 
 fn push_json_line(line: &impl Serialize, out: &mut Vec<u8>) {
-    let mut json = serde_json::to_vec(line).unwrap_or_default();
-    escape_controls(&mut json);
-    out.append(&mut json);
+    out.extend_from_slice(escape_json(&serde_json::to_string(line).unwrap_or_default()).as_bytes());
     out.push(b'\n');
 }
 
@@ -224,8 +223,5 @@ pub fn info_json(lag: &GroupLag) -> Vec<u8> {
         partition: group.partition,
         has_unknown_records: group.has_unknown,
     };
-    let mut out = serde_json::to_vec_pretty(&info).unwrap_or_default();
-    escape_controls(&mut out);
-    out.push(b'\n');
-    out
+    pretty_json(&info)
 }

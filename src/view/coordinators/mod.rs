@@ -16,13 +16,22 @@ pub mod transactions;
 
 use crate::log::coordinators::spread::Spread;
 use crate::units::PartitionId;
+use crate::units::printable::is_printable;
 use crate::view::encoding::Encoding;
 use crate::view::record_json::iso;
 use crate::view::tsv;
 
-/// Appends a text column.
+/// Appends a text column. Characters that control a terminal become `\xHH`, which PostgreSQL's COPY reads too.
 fn push_text(text: &str, out: &mut Vec<u8>) {
-    tsv::push_field(Encoding::Text, Some(text.as_bytes()), out);
+    let mut buffer = [0; 4];
+    for character in text.chars() {
+        let bytes = character.encode_utf8(&mut buffer).as_bytes();
+        if is_printable(character) || matches!(character, '\t' | '\n' | '\r') {
+            tsv::push_field(Encoding::Text, Some(bytes), out);
+        } else {
+            out.extend(bytes.iter().flat_map(|byte| format!("\\x{byte:02x}").into_bytes()));
+        }
+    }
 }
 
 /// Appends a tab and a number. An unknown one is `-`.

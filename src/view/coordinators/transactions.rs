@@ -100,5 +100,5 @@ fn push_since(started: Option<i64>, running: Option<i64>, now: i64, out: &mut Ve
 fn push_partitions(partitions: impl Iterator<Item = String>, out: &mut Vec<u8>) {
     let all = partitions.collect::<Vec<_>>().join(",");
     out.push(b'\t');
-    out.extend_from_slice(if all.is_empty() { b"-" } else { all.as_bytes() });
+    push_text(if all.is_empty() { "-" } else { &all }, out);
 }

@@ -11,6 +11,7 @@ use crate::log::batches::scan::Tail;
 use crate::log::files::ReadAt;
 use crate::log::files::memory;
 use crate::units::Position;
+use crate::units::printable::Printable;
 use crate::view::dump::entry::{self, EntryInFile, EntryProblems, ShownParts, Tools};
 use crate::view::dump::push_mark;
 
@@ -34,7 +35,7 @@ impl<F: ReadAt + Clone> LogDump<F> {
     pub fn new(file: F, len: u64, position: Position, name: &str, shown: ShownParts, limits: Limits) -> Self {
         Self {
             entries: Entries::new(file, len, position, limits),
-            name: name.to_owned(),
+            name: Printable(name).to_string(),
             shown,
             limits,
             decoder: Decoder::default(),

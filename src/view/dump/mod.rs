@@ -35,6 +35,7 @@ use std::io;
 use crate::format::batch::{Batch, Limits};
 use crate::format::index::OffsetIndex;
 use crate::log::segment::beside::SiblingFiles;
+use crate::units::printable::Printable;
 use crate::units::{Offset, Position};
 use entry::{EntryInFile, EntryProblems, Level, ShownParts, Tools};
 use index::{IndexFile, LogBeside, Mode};
@@ -78,9 +79,7 @@ pub(super) fn push_mark(text: impl std::fmt::Display, out: &mut Vec<u8>) {
 
 /// Appends the first line of each dump.
 pub fn push_dumping(path: &str, out: &mut Vec<u8>) {
-    out.extend_from_slice(b"Dumping ");
-    out.extend_from_slice(path.as_bytes());
-    out.push(b'\n');
+    out.extend_from_slice(format!("Dumping {}\n", Printable(path)).as_bytes());
 }
 
 pub(super) use crate::view::jsonl::push_integer;

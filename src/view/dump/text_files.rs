@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::format::checkpoint;
 use crate::format::partition_metadata;
 use crate::format::properties::Properties;
+use crate::units::printable::Printable;
 use crate::view::dump::kind::Kind;
 use crate::view::dump::{DumpOutput, push_dumping};
 
@@ -26,7 +27,7 @@ pub fn dump(path: &str, kind: Kind, bytes: &[u8]) -> DumpOutput {
     match lines {
         Ok(lines) => out.text.extend_from_slice(lines.as_bytes()),
         Err(error) => {
-            out.fault(format_args!("{error}; the file as it is:"));
+            out.fault(format_args!("{}; the file as it is:", Printable(error)));
             out.text.extend_from_slice(&bytes[..bytes.len().min(MOST_SHOWN)]);
             if out.text.last() != Some(&b'\n') {
                 out.text.push(b'\n');
@@ -49,15 +50,15 @@ fn leader_epochs(bytes: &[u8]) -> Result<String, String> {
 
 fn offsets(bytes: &[u8]) -> Result<String, String> {
     let offsets = checkpoint::parse_offsets(bytes).map_err(|error| error.to_string())?;
-    let lines = offsets
-        .iter()
-        .map(|(key, offset)| format!("topic: {} partition: {} offset: {offset}\n", key.topic, key.partition));
+    let lines = offsets.iter().map(|(key, offset)| {
+        format!("topic: {} partition: {} offset: {offset}\n", Printable(&key.topic), key.partition)
+    });
     Ok(lines.collect())
 }
 
 fn properties(bytes: &[u8]) -> Result<String, String> {
     let properties = Properties::parse(bytes).map_err(|error| error.to_string())?;
-    Ok(properties.iter().map(|(key, value)| format!("{key}: {value}\n")).collect())
+    Ok(properties.iter().map(|(key, value)| format!("{}: {}\n", Printable(key), Printable(value))).collect())
 }
 
 /// Returns one line with all members of the JSON object.
@@ -66,7 +67,7 @@ fn quorum_state(bytes: &[u8]) -> Result<String, String> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let fields: Vec<String> =
         members.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
-    Ok(fields.join(" ") + "\n")
+    Ok(format!("{}\n", Printable(fields.join(" "))))
 }
 
 /// The members of a JSON object, in the order of the file.

@@ -20,6 +20,7 @@ use crate::log::partition::Partition;
 use crate::log::source::Origin;
 use crate::log::source::local::tiered;
 use crate::log::transactions::{TransactionOutcomes, open_at_end};
+use crate::units::printable::escape_json;
 use crate::units::{Offset, ProducerId};
 use crate::view::configs::{ConfigRow, TopicDetails};
 use crate::view::partition_view::CHEAP_BYTES;
@@ -159,11 +160,14 @@ pub fn render(
         open.transactional_id = ids(ProducerId(open.producer_id));
     }
     if json {
-        let mut out = serde_json::to_vec_pretty(&info).unwrap_or_default();
-        out.push(b'\n');
-        return Ok(out);
+        return Ok(pretty_json(&info));
     }
     Ok(text::render(&info, topic).into_bytes())
+}
+
+/// Renders an `info.json`.
+pub(super) fn pretty_json(info: &impl Serialize) -> Vec<u8> {
+    format!("{}\n", escape_json(&serde_json::to_string_pretty(info).unwrap_or_default())).into_bytes()
 }
 
 fn collect<'a>(snapshot: &Snapshot, topic: &TopicDetails<'a>) -> Result<Info<'a>, LogError> {

@@ -17,7 +17,7 @@ pub(super) fn render(info: &Info<'_>, topic: &TopicDetails<'_>) -> String {
     rows.extend(transactions(&info.log));
     rows.push(("measured to", measured_to(info)));
     rows.extend(measured(&info.counts));
-    rows.iter().map(|(name, value)| format!("{name:<WIDTH$}{value}\n")).collect()
+    rows.iter().map(|(name, value)| format!("{name:<WIDTH$}{}\n", Printable(value))).collect()
 }
 
 type Row = (&'static str, String);
@@ -28,7 +28,7 @@ fn log(Info { log: info, counts, .. }: &Info<'_>) -> Vec<Row> {
     let mut rows = vec![
         ("topic", info.topic.clone()),
         ("partition", info.partition.to_string()),
-        ("directory", Printable(&info.directory).to_string()),
+        ("directory", info.directory.clone()),
         ("topic id", info.topic_id.clone().unwrap_or_else(unknown)),
         ("segments", info.segments.to_string()),
         ("bytes", info.bytes.map_or_else(unknown, |bytes| bytes.to_string())),
@@ -62,7 +62,7 @@ fn transactions(info: &LogInfo) -> Vec<Row> {
     let mut rows = vec![("last stable offset", number(info.last_stable_offset))];
     let Some(open) = &info.open_transactions else { return rows };
     let holder = open.first().and_then(|oldest| oldest.transactional_id.as_ref());
-    rows.extend(holder.map(|id| ("held by transaction", Printable(id).to_string())));
+    rows.extend(holder.map(|id| ("held by transaction", id.clone())));
     rows.push(("open transactions", open.len().to_string()));
     for OpenTransaction { producer_id, producer_epoch, first_offset, since, age, .. } in open {
         let age = age.as_ref().map(|age| format!(", for {age}")).unwrap_or_default();
