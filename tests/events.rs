@@ -695,7 +695,7 @@ fn a_replaced_data_directory_is_read_again() {
 }
 
 #[test]
-fn unreadable_files_appear_again_when_permissions_return() {
+fn unreadable_files_can_be_read_again_when_permissions_return() {
     if !(is_root() && has("setpriv")) {
         return;
     }
@@ -717,20 +717,19 @@ fn unreadable_files_appear_again_when_permissions_return() {
         names.retain(|name| ["t", "u"].contains(&name.as_str()));
         names
     };
-    for (path, left) in [(log.directory().to_owned(), vec!["u"]), (data.path().to_owned(), vec![])] {
-        let path = &path;
+    for path in &[log.directory().to_owned(), data.path().to_owned()] {
         mode(path, 0);
         // inotify doesn't report changed permissions. The mount notices them when it looks at the directory
         // after another change.
         File::create(data.path().join("touched")).expect("a file can be made");
         fs::remove_file(data.path().join("touched")).expect("a file can be removed");
-        wait_until("hidden", || topics() == left);
+        let error = || fs::read(mounted.path("t/0/log")).err().and_then(|error| error.raw_os_error());
+        wait_until("unreadable", || error() == Some(libc::EACCES));
         let problems = mounted::read(&mounted.path(".topicfs/problems"));
         assert!(String::from_utf8_lossy(&problems).contains("ermission denied"), "{problems:?}");
-        std::thread::sleep(std::time::Duration::from_millis(100));
-        assert_eq!(topics(), left);
+        assert_eq!(topics(), ["t", "u"]);
         mode(path, 0o700);
-        wait_until("back", || topics() == ["t", "u"]);
+        wait_until("back", || error().is_none());
         log.fill(1, "grown");
         assert_shown(&mounted, &log, 0);
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::common::batches::{self, Plan};
+use crate::common::mounted::{bash, made_by};
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
@@ -148,8 +149,9 @@ fn unreadable_partitions_are_reported_and_others_are_shown() {
     std::fs::set_permissions(dir.path().join("a-0"), PermissionsExt::from_mode(0o000)).unwrap();
     let fs = open(dir.path());
     if std::fs::read_dir(dir.path().join("a-0")).is_err() {
-        assert_eq!(shown::labels(&fs, "a"), ["1"]);
-        assert!(notes(&fs).contains("a-0\tcan't be listed"), "{}", notes(&fs));
+        assert_eq!(shown::labels(&fs, "a"), ["0", "1"]);
+        assert!(shown::try_read(&fs, "a/0/log").is_err());
+        assert!(notes(&fs).contains("unreadable\tcan't be listed"), "{}", notes(&fs));
     }
     assert_eq!(shown::read(&fs, "a/1/log"), b"a-1\n");
     std::fs::set_permissions(dir.path().join("a-0"), PermissionsExt::from_mode(0o700)).unwrap();
@@ -395,4 +397,22 @@ fn an_interrupted_swap_is_read_as_kafkas_loader_would_complete_it() {
     std::fs::rename(&swap, directory.join("00000000000000000000.log")).unwrap();
     assert_eq!(shown::read(&fs, "t/0/log"), read().into_bytes());
     assert_eq!(read().lines().count(), 12);
+}
+
+#[test]
+fn data_of_redpanda_is_refused_by_its_name() {
+    let directory = made_by(
+        "mkdir -p rp/data/{kafka/tea-1/0_17,redpanda/controller/0_0}; touch rp/data/{pid.lock,startup_log}
+        for p in rp/data/*/*/*; do head -c 4096 /dev/urandom > $p/0-1-v1.log; touch $p/0-1-v1.base_index; done",
+    );
+    let partition = "rp/data/kafka/tea-1/0_17";
+    let segment = format!("{partition}/0-1-v1.log");
+    let reading = ["rp", "rp/data", "rp/data/kafka", "rp/data/kafka/tea-1", partition, &segment]
+        .map(|source| format!("ls {source}"));
+    let others =
+        ["verify rp/data", "recover rp/data", "salvage -o out rp/data", "append --create rp/data t/0"];
+    for command in reading.iter().map(String::as_str).chain(others) {
+        let (code, _, said) = bash(directory.path(), &format!("topicfs {command}"));
+        assert!(code == 2 && said.contains("Redpanda") && said.contains("kafka://"), "{command}: {said}");
+    }
 }

@@ -41,6 +41,8 @@ pub const BOOTSTRAP_CHECKPOINT: &str = "bootstrap.checkpoint";
 pub const TIERED_STORE: &str = "kafka-tiered-storage";
 /// The directory in which a broker caches indexes of tiered segments.
 pub const REMOTE_INDEX_CACHE: &str = "remote-log-index-cache";
+/// The directory that marks the output of a `topicfs salvage` that has not finished.
+pub(crate) const UNFINISHED: &str = "UNFINISHED";
 
 /// In a partition directory: the leader epochs and their start offsets.
 pub const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";

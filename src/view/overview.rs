@@ -9,8 +9,10 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::quick_summary::QuickSummary;
+use crate::units::printable::{Printable, escape_json};
 use crate::view::configs::{ConfigRow, TopicDetails};
 use crate::view::info;
 use crate::view::partition_view::{PartitionView, Scope};
@@ -29,6 +31,9 @@ pub struct PartitionRow {
     /// The number of records, if the whole partition is measured.
     records: Option<u64>,
     last_timestamp: Option<i64>,
+    /// Why the partition can't be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unreadable: Option<String>,
 }
 
 /// The fields of a topic's `info.json`.
@@ -54,6 +59,7 @@ impl PartitionRow {
             bytes: None,
             records: None,
             last_timestamp: None,
+            unreadable: None,
         }
     }
 
@@ -61,7 +67,12 @@ impl PartitionRow {
     pub fn of(partition: &Partition, scope: Scope) -> Self {
         // Listing the segments would wait the full time limit for a broker that is down.
         let answers = !partition.is_live() || partition.known_end().is_some();
-        let summary = answers.then(|| QuickSummary::of(partition).ok()).flatten();
+        let (summary, unreadable) = match answers.then(|| QuickSummary::of(partition)) {
+            Some(Ok(summary)) => (Some(summary), None),
+            // A broker is deleting the partition or one of its segments.
+            None | Some(Err(LogError::Stale { .. })) => (None, None),
+            Some(Err(error)) => (None, Some(error.to_string())),
+        };
         let start = |summary: &QuickSummary| {
             if scope.from_first_segment { summary.first_on_disk } else { summary.log_start }
         };
@@ -71,6 +82,7 @@ impl PartitionRow {
             end_offset: summary.and_then(|summary| summary.log_end).map(|end| end.min(limit).0),
             bytes: summary.and_then(|summary| summary.bytes),
             last_timestamp: summary.and_then(|summary| summary.last_timestamp).map(|time| time.0),
+            unreadable,
             ..Self::unknown(partition)
         }
     }
@@ -84,8 +96,18 @@ impl PartitionRow {
     /// Appends a line of `topics.jsonl`. An unknown value is null.
     pub fn push_json(&self, topic: &str, out: &mut String) {
         let Self { partition, ref label, start_offset, end_offset, bytes, last_timestamp, .. } = *self;
-        let line = TopicLine { topic, partition, label, start_offset, end_offset, bytes, last_timestamp };
-        out.push_str(&serde_json::to_string(&line).unwrap_or_default());
+        let unreadable = self.unreadable.as_deref();
+        let line = TopicLine {
+            topic,
+            partition,
+            label,
+            start_offset,
+            end_offset,
+            bytes,
+            last_timestamp,
+            unreadable,
+        };
+        out.push_str(&escape_json(&serde_json::to_string(&line).unwrap_or_default()));
         out.push('\n');
     }
 
@@ -93,6 +115,7 @@ impl PartitionRow {
     pub fn push_line(&self, topic: &str, out: &mut String) {
         let Self { label, start_offset, end_offset, bytes, last_timestamp, .. } = self;
         let (start, end, bytes) = (shown(*start_offset), shown(*end_offset), shown(*bytes));
+        let topic = Printable(topic);
         let _ = writeln!(out, "{topic}\t{label}\t{start}\t{end}\t{bytes}\t{}", time(*last_timestamp));
     }
 }
@@ -107,6 +130,8 @@ struct TopicLine<'a> {
     end_offset: Option<i64>,
     bytes: Option<u64>,
     last_timestamp: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unreadable: Option<&'a str>,
 }
 
 fn shown<T: ToString>(value: Option<T>) -> String {
@@ -129,9 +154,7 @@ pub fn topic_json(
     let (bytes, records) = totals(rows);
     let configs = details.configs;
     let info = TopicInfo { topic, topic_id, cluster_topic_id, bytes, records, partitions: rows, configs };
-    let mut out = serde_json::to_vec_pretty(&info).unwrap_or_default();
-    out.push(b'\n');
-    out
+    info::pretty_json(&info)
 }
 
 /// Renders a topic's `info`.
@@ -155,13 +178,16 @@ pub fn topic_text(
         ("bytes", number(bytes)),
         ("records", number(records)),
     ] {
-        let _ = writeln!(out, "{name:<12}{value}");
+        let _ = writeln!(out, "{name:<12}{}", Printable(value));
     }
     if let Some(id) = other_id {
         let _ = writeln!(out, "{:<12}{id} in the cluster", "");
     }
     for line in details.lines() {
-        let _ = writeln!(out, "{:<12}{line}", "config");
+        let _ = writeln!(out, "{:<12}{}", "config", Printable(line));
+    }
+    for (label, cause) in rows.iter().filter_map(|row| Some((&row.label, row.unreadable.as_ref()?))) {
+        let _ = writeln!(out, "{:<12}partition {label}: {}", "unreadable", Printable(cause));
     }
     let _ = writeln!(
         out,
@@ -181,9 +207,7 @@ fn topic_id(partitions: &[&Partition]) -> Option<String> {
     partitions.iter().find_map(|partition| info::topic_id(&partition.origin))
 }
 
-/// Returns the number of bytes as far as it is known, and the number of records if it is known for all partitions.
+/// Returns the numbers of bytes and of records. A sum with an unknown part is unknown.
 fn totals(rows: &[PartitionRow]) -> (Option<u64>, Option<u64>) {
-    let is_known = rows.is_empty() || rows.iter().any(|row| row.bytes.is_some());
-    let bytes = rows.iter().filter_map(|row| row.bytes).sum();
-    (is_known.then_some(bytes), rows.iter().map(|row| row.records).sum())
+    (rows.iter().map(|row| row.bytes).sum(), rows.iter().map(|row| row.records).sum())
 }

@@ -64,6 +64,12 @@ impl Fs {
             });
             let (topics, wanted): (Vec<_>, Vec<_>) = all.unzip();
             let (mut out, rows) = (String::new(), rows(tree, &wanted, timeout));
+            // `topics.tsv` has no column for the cause. A `stat`, which waits less, is not worth a message.
+            for cause in
+                rows.iter().flatten().filter_map(|row| row.unreadable.as_ref()).filter(|_| timeout == TIMEOUT)
+            {
+                tracing::warn!("a partition is unreadable: {cause}");
+            }
             let push = match node {
                 Node::Topics(OverviewForm::Json) => PartitionRow::push_json,
                 _ => PartitionRow::push_line,

@@ -15,6 +15,7 @@ use crate::fs::names::node::{
 use crate::fs::open_files::handles::{Content, Entry};
 use crate::fs::options::Listing;
 use crate::fs::request::Request;
+use crate::log::LogError;
 use crate::log::files;
 use crate::log::partition::Partition;
 use crate::units::Offset;
@@ -132,7 +133,11 @@ impl Request<'_> {
         names.push(("info".into(), of(Item::Info { json: false })));
         names.push(("info.json".into(), of(Item::Info { json: true })));
         names.push(("problems".into(), of(Item::Problems)));
-        let is_local = self.partition(key)?.segments()?.last().is_none_or(|active| active.is_local());
+        let is_local = match self.partition(key)?.segments() {
+            // The names of an unreadable partition exist too.
+            Err(LogError::Io { .. }) => false,
+            segments => segments?.last().is_none_or(|active| active.is_local()),
+        };
         let of_topic = self.of_topic(&key.topic);
         for (stem, kind) in [("log", RecordsKind::Log), ("tail", RecordsKind::Tail)] {
             for format in &of_topic.formats_listed {
@@ -231,8 +236,9 @@ impl Request<'_> {
         let view = self.view(key)?;
         let directory = view.partition.origin.directory_of_files().ok_or(FsError::NotFound)?;
         let entries = files::read_dir(directory)
+            .and_then(Iterator::collect::<std::io::Result<Vec<_>>>)
             .map_err(|source| FsError::Source { path: directory.display().to_string(), source })?;
-        let names = entries.flatten().map(|entry| entry.file_name());
+        let names = entries.iter().map(files::Entry::file_name);
         let mut names: Vec<_> = names.filter(|name| belongs(&view.partition.origin, name)).collect();
         names.sort_unstable();
         Ok(names)

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::Metadata;
+use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -228,7 +229,10 @@ impl Request<'_> {
         if !belongs(&view.partition.origin, name) {
             return Err(FsError::NotFound);
         }
-        let meta = std::fs::symlink_metadata(&path).map_err(|_| FsError::NotFound)?;
+        let meta = std::fs::symlink_metadata(&path).map_err(|source| match source.kind() {
+            ErrorKind::NotFound | ErrorKind::InvalidFilename | ErrorKind::InvalidInput => FsError::NotFound,
+            _ => FsError::Source { path: path.display().to_string(), source },
+        })?;
         if meta.is_file() { Ok((path, meta)) } else { Err(FsError::NotFound) }
     }
 }

@@ -62,7 +62,7 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
 
 /// The name of a directory that stays in a new data directory until all files are written. No broker starts with it, since it is no
 /// partition.
-pub const UNFINISHED: &str = "UNFINISHED";
+pub const UNFINISHED: &str = crate::format::names::UNFINISHED;
 
 /// Whether `path` has a file that only data directories have, or is a partition's directory with a log in it.
 fn is_data_directory(path: &Path) -> bool {

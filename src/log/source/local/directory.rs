@@ -3,6 +3,8 @@
 //! Each directory is listed by itself, so that one that doesn't answer hides no change of the others. A local directory is checked by each
 //! request. One that may stop answering is checked by its own thread, at most once a second. So is a local directory with a
 //! partition on a remote file system.
+//!
+//! A partition that can't be read is listed too. Otherwise `cat TOPIC/*/log` would leave it out without an error.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -104,8 +106,10 @@ impl Directory {
     /// Lists the directory, unless it is unchanged.
     fn list(&self) {
         let _one_at_a_time = self.listing.lock();
-        if !self.found().is_some_and(|found| found.is_current()) {
-            let found = Arc::new(DirectoryListing::of(&self.root, self.follow_symlinks));
+        let last = self.found();
+        if !last.as_ref().is_some_and(|last| last.is_current()) {
+            let last = last.map(|last| last.list.clone()).unwrap_or_default();
+            let found = Arc::new(DirectoryListing::of(&self.root, self.follow_symlinks, &last));
             *self.found.write() = Some(found);
         }
         *self.looked.lock() = Some(Instant::now());
@@ -113,14 +117,22 @@ impl Directory {
 }
 
 impl DirectoryListing {
-    fn of(root: &Root, follow_symlinks: bool) -> Self {
+    /// If a data directory can't be listed, it keeps the partitions of the `last` listing.
+    fn of(root: &Root, follow_symlinks: bool, last: &PartitionList) -> Self {
         let path = root.path();
         let (mut found, mut list, mut devices) = (Self::default(), PartitionList::default(), Vec::new());
         match root {
             Root::DataDirectory(..) => {
                 found.states.push((path.to_owned(), state_of(path)));
-                for PartitionOnDevice { partition, device } in partitions_in(path, follow_symlinks, &mut list)
-                {
+                let partitions = partitions_in(path, follow_symlinks, &mut list).unwrap_or_else(|error| {
+                    note_unlisted(path, &error, &mut list);
+                    let kept = last.partitions.iter().filter(|_| error.kind() != io::ErrorKind::NotFound);
+                    let device =
+                        |partition: &PartitionInfo| last.remote.get(partition.origin.path()).copied();
+                    kept.map(|one| PartitionOnDevice { device: device(one), partition: one.clone() })
+                        .collect()
+                });
+                for PartitionOnDevice { partition, device } in partitions {
                     list.partitions.push(partition);
                     devices.push(device);
                 }
@@ -190,16 +202,17 @@ struct PartitionOnDevice {
 }
 
 impl PartitionOnDevice {
-    fn of_broker(dir: PartitionDir, path: &Path, directory: FileId) -> Self {
+    fn of_broker(dir: PartitionDir, path: &Path, directory: Option<FileId>) -> Self {
         let label = label_of(&dir);
         // The checkpoints apply to the partition itself, not to its leftovers.
         let (distinction, has_bounds) = match dir.kind {
             Kind::Current => (None, true),
             Kind::Delete { id } | Kind::Future { id } | Kind::Stray { id } => (Some(id), false),
         };
-        let (name, origin, id) = (dir.partition, Origin::Directory(path.to_owned()), Some(directory.into()));
+        let (name, origin, id) =
+            (dir.partition, Origin::Directory(path.to_owned()), directory.map(Into::into));
         let partition = PartitionInfo { name, label, distinction, origin, id, has_bounds };
-        Self { partition, device: Some(directory.dev) }
+        Self { partition, device: directory.map(|directory| directory.dev) }
     }
 
     fn of_store(found: TieredPartition) -> Self {
@@ -218,50 +231,51 @@ impl PartitionOnDevice {
 }
 
 /// Returns the partitions in the data directory at `path`. Adds problems with its entries to `list`.
-fn partitions_in(path: &Path, follow_symlinks: bool, list: &mut PartitionList) -> Vec<PartitionOnDevice> {
+fn partitions_in(
+    path: &Path,
+    follow_symlinks: bool,
+    list: &mut PartitionList,
+) -> io::Result<Vec<PartitionOnDevice>> {
+    let entries = files::read_dir(path)?;
     let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     if let Some(partitions) = tiered::partitions(&real) {
-        return partitions.into_iter().map(PartitionOnDevice::of_store).collect();
+        return Ok(partitions.into_iter().map(PartitionOnDevice::of_store).collect());
     }
-    let entries = match files::read_dir(path) {
-        Ok(entries) => entries,
-        Err(error) => {
-            let cause = format!("can't be listed: {error}");
-            list.problems.push(Problem::of_file(path, ProblemKind::Unreadable, cause));
-            list.unlisted.push((path.to_owned(), error.kind()));
-            return Vec::new();
-        }
-    };
-    let mut names: Vec<OsString> = entries.flatten().map(|entry| entry.file_name()).collect();
+    let mut names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<OsString>>>()?;
     names.sort_unstable();
     let mut found = Vec::with_capacity(names.len());
     for (name, classified) in names.iter().zip(classify_all(path, &names, follow_symlinks)) {
         match classified {
-            Ok(partitions) => found.extend(partitions),
-            Err(SkipReason { kind, cause, unlisted }) => {
-                let path = path.join(name);
-                list.problems.push(Problem::of_file(&path, kind, cause));
-                list.unlisted.extend(unlisted.map(|kind| (path, kind)));
+            DirectoryEntry::Partitions(partitions) => found.extend(partitions),
+            DirectoryEntry::Unreadable(partitions, error) => {
+                note_unlisted(&path.join(name), &error, list);
+                found.extend(partitions);
+            }
+            DirectoryEntry::Foreign(cause) => {
+                list.problems.push(Problem::of_file(&path.join(name), ProblemKind::Foreign, cause));
             }
         }
     }
-    found
+    Ok(found)
 }
 
-/// The reason why an entry of a data directory is no readable partition.
-struct SkipReason {
-    kind: ProblemKind,
-    cause: String,
-    /// Set if the directory could not be listed.
-    unlisted: Option<io::ErrorKind>,
+fn note_unlisted(path: &Path, error: &io::Error, list: &mut PartitionList) {
+    list.problems.push(Problem::of_file(path, ProblemKind::Unreadable, format!("can't be listed: {error}")));
+    list.unlisted.push((path.to_owned(), error.kind()));
+}
+
+/// An entry of a data directory.
+enum DirectoryEntry {
+    /// One partition, those of a topic in a tiered store, or none for a file.
+    Partitions(Vec<PartitionOnDevice>),
+    /// A directory that can't be listed, with the partitions that its name stands for.
+    Unreadable(Vec<PartitionOnDevice>, io::Error),
+    /// Something that is ignored, with the reason.
+    Foreign(&'static str),
 }
 
 /// Calls [`classify`] for each name. Uses several threads for many names, which halves the time on a cold disk.
-fn classify_all(
-    path: &Path,
-    names: &[OsString],
-    follow_symlinks: bool,
-) -> Vec<Result<Vec<PartitionOnDevice>, SkipReason>> {
+fn classify_all(path: &Path, names: &[OsString], follow_symlinks: bool) -> Vec<DirectoryEntry> {
     let classify = |names: &[OsString]| -> Vec<_> {
         names.iter().map(|name| classify(&path.join(name), follow_symlinks)).collect()
     };
@@ -280,51 +294,45 @@ fn classify_all(
     })
 }
 
-/// Returns the partition that `path` is, or the partitions of a tiered store in it. Returns nothing for files.
-fn classify(path: &Path, follow_symlinks: bool) -> Result<Vec<PartitionOnDevice>, SkipReason> {
-    let unreadable = |error: &io::Error| SkipReason {
-        kind: ProblemKind::Unreadable,
-        cause: format!("can't be listed: {error}"),
-        unlisted: Some(error.kind()),
+fn classify(path: &Path, follow_symlinks: bool) -> DirectoryEntry {
+    use DirectoryEntry::{Foreign, Partitions, Unreadable};
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let partitions = |id| match PartitionDir::parse(name) {
+        Some(dir) => Some(vec![PartitionOnDevice::of_broker(dir, path, id)]),
+        None => Some(tiered::partitions(path)?.into_iter().map(PartitionOnDevice::of_store).collect()),
     };
-    let foreign =
-        |text: &str| Err(SkipReason { kind: ProblemKind::Foreign, cause: text.to_owned(), unlisted: None });
     let meta = match std::fs::symlink_metadata(path) {
+        Ok(meta) => meta,
         // A broker has deleted it since its name was listed.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        result => result.map_err(|error| unreadable(&error))?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Partitions(Vec::new()),
+        Err(error) => return Unreadable(partitions(None).unwrap_or_default(), error),
     };
     let is_link = meta.is_symlink();
-    let meta = if is_link { std::fs::metadata(path).unwrap_or(meta) } else { meta };
-    if !meta.is_dir() {
-        return if meta.is_file() {
-            Ok(Vec::new())
-        } else {
-            foreign("neither a directory nor a file: ignored")
-        };
-    }
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    if name == names::REMOTE_INDEX_CACHE {
-        return Ok(Vec::new());
-    }
-    let candidates = match PartitionDir::parse(name) {
-        Some(dir) => Some(vec![PartitionOnDevice::of_broker(dir, path, FileId::of(&meta))]),
-        None => tiered::partitions(path)
-            .map(|found| found.into_iter().map(PartitionOnDevice::of_store).collect::<Vec<_>>()),
+    let meta = match is_link.then(|| std::fs::metadata(path)) {
+        Some(Ok(target)) => target,
+        // The disk that the link leads to may be gone.
+        Some(Err(error)) if follow_symlinks && PartitionDir::parse(name).is_some() => {
+            return Unreadable(partitions(None).unwrap_or_default(), error);
+        }
+        _ => meta,
     };
-    let Some(candidates) = candidates else {
-        return foreign("not a partition directory (TOPIC-N): ignored; a broker would refuse to start");
+    if meta.is_file() || meta.is_dir() && [names::REMOTE_INDEX_CACHE, names::UNFINISHED].contains(&name) {
+        return Partitions(Vec::new());
+    }
+    if !meta.is_dir() {
+        return Foreign("neither a directory nor a file: ignored");
+    }
+    let Some(partitions) = partitions(Some(FileId::of(&meta))) else {
+        return Foreign("not a partition directory (TOPIC-N): ignored; a broker would refuse to start");
     };
     if is_link && !follow_symlinks {
-        return foreign("a symbolic link: ignored without follow_symlinks");
+        return Foreign("a symbolic link: ignored without follow_symlinks");
     }
-    if !is_surely_listable(&meta)
-        && let Err(error) = files::read_dir(path)
-    {
-        let is_gone = error.kind() == io::ErrorKind::NotFound;
-        return if is_gone { Ok(Vec::new()) } else { Err(unreadable(&error)) };
+    match (!is_surely_listable(&meta)).then(|| files::read_dir(path)) {
+        Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Partitions(Vec::new()),
+        Some(Err(error)) => Unreadable(partitions, error),
+        _ => Partitions(partitions),
     }
-    Ok(candidates)
 }
 
 /// Whether this user owns the directory and may list it. Then there is no need to try listing it.

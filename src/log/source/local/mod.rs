@@ -8,11 +8,13 @@
 //! | [`checkpoints`] | offsets of partitions that a broker has saved |
 //! | [`tiered`] | the directories of a tiered store (KIP-405) |
 //! | `archived` | segments under names that no broker gives its own |
+//! | `redpanda` | recognises Redpanda's files, which are refused |
 //! | `swaps` | resolves the files that an interrupted compaction left, as Kafka's loader does |
 
 pub(in crate::log) mod archived;
 pub mod checkpoints;
 mod directory;
+mod redpanda;
 pub(in crate::log) mod roots;
 pub(in crate::log) mod segments;
 mod swaps;

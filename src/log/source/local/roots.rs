@@ -24,7 +24,7 @@ use crate::log::source::cluster::CLUSTER_SCHEME;
 use crate::log::source::local::archived::ArchivedName;
 use crate::log::source::local::checkpoints::CheckpointFile;
 use crate::log::source::local::segments::base_of_name;
-use crate::log::source::local::tiered;
+use crate::log::source::local::{redpanda, tiered};
 use crate::log::source::{Bound, Origin, PartitionInfo};
 use crate::units::TopicPartition;
 
@@ -80,7 +80,7 @@ impl Root {
         if listing.partitions == 0 && listing.segments == 0 && store.is_dir() {
             return Self::open(store, several, options);
         }
-        if listing.segments > 0 && listing.partitions == 0 {
+        if listing.partitions == 0 && (listing.segments > 0 || listing.is_bare_partition(&path)) {
             if several {
                 return Err(not_a_source(
                     &path,
@@ -187,7 +187,7 @@ impl Listing {
             } else if listing.partitions > 0 && PartitionDir::parse(&name).is_some() {
                 // One proven partition is enough. A broker has thousands, and opening them all takes long on a cold disk.
                 listing.partitions += 1;
-            } else if PartitionDir::parse(&name).is_some() && holds_log(&file)
+            } else if PartitionDir::parse(&name).is_some() && (holds_log(&file) || is_closed(&file))
                 || tiered::partitions(&file).is_some_and(|found| !found.is_empty())
             {
                 listing.partitions += 1;
@@ -214,6 +214,14 @@ impl Listing {
         *segments + *partitions + *logs + *broker_files + *cached_indexes + *others == 0
     }
 
+    /// Whether a directory without segments is a partition that has lost them. Data directories may have such names too.
+    fn is_bare_partition(&self, path: &Path) -> bool {
+        let real = real(path);
+        let has_name = real.file_name().and_then(|name| PartitionDir::parse(name.to_str()?)).is_some();
+        let is_beside_checkpoints = || real.with_file_name(names::RECOVERY_POINTS).is_file();
+        has_name && self.broker_files == 0 && (holds_log(path) || is_beside_checkpoints())
+    }
+
     fn check_data_directory(&self, path: &Path) -> Result<(), LogError> {
         if self.partitions > 0 || self.broker_files > 0 {
             return Ok(());
@@ -221,7 +229,9 @@ impl Listing {
         if let Some(better) = better_source(path) {
             return Err(not_a_source(path, &better));
         }
-        let reason = if self.cached_indexes > 0 {
+        let reason = if redpanda::has_segments(path) {
+            redpanda::REFUSAL
+        } else if self.cached_indexes > 0 {
             "holds a broker's copies of the indexes of tiered segments: name the store that has the segments"
         } else if self.logs > 0 {
             "holds .log files, but none with a segment's name (20 digits) and no TOPIC-N directories: \
@@ -289,6 +299,8 @@ fn single(origin: Origin, directory: &Path) -> Root {
 }
 
 fn open_segment(path: PathBuf, options: SourceOptions) -> Result<Root, LogError> {
+    // Files of the source are opened without following links, but SOURCE itself may be one.
+    let path = if path.is_symlink() { real(&path) } else { path };
     let openable = |error| not_openable(&path, &error);
     let head = files::head_of(&path, HEAD_LEN).map_err(openable)?;
     let head = match heads::packing_of(&head) {
@@ -297,6 +309,9 @@ fn open_segment(path: PathBuf, options: SourceOptions) -> Result<Root, LogError>
     };
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let holds_records = || heads::looks_like_batch(&head, options.limits) && holds_batch(&path, options);
+    if redpanda::is_segment_file(&name) && !holds_records() {
+        return Err(not_a_source(&path, redpanda::REFUSAL));
+    }
     if !is_called_log(&name) && !holds_records() {
         return Err(not_a_source(&path, &not_a_segment(&path)));
     }
@@ -349,6 +364,11 @@ fn holds_log(directory: &Path) -> bool {
     };
     let mut entries = files::read_dir(directory).into_iter().flatten().flatten();
     entries.any(|entry| entry.file_name().to_str().is_some_and(is_kafkas))
+}
+
+/// Whether this user may not list a directory. With the name of a partition, it counts as one.
+fn is_closed(directory: &Path) -> bool {
+    files::read_dir(directory).is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied)
 }
 
 /// Whether brokers keep a file of this name beside their partitions.
