@@ -87,5 +87,6 @@ mod truncate_crash;
 mod upkeep_crash;
 mod upkeep_mount;
 mod verify;
+mod verify_sources;
 mod whole_copies;
 mod xattrs;

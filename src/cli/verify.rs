@@ -1,21 +1,22 @@
 //! `topicfs verify`: checks all files of a source.
 
 use std::io::{self, Write};
-use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::Context;
 use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::FOUND_WRONG;
 use super::args::{ReportFormat, VerifyArgs};
+use super::output::Stdout;
 use super::progress;
 use crate::config::Caller;
 use crate::log::catalog::Catalog;
 use crate::log::problem::{Problem, Severity};
 use crate::log::side_by_side::Crew;
+use crate::log::verify::sources::Sources;
 use crate::log::verify::{self, Counts, Plan, Report};
+use crate::units::printable::escape_json;
 
 /// A problem in JSON format. `docs/verify.md` documents the keys and their order.
 #[derive(Serialize)]
@@ -48,25 +49,16 @@ struct Summary {
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let config = args.options.load(Caller::Person)?;
     let options = config.options.of_source();
-    // Open all sources before checking the first, so that a wrong name is reported at once.
-    let mut sources = Vec::new();
-    for spec in &args.sources {
-        sources.push(if verify::is_single_file(Path::new(spec)) {
-            None
-        } else {
-            Some(Catalog::open(spec, options)?)
-        });
-    }
+    let sources = Sources::open(&args.sources, options)?;
     let mut total = Counts::default();
-    let mut out = io::BufWriter::new(io::stdout());
-    for (spec, source) in args.sources.iter().zip(&sources) {
-        let result = match source {
-            Some(source) => check(args, source, &mut out, &mut total),
-            None => print(args, &mut out, &verify::single_file(Path::new(spec), options), &mut total),
-        };
-        result.context("standard output")?;
+    let mut out = io::BufWriter::new(Stdout);
+    for file in &sources.files {
+        print(args, &mut out, &verify::single_file(file, options), &mut total)?;
     }
-    out.flush().context("standard output")?;
+    for source in &sources.catalogs {
+        check(args, source, &mut out, &mut total)?;
+    }
+    out.flush()?;
     if !args.quiet {
         eprintln!("{}", summary(args.format, &total));
     }
@@ -116,8 +108,7 @@ fn print(args: &VerifyArgs, out: &mut impl Write, report: &Report, total: &mut C
                     severity: kind.severity().name(),
                     cause,
                 };
-                serde_json::to_writer(&mut *out, &line)?;
-                out.write_all(b"\n")?;
+                writeln!(out, "{}", escape_json(&serde_json::to_string(&line)?))?;
             }
         }
     }

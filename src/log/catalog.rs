@@ -19,6 +19,7 @@ use crate::log::listed::Listings;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::segment::SegmentUid;
+use crate::log::segment::beside::real;
 use crate::log::source::cluster::{ClusterSource, settings_of};
 use crate::log::source::local::LocalSource;
 use crate::log::source::local::roots::{Root, expand, not_a_source, split_spec};
@@ -36,6 +37,8 @@ const OPEN_FILES: usize = 256;
 pub struct Catalog {
     /// SOURCE, as the user wrote it.
     pub spec: String,
+    /// The directories and files that the user named.
+    pub(in crate::log) parts: Vec<String>,
     sources: Vec<Arc<SharedSource>>,
     /// The sources that are on this machine.
     local: Vec<Arc<LocalSource>>,
@@ -115,6 +118,17 @@ fn retire_gone(old: Option<&Tree>, new: &Tree) {
     }
 }
 
+/// Returns the directories and files that the parts of a SOURCE stand for.
+fn paths_of(parts: &[String]) -> Result<Vec<PathBuf>, LogError> {
+    let mut paths = Vec::new();
+    parts.iter().try_for_each(|part| expand(part, &mut paths))?;
+    if paths.is_empty() {
+        let reason = "SOURCE is empty: name a data directory, as in log.dirs";
+        return Err(not_a_source(Path::new(&parts.join(",")), reason));
+    }
+    Ok(paths)
+}
+
 impl Catalog {
     /// Opens a SOURCE: a live cluster, or directories and files of this machine, separated by commas.
     ///
@@ -126,26 +140,31 @@ impl Catalog {
             let name = source.path().clone();
             return Ok(Self::of(spec, vec![(source, name)], options.limits));
         }
-        let pool = Arc::new(FilePool::new(NonZeroUsize::new(OPEN_FILES).unwrap_or(NonZeroUsize::MIN)));
-        let mut paths = Vec::new();
-        for part in split_spec(spec) {
-            expand(&part, &mut paths)?;
-        }
-        if paths.is_empty() {
-            return Err(not_a_source(
-                Path::new(spec),
-                "SOURCE is empty: name a data directory, as in log.dirs",
-            ));
-        }
+        let parts = split_spec(spec);
+        let paths = paths_of(&parts)?;
         let several = paths.len() > 1;
-        let mut local = Vec::with_capacity(paths.len());
-        for path in paths {
-            let root = Root::open(path, several, options)?;
-            let source = LocalSource::new(root, options.follow_symlinks, pool.clone(), options.limits);
-            local.push(Arc::new(source));
-        }
+        let roots = paths.into_iter().map(|path| Root::open(path, several, options));
+        Ok(Self::of_roots(spec, parts, roots.collect::<Result<_, _>>()?, options))
+    }
+
+    /// Opens directories and files of any kind as one source. One that is named twice counts once.
+    pub(in crate::log) fn open_together(
+        parts: Vec<String>,
+        options: SourceOptions,
+    ) -> Result<Self, LogError> {
+        let (mut paths, mut seen) = (paths_of(&parts)?, HashSet::new());
+        paths.retain(|path| seen.insert(real(path)));
+        let roots = paths.into_iter().map(|path| Root::open(path, false, options));
+        Ok(Self::of_roots(&parts.join(","), parts, roots.collect::<Result<_, _>>()?, options))
+    }
+
+    fn of_roots(spec: &str, parts: Vec<String>, roots: Vec<Root>, options: SourceOptions) -> Self {
+        let pool = Arc::new(FilePool::new(NonZeroUsize::new(OPEN_FILES).unwrap_or(NonZeroUsize::MIN)));
+        let source =
+            |root| Arc::new(LocalSource::new(root, options.follow_symlinks, pool.clone(), options.limits));
+        let local: Vec<_> = roots.into_iter().map(source).collect();
         let sources = local.iter().map(|one| (one.clone() as Arc<dyn Source>, one.path().clone())).collect();
-        Ok(Self { local, pool, ..Self::of(spec, sources, options.limits) })
+        Self { parts, local, pool, ..Self::of(spec, sources, options.limits) }
     }
 
     /// A catalog of any sources, each with a name for people.
@@ -155,6 +174,7 @@ impl Catalog {
             |(source, name)| Arc::new(SharedSource { source, name, listings: listings.clone(), limits });
         Self {
             spec: spec.to_owned(),
+            parts: Vec::new(),
             sources: sources.into_iter().map(share).collect(),
             local: Vec::new(),
             pool: Arc::new(FilePool::new(NonZeroUsize::MIN)),
@@ -183,7 +203,6 @@ impl Catalog {
 
     /// The directories and files that SOURCE named, as absolute paths without links.
     pub fn directories(&self) -> Vec<PathBuf> {
-        let real = |path: &Path| std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         self.local.iter().map(|source| real(source.path())).collect()
     }
 

@@ -67,7 +67,7 @@ kinds! {
     TornTail = "torn-tail", Problem, "A log ends within a batch.";
     Zeros = "zeros", Problem, "Zeros at the end of a log that is not written to any more.";
     BadRecords = "bad-records", Problem, "A batch with a right checksum whose records can't all be read.";
-    LostEnd = "lost-end", Problem, "A log ends before batches that its index knows.";
+    LostEnd = "lost-end", Problem, "A log ends before batches that its index knows, or has lost all of its records.";
     Hole = "hole", Problem, "Offsets are missing, and nothing shows that compaction removed them.";
     Name = "name", Problem, "A file name that a broker misreads, or at which it fails.";
     Index = "index", Problem, "Entries of an offset index that mislead look-ups.";
@@ -92,6 +92,8 @@ kinds! {
     Overflow = "overflow", Note, "Offsets more than 2^31-1 above the segment's base offset. A broker splits such a segment.";
     Cluster = "cluster", Note, "Data directories of different clusters.";
     Foreign = "foreign", Note, "A file or directory that doesn't belong in a data directory. It is not read.";
+    Unfinished = "unfinished", Problem, "The output of a salvage that has not finished.";
+    NotText = "not-text", Note, "A record that makes a `.csv` or `.tsv` file unreadable for databases.";
 }
 
 impl Kind {

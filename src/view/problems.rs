@@ -26,6 +26,7 @@ pub fn known(view: &PartitionView) -> Vec<Problem> {
     let mut known = view.problems.met();
     if let Some(directory) = view.partition.origin.directory() {
         known.extend(verify::cheap_checks(directory));
+        known.extend(verify::lost_segments(&view.partition));
     }
     known.extend(view.partition.notes());
     known.sort_by(|a, b| (&a.file, a.position).cmp(&(&b.file, b.position)));

@@ -39,18 +39,20 @@ pub struct BrokerFiles {
 impl BrokerFiles {
     /// Reads the broker's files that the source `spec` names.
     pub fn of(spec: &str) -> Self {
+        if spec.starts_with(CLUSTER_SCHEME) { Self::default() } else { Self::of_parts(&split_spec(spec)) }
+    }
+
+    /// Like [`Self::of`], for the directories and files of a source.
+    pub(super) fn of_parts(parts: &[String]) -> Self {
         let mut broker_files = Self::default();
-        if spec.starts_with(CLUSTER_SCHEME) {
-            return broker_files;
-        }
-        for part in split_spec(spec) {
-            match properties_of(&part) {
+        for part in parts {
+            match properties_of(part) {
                 Some(Ok(properties)) => {
                     broker_files.add_broker(&properties);
                     broker_files.server_files.push(part.into());
                 }
                 Some(Err(error)) => broker_files.problems.push(Problem::of_file(
-                    Path::new(&part),
+                    Path::new(part),
                     Kind::Metadata,
                     error.to_string(),
                 )),

@@ -107,6 +107,13 @@ impl Cluster {
         Self { spec: spec.to_owned(), options, state: Mutex::default(), live: None }
     }
 
+    /// Like [`Self::new`], for the directories and files of a source.
+    pub(in crate::log) fn of_parts(parts: &[String], options: SourceOptions) -> Self {
+        let state =
+            CachedConfigs { broker_files: Some(BrokerFiles::of_parts(parts)), ..CachedConfigs::default() };
+        Self { state: Mutex::new(state), ..Self::new(&parts.join(","), options) }
+    }
+
     /// The cluster of an open source.
     pub fn of(source: &Catalog, options: SourceOptions) -> Self {
         let live = source.live_cluster().map(|(cluster, _)| LiveConfigs::new(cluster.clone()));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8};
+use crate::log::append::lock::DirectoryLock;
 use crate::log::files;
 use crate::log::problem::{Kind, Problem};
 use crate::log::verify::small;
@@ -20,6 +21,7 @@ pub(super) struct DataDirectory {
     /// Whether a KRaft broker from 3.7 on wrote it. Then each partition must have its topic's id.
     has_directory_id: bool,
     checkpoints: Vec<OffsetCheckpoint>,
+    path: PathBuf,
 }
 
 /// An offset checkpoint that could be read.
@@ -47,7 +49,7 @@ impl DataDirectory {
     pub(super) fn read(path: &Path) -> (Self, Vec<Problem>) {
         let mut problems = Vec::new();
         let is_clean = path.join(names::CLEAN_SHUTDOWN).exists();
-        let mut directory = Self { is_clean, ..Self::default() };
+        let mut directory = Self { is_clean, path: path.to_owned(), ..Self::default() };
         let meta = path.join(names::META_PROPERTIES);
         match small::read(&meta) {
             Ok(Some(bytes)) => match small::meta_properties(&meta, &bytes) {
@@ -69,7 +71,29 @@ impl DataDirectory {
             }
         }
         problems.extend(half_written(path));
+        problems.extend(unfinished(path));
         (directory, problems)
+    }
+
+    fn checkpoint(&self, name: &str) -> Option<&OffsetCheckpoint> {
+        self.checkpoints.iter().find(|checkpoint| checkpoint.name == name)
+    }
+
+    /// The log start offset of a partition, by its checkpoint.
+    pub(super) fn log_start(&self, partition: &TopicPartition) -> Offset {
+        let stored = self.checkpoint(names::LOG_STARTS).and_then(|starts| starts.offsets.get(partition));
+        stored.copied().unwrap_or(Offset(0))
+    }
+
+    /// The offsets up to which a partition had records, each with the checkpoint that says so.
+    pub(super) fn known_ends(&self, partition: &TopicPartition) -> impl Iterator<Item = (Offset, &Path)> {
+        let ends = self.checkpoints.iter().filter(|checkpoint| checkpoint.name != names::LOG_STARTS);
+        ends.filter_map(move |checkpoint| Some((*checkpoint.offsets.get(partition)?, &*checkpoint.path)))
+    }
+
+    /// Whether a broker or another writer uses the directory now.
+    pub(super) fn is_in_use(&self) -> bool {
+        DirectoryLock::is_taken(&self.path)
     }
 
     /// Whether compaction may have made gaps in a partition.
@@ -77,8 +101,7 @@ impl DataDirectory {
         if COMPACTED_TOPICS.contains(&partition.topic.as_str()) {
             return Compaction::Done;
         }
-        let cleaner = self.checkpoints.iter().find(|checkpoint| checkpoint.name == names::CLEANER_OFFSETS);
-        match cleaner {
+        match self.checkpoint(names::CLEANER_OFFSETS) {
             Some(cleaner) if cleaner.offsets.contains_key(partition) => Compaction::Done,
             Some(_) => Compaction::Never,
             None => Compaction::Unknown,
@@ -120,6 +143,14 @@ impl OffsetCheckpoint {
         let offsets = small::offsets(&path, &bytes)?;
         Ok(Some(Self { name, path, bytes, offsets }))
     }
+}
+
+/// Reports the output of a `topicfs salvage` that has not finished.
+pub(super) fn unfinished(directory: &Path) -> Option<Problem> {
+    let mark = directory.join(names::UNFINISHED);
+    let cause = "topicfs salvage was interrupted or is still running, so partitions and records may be missing here. \
+                 Remove this data directory and salvage again";
+    mark.is_dir().then(|| Problem::of_file(&mark, Kind::Unfinished, cause))
 }
 
 /// Whether any partition has its topic's id. In KRaft mode all have one.

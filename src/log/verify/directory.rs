@@ -57,6 +57,11 @@ impl Listing {
         listing
     }
 
+    /// Whether the directory has a `.log` file that a broker uses.
+    pub(super) fn has_logs(&self) -> bool {
+        self.live.values().flatten().any(|(file_type, ..)| *file_type == FileType::Log)
+    }
+
     fn add(&mut self, entry: &files::Entry) {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();

@@ -13,6 +13,7 @@
 //! | `directory`, `small`, `kraft` | file names; text files and producer snapshots; KRaft snapshots |
 //! | `data_directory` | the files at the top of a data directory |
 //! | `topic_ids` | the ids of a topic's partitions |
+//! | `sources` | the things that the arguments name, each once |
 //! | `file` | a single file that was named as SOURCE |
 //! | `indexes`, `index_file` | read index files, and report about them |
 //! | `text`, `problem_list` | positions in text files; a bounded list of problems |
@@ -27,7 +28,9 @@ use parking_lot::Mutex;
 
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
+use crate::log::partition::Partition;
 use crate::log::problem::{Problem, Severity};
+use crate::log::segment::beside::real;
 use crate::log::side_by_side::Crew;
 use crate::log::verify::data_directory::DataDirectory;
 use crate::log::verify::partition::Job;
@@ -47,6 +50,7 @@ mod partition;
 mod problem_list;
 mod segment;
 pub(in crate::log) mod small;
+pub(crate) mod sources;
 mod text;
 pub mod time_index;
 mod topic_ids;
@@ -135,16 +139,19 @@ impl Plan {
             let (directory, problems) = DataDirectory::read(path);
             top.extend(problems);
             top.extend(bootstrap(path, source));
-            directories.insert(path.to_owned(), Arc::new(directory));
+            directories.insert(real(path), Arc::new(directory));
         }
-        top.extend(topic_ids::check(source, &tree));
+        let partitions = sources::partitions(&tree);
+        top.extend(topic_ids::check(source, &partitions));
         let mut jobs = Vec::new();
-        for partition in tree.topics.values().flatten() {
-            let parent = partition.origin.path().parent().unwrap_or(Path::new("")).to_owned();
-            // A partition that was named as SOURCE may lie in its data directory.
-            let directory =
-                directories.entry(parent).or_insert_with_key(|path| Arc::new(DataDirectory::read(path).0));
-            jobs.push(Job::new(partition.clone(), directory.clone(), source.limits()));
+        for partition in partitions {
+            let around = sources::data_directory_of(&partition);
+            // A partition that was named as SOURCE may lie in a data directory that was not.
+            let directory = directories.entry(real(&around)).or_insert_with(|| {
+                top.extend(data_directory::unfinished(&around));
+                Arc::new(DataDirectory::read(&around).0)
+            });
+            jobs.push(Job::new(partition, directory.clone(), source.limits()));
         }
         let mut work = Vec::new();
         for (number, job) in jobs.iter().enumerate() {
@@ -225,6 +232,12 @@ fn bootstrap(directory: &Path, source: &Catalog) -> Vec<Problem> {
 /// leftovers.
 pub fn cheap_checks(partition: &Path) -> Vec<Problem> {
     without_notes(partition::cheap(partition))
+}
+
+/// Reports a partition that has no segments, although other files say that it had records.
+pub(crate) fn lost_segments(partition: &Partition) -> Option<Problem> {
+    partition.segments().ok().filter(|segments| segments.is_empty())?;
+    partition::lost_segments(partition)
 }
 
 /// Problems of the files at the top of a data directory.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::format::batch::Limits;
-use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir};
+use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir, SegmentFile};
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
@@ -16,8 +16,8 @@ use crate::log::verify::index_file::{are_joined, beside, wrong_txn};
 use crate::log::verify::problem_list::ProblemList;
 use crate::log::verify::segment::{Gap, SegmentContext, SegmentReport};
 use crate::log::verify::txn_index::OpenTxns;
-use crate::log::verify::{Counts, Report, kraft, small};
-use crate::units::{Offset, Position};
+use crate::log::verify::{Counts, Report, kraft, small, sources};
+use crate::units::{Offset, Position, TopicPartition};
 
 /// A partition with more gaps was compacted. A missing segment makes one gap.
 const MAX_GAPS: usize = 16;
@@ -64,7 +64,10 @@ impl Job {
     pub(super) fn conclude(&self, segments: Vec<SegmentReport>) -> Report {
         let mut counts = Counts { partitions: 1, ..Counts::default() };
         let mut found = ProblemList::default();
-        found.extend(self.unlisted.clone());
+        if let Some(unlisted) = &self.unlisted {
+            found.add(unlisted.clone());
+            return Report { problems: found.finish(&mut counts), counts };
+        }
         found.extend(self.listing.problems.iter().cloned());
         found.extend(self.partition.notes());
         self.names(&segments, &mut found);
@@ -72,6 +75,18 @@ impl Job {
         let end = self.log_end(&segments);
         if self.is_current {
             found.extend(self.data_directory.behind(&self.partition.name, end));
+            // After an orderly stop, the line above reports a log whose segments are empty.
+            let is_empty = segments.iter().all(|segment| segment.next.is_none() && !segment.has_damage);
+            if segments.is_empty() || is_empty && !self.data_directory.is_clean {
+                let path = self.partition.origin.path();
+                found.extend(lost_records(
+                    path,
+                    &self.partition.name,
+                    end,
+                    &self.listing,
+                    &self.data_directory,
+                ));
+            }
         }
         self.small_files(&mut found);
         self.epochs(&segments, end, &mut found);
@@ -241,6 +256,37 @@ impl Job {
             }
         }
     }
+}
+
+/// Reports a partition without batches if other files say that it had records from `end` on.
+fn lost_records(
+    path: &Path,
+    name: &TopicPartition,
+    end: Offset,
+    listing: &Listing,
+    data_directory: &DataDirectory,
+) -> Option<Problem> {
+    let named = listing
+        .snapshots
+        .iter()
+        .filter_map(|path| Some((SegmentFile::parse(path.file_name()?.to_str()?)?.base, path.as_path())));
+    let (known_end, witness) = data_directory.known_ends(name).chain(named).max()?;
+    let start = end.max(data_directory.log_start(name));
+    // A running broker empties a partition before it renews the checkpoints.
+    if known_end <= start || listing.has_logs() && data_directory.is_in_use() || !path.exists() {
+        return None;
+    }
+    let state = if listing.has_logs() { "its segments are empty" } else { "it has no segments" };
+    let witness = witness.file_name()?.display();
+    let cause = format!("{state}, but {witness} says that it had records below offset {known_end}");
+    Some(Problem::of_file(path, Kind::LostEnd, cause).about(start))
+}
+
+/// Like [`lost_records`], for a partition that is known to have no segments.
+pub(super) fn lost_segments(partition: &Partition) -> Option<Problem> {
+    let directory = partition.origin.directory().filter(|_| partition.has_bounds)?;
+    let data_directory = DataDirectory::read(&sources::data_directory_of(partition)).0;
+    lost_records(directory, &partition.name, Offset(0), &Listing::of(directory), &data_directory)
 }
 
 /// Checks file names, small files and the newest producer snapshot. This is cheap enough to repeat for each reader of `problems`.

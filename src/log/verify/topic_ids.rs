@@ -10,17 +10,19 @@ use std::sync::Arc;
 use crate::format::names::{self, Kind as DirKind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
-use crate::log::catalog::{Catalog, SourceOptions, Tree};
+use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::cluster::Cluster;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::Origin;
+use crate::log::source::local::directory::cluster_id;
 use crate::log::verify::small;
 use crate::units::{Position, TopicPartition};
 
 /// A partition's `partition.metadata` with a readable id.
 struct PartitionId {
     name: TopicPartition,
+    data_directory: PathBuf,
     path: PathBuf,
     len: u64,
     id: Uuid,
@@ -36,7 +38,14 @@ impl PartitionId {
         let bytes = small::read(&path).ok()??;
         let id = partition_metadata::parse(&bytes).ok()?;
         let name = partition.name.clone();
-        (dir.kind == DirKind::Current).then_some(Self { name, path, len: bytes.len() as u64, id })
+        let data_directory = real.parent()?.to_owned();
+        (dir.kind == DirKind::Current).then_some(Self {
+            name,
+            data_directory,
+            path,
+            len: bytes.len() as u64,
+            id,
+        })
     }
 
     fn problem(&self, cause: String) -> Problem {
@@ -44,17 +53,34 @@ impl PartitionId {
     }
 }
 
-/// Finds partitions whose id differs from their topic's.
-pub(super) fn check(source: &Catalog, tree: &Tree) -> Vec<Problem> {
+/// Finds partitions whose id differs from their topic's. `partitions` are sorted by topic.
+pub(super) fn check(source: &Catalog, partitions: &[Arc<Partition>]) -> Vec<Problem> {
+    // Topics of different clusters may have the same name.
+    let mut by_cluster: BTreeMap<Option<String>, Vec<PartitionId>> = BTreeMap::new();
+    let mut cluster_ids = BTreeMap::new();
+    for partition in partitions.iter().filter_map(|partition| PartitionId::of(partition)) {
+        let id =
+            cluster_ids.entry(partition.data_directory.clone()).or_insert_with_key(|path| cluster_id(path));
+        by_cluster.entry(id.clone()).or_default().push(partition);
+    }
     let options = SourceOptions { limits: source.limits(), follow_symlinks: false, cluster_timeout: None };
-    let cluster = Cluster::new(&source.spec, options).now();
-    let topics = tree.topics.iter();
-    topics.flat_map(|(topic, partitions)| of_topic(partitions, cluster.of_topic(topic).id)).collect()
+    let of_cluster = |parts: &[String], partitions: &[PartitionId]| {
+        let cluster = Cluster::of_parts(parts, options).now();
+        let topics = partitions.chunk_by(|a, b| a.name.topic == b.name.topic);
+        topics.flat_map(|ids| of_topic(ids, cluster.of_topic(&ids[0].name.topic).id)).collect::<Vec<_>>()
+    };
+    if by_cluster.keys().flatten().count() <= 1 {
+        let mut all: Vec<_> = by_cluster.into_values().flatten().collect();
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        return of_cluster(&source.parts, &all);
+    }
+    let directories = |id: &Option<String>| -> Vec<String> {
+        cluster_ids.iter().filter(|(_, own)| *own == id).map(|(path, _)| path.display().to_string()).collect()
+    };
+    by_cluster.iter().flat_map(|(id, partitions)| of_cluster(&directories(id), partitions)).collect()
 }
 
-fn of_topic(partitions: &[Arc<Partition>], in_cluster: Option<Uuid>) -> Vec<Problem> {
-    let ids: Vec<PartitionId> =
-        partitions.iter().filter_map(|partition| PartitionId::of(partition)).collect();
+fn of_topic(ids: &[PartitionId], in_cluster: Option<Uuid>) -> Vec<Problem> {
     if let Some(right) = in_cluster {
         let wrong = ids.iter().filter(|partition| partition.id != right);
         let cause = |id| {
@@ -64,7 +90,7 @@ fn of_topic(partitions: &[Arc<Partition>], in_cluster: Option<Uuid>) -> Vec<Prob
         };
         return wrong.map(|partition| partition.problem(cause(partition.id))).collect();
     }
-    let Some(usual) = most_common(&ids) else { return Vec::new() };
+    let Some(usual) = most_common(ids) else { return Vec::new() };
     let others = ids.iter().filter(|partition| partition.id != usual.id);
     let cause = |partition: &PartitionId| {
         format!(

@@ -342,7 +342,7 @@ fn is_surely_listable(meta: &Metadata) -> bool {
 }
 
 /// The cluster that a data directory says it belongs to. `verify` reports what is wrong with the file itself.
-fn cluster_id(directory: &Path) -> Option<String> {
+pub(in crate::log) fn cluster_id(directory: &Path) -> Option<String> {
     let bytes = files::read_small(&directory.join(names::META_PROPERTIES), MAX_PROPERTIES_BYTES).ok()?;
     Properties::parse(&bytes).ok()?.get("cluster.id").map(str::to_owned)
 }

@@ -13,7 +13,7 @@
 
 pub(in crate::log) mod archived;
 pub mod checkpoints;
-mod directory;
+pub(in crate::log) mod directory;
 mod redpanda;
 pub(in crate::log) mod roots;
 pub(in crate::log) mod segments;
