@@ -493,3 +493,25 @@ fn unset_kafka_configs_keep_the_value_of_each_topic() {
     let names: Vec<_> = keys::names().filter(|name| CONFIGS.contains(name)).collect();
     assert_eq!(names.len(), CONFIGS.len(), "{names:?}");
 }
+
+#[test]
+fn many_rules_are_loaded_and_only_the_matching_ones_apply() {
+    let rules = |count: usize, pattern: fn(usize) -> String| {
+        let rule = |number| format!("  '{}': {{tail_records: {}}}\n", pattern(number), number + 1);
+        read(&format!("topics:\n{}", (0..count).map(rule).collect::<String>()))
+    };
+    let mixed = |number: usize| match number % 3 {
+        0 => format!("app-{number}"),
+        1 => format!("app-{number}.*"),
+        _ => format!("*-{number}-[a-z]"),
+    };
+    let options = rules(50_000, mixed).unwrap().options;
+    let counts =
+        ["app-49998", "app-49999.v1", "x-5-z", "app-1"].map(|topic| options.of_topic(topic).tail_records);
+    assert_eq!(counts, [49_999, 50_000, 6, 1000]);
+    let refused = rules(5001, |number| format!("{{a{number},b{number}}}")).unwrap_err().to_string();
+    assert!(
+        refused.contains(":5002:") && refused.contains("more than 5000 patterns have braces"),
+        "{refused}"
+    );
+}

@@ -1,5 +1,6 @@
 //! Parses the section `topics:`, which contains patterns of topic names and their options.
 
+use std::collections::HashSet;
 use std::fmt;
 
 use serde::de::{self, MapAccess, Visitor};
@@ -33,7 +34,8 @@ impl Mapping for Section<'_> {
     const EXPECTED: &'static str = "patterns of topics, each with lines of `option: value` below it";
 
     fn read<'de, A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(pattern) = map.next_key_seed(Seed(Pattern { rules: &self.options.topics }))? {
+        let mut seen = SeenPatterns::default();
+        while let Some(pattern) = map.next_key_seed(Seed(Pattern { seen: &mut seen }))? {
             let choices = map.next_value_seed(Seed(OrEmpty(Choices { formats: &self.options.formats })))?;
             self.options.topics.push(TopicRule { pattern, choices });
         }
@@ -41,9 +43,19 @@ impl Mapping for Section<'_> {
     }
 }
 
+/// The largest number of patterns with braces. Each of them may have to be compiled, unlike names and other patterns.
+const MAX_WITH_BRACES: usize = 5000;
+
+/// The patterns of the rules so far.
+#[derive(Default)]
+struct SeenPatterns {
+    texts: HashSet<String>,
+    with_braces: usize,
+}
+
 /// Parses a pattern. It is an error if another rule has the same pattern.
 struct Pattern<'a> {
-    rules: &'a [TopicRule],
+    seen: &'a mut SeenPatterns,
 }
 
 impl Visitor<'_> for Pattern<'_> {
@@ -55,8 +67,14 @@ impl Visitor<'_> for Pattern<'_> {
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
         let shown = text.escape_debug();
-        if self.rules.iter().any(|rule| rule.pattern.text() == text) {
+        if !self.seen.texts.insert(text.to_owned()) {
             return Err(E::custom(format_args!("`{shown}` is set twice")));
+        }
+        self.seen.with_braces += usize::from(text.contains('{'));
+        if self.seen.with_braces > MAX_WITH_BRACES {
+            return Err(E::custom(format_args!(
+                "more than {MAX_WITH_BRACES} patterns have braces; give each name a rule of its own"
+            )));
         }
         TopicPattern::parse(text).map_err(|cause| E::custom(format_args!("`{shown}` is no pattern: {cause}")))
     }

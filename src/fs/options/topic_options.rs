@@ -3,9 +3,9 @@
 //! Rules are applied in order, and each sets some options. The last matching rule that sets an option wins. Rules
 //! override the values for all topics.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use globset::{GlobBuilder, GlobMatcher};
+use globset::{Glob, GlobBuilder, GlobMatcher};
 use jiff::tz::TimeZone;
 
 use crate::fs::options::config_value::{ConfigValue, NoValue};
@@ -179,10 +179,16 @@ pub struct TopicRule {
 
 /// A pattern for names of topics, with the syntax of a shell: `*`, `?`, `[a-z]`, `{a,b}`.
 #[derive(Debug, Clone)]
-pub struct TopicPattern(GlobMatcher);
+pub struct TopicPattern {
+    glob: Glob,
+    /// A text that every matching name contains.
+    literal: String,
+    /// Compiled for the first name that contains `literal`. Compiling 50,000 patterns would take many seconds.
+    matcher: OnceLock<GlobMatcher>,
+}
 
 impl TopicPattern {
-    /// Compiles a pattern.
+    /// Parses a pattern.
     ///
     /// # Errors
     /// A message that says what is wrong with the pattern.
@@ -190,18 +196,30 @@ impl TopicPattern {
         let glob = GlobBuilder::new(text).literal_separator(true).backslash_escape(true).build();
         // The message may quote control characters of the pattern.
         let message = |error: globset::Error| error.kind().to_string().replace(char::is_control, " ");
-        glob.map(|glob| Self(glob.compile_matcher())).map_err(message)
+        Ok(Self { glob: glob.map_err(message)?, literal: longest_literal(text), matcher: OnceLock::new() })
     }
 
     /// Returns the pattern as it was written.
     pub fn text(&self) -> &str {
-        self.0.glob().glob()
+        self.glob.glob()
     }
 
     /// Whether a topic of this name is selected.
     pub fn matches(&self, topic: &str) -> bool {
-        self.0.is_match(topic)
+        if self.literal.len() == self.text().len() {
+            return topic == self.literal;
+        }
+        topic.contains(&self.literal)
+            && self.matcher.get_or_init(|| self.glob.compile_matcher()).is_match(topic)
     }
+}
+
+/// Returns the longest run of plain characters before the first bracket or brace of a pattern, or after the last one.
+fn longest_literal(pattern: &str) -> String {
+    let before = pattern.split(['[', '{']).next().unwrap_or_default();
+    let after = pattern.rsplit([']', '}']).next().unwrap_or_default();
+    let runs = [before, after].into_iter().flat_map(|part| part.split(['*', '?', '\\', '/', '[', '{']));
+    runs.max_by_key(|run| run.len()).unwrap_or_default().to_owned()
 }
 
 impl PartialEq for TopicPattern {
@@ -293,6 +311,12 @@ mod tests {
             ("{orders,payments}.v1", "payments.v1", true),
             ("a.b", "aXb", false),
             ("Orders", "orders", false),
+            ("*-long-name-*", "a-long-name-b", true),
+            ("x{long-name,b}y", "xby", true),
+            ("[long-name]b", "lb", true),
+            ("[]long]b", "lb", true),
+            ("a\\.long", "a.long", true),
+            ("**/orders", "orders", true),
         ] {
             assert_eq!(TopicPattern::parse(pattern).unwrap().matches(topic), expected, "{pattern} {topic}");
         }
