@@ -61,6 +61,7 @@ mod lost_output;
 mod manifest;
 mod model;
 mod mount;
+mod not_text;
 mod overview;
 mod packages;
 mod printable;

@@ -14,6 +14,7 @@ use super::{missing_path, report_path_error};
 use crate::config::Caller;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;
+use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
 use crate::units::printable::Printable;
@@ -46,7 +47,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             writeln!(out, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
         match open_at_lines(&fs, file, lines) {
-            Ok((content, start)) => match copy(&fs, &content, start, &mut out) {
+            Ok((content, start)) => match copy(&fs, (&file.node, &content), start, &mut out) {
                 Ok(end) => followed.push((file, content, end)),
                 Err(ReadError::Fs(error)) => code = report_path_error(&file.path, &error),
                 Err(ReadError::Write(error)) => return Err(error.into()),
@@ -104,7 +105,7 @@ fn follow(
                 return true;
             }
             let is_other = titled && last.as_ref() != Some(&file.path);
-            let printed = print_new(fs, content, *end, is_other.then_some(&file.path), out);
+            let printed = print_new(fs, (&file.node, content), *end, is_other.then_some(&file.path), out);
             match printed {
                 Ok(new_end) if new_end > *end => (*end, last) = (new_end, Some(file.path.clone())),
                 Ok(_) => {}
@@ -127,7 +128,7 @@ fn follow(
 /// Prints the lines behind position `at`, below a title if there is one, and returns the new end.
 fn print_new(
     fs: &Fs,
-    content: &Content,
+    (node, content): (&Node, &Content),
     at: u64,
     title: Option<&String>,
     out: &mut impl Write,
@@ -140,8 +141,9 @@ fn print_new(
     if let Some(title) = title {
         writeln!(out, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
     }
+    fs.check_text(node, content, at, std::iter::once(&piece[..]));
     out.write_all(&piece).map_err(ReadError::Write)?;
-    copy(fs, content, at + piece.len() as u64, out)
+    copy(fs, (node, content), at + piece.len() as u64, out)
 }
 
 /// Opens a file and finds the position at which the requested lines begin.
@@ -207,7 +209,12 @@ fn line_start(fs: &Fs, content: &Content, line: u64) -> Result<u64, FsError> {
 }
 
 /// Prints the file from position `at` to its end, and returns the position of the end.
-fn copy(fs: &Fs, content: &Content, mut at: u64, out: &mut impl Write) -> Result<u64, ReadError> {
+fn copy(
+    fs: &Fs,
+    (node, content): (&Node, &Content),
+    mut at: u64,
+    out: &mut impl Write,
+) -> Result<u64, ReadError> {
     let mut piece = Vec::new();
     loop {
         piece.clear();
@@ -215,6 +222,7 @@ fn copy(fs: &Fs, content: &Content, mut at: u64, out: &mut impl Write) -> Result
         if piece.is_empty() {
             return Ok(at);
         }
+        fs.check_text(node, content, at, std::iter::once(&piece[..]));
         out.write_all(&piece).map_err(ReadError::Write)?;
         at += piece.len() as u64;
     }

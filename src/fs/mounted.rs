@@ -11,6 +11,7 @@ use crate::fs::attributes::caching::{NAME_TTL, ReadMode};
 use crate::fs::attributes::rights::Rights;
 use crate::fs::attributes::{Attributes, Owner};
 use crate::fs::content::content_cache::ContentCache;
+use crate::fs::content::not_text::NotText;
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::Topics;
 use crate::fs::names::Names;
@@ -59,6 +60,7 @@ pub struct Fs {
     /// The names that the kernel knows.
     pub names: Names,
     pub(super) contents: ContentCache,
+    pub(super) not_text: NotText,
     /// The files that programs have open.
     pub open_files: OpenFiles,
     pub(super) appending: Appending,
@@ -114,6 +116,7 @@ impl Fs {
             rights: Rights::new(Owner::only(uid, gid)),
             views: Views::new(shared),
             names: Names::default(),
+            not_text: NotText::default(),
             contents: ContentCache::new(options.of_source().limits),
             open_files: OpenFiles::new(signal.clone()),
             appending: Appending::default(),
@@ -298,6 +301,7 @@ impl Fs {
             }
             content => self.read_reply(content, at, len)?,
         };
+        self.check_text(&handle.node, &handle.content, at, out.iter());
         handle.counts.read_bytes.add(out.len() as u64);
         if handle.read_mode == ReadMode::Cached {
             PageCache::of_process().filled_mount(handle.ino, at..at + out.len() as u64);

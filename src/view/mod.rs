@@ -8,6 +8,7 @@
 //! | [`mod@format`] | the formats, and the renderer that all of them go through |
 //! | [`text`], [`jsonl`], [`tsv`], [`csv`], [`record_json`], [`template`] | one format each; the last one for configured formats |
 //! | [`encoding`], `json_string` | encodings of keys and values; escapes in JSON |
+//! | `table_text` | finds bytes in `.csv` and `.tsv` that are no text |
 //! | `internal` | decodes records of Kafka's internal topics |
 //! | [`lines`] | parses the lines that are written to append files |
 //! | [`layout`] | maps positions in a file to blocks and offsets |
@@ -77,6 +78,7 @@ pub mod snapshot;
 mod spool;
 pub mod summary;
 pub mod suspects;
+pub(crate) mod table_text;
 pub mod template;
 pub mod text;
 pub mod times;

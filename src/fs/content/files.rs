@@ -65,6 +65,7 @@ fn problems(fs: &Fs) -> Vec<u8> {
     }
     cluster_problems(fs).iter().for_each(&mut tell);
     refused_lines(fs, &tree).iter().for_each(&mut tell);
+    fs.not_text.notes().iter().for_each(&mut tell);
     for (_, view) in fs.views.all() {
         let partition = &view.partition;
         // Views of deleted partitions are dropped a moment later. They are skipped here.

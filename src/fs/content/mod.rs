@@ -3,6 +3,7 @@
 pub(in crate::fs) mod content_cache;
 pub mod files;
 pub mod manifest;
+pub(in crate::fs) mod not_text;
 pub mod overview;
 pub mod readmes;
 

@@ -125,6 +125,7 @@ impl Fs {
             if let Content::RecordFile(record_file, _) = &content {
                 record_file.read_ahead(&reader, at, len);
             }
+            self.check_text(node, &content, at, read.iter());
             read.iter().try_for_each(&mut write).map_err(ReadError::Write)?;
             if len == 0 || matches!(content, Content::Bytes(_)) && len < PIECE {
                 return Ok(());
