@@ -167,6 +167,9 @@ fn open_at_lines(fs: &Fs, file: &ExistingPath, lines: Lines) -> Result<(Content,
             None => fs.attributes(0, node, Effort::All)?.size,
         },
     };
+    if lines == 0 {
+        return Ok((content, size));
+    }
     // The file ends with a newline, which must not be counted as the start of another line.
     let (mut end, mut left) = (size, lines.saturating_add(1));
     let mut piece = Vec::new();
@@ -185,7 +188,7 @@ fn open_at_lines(fs: &Fs, file: &ExistingPath, lines: Lines) -> Result<(Content,
         }
         end = start;
     }
-    Ok((content, if lines == 0 { size } else { 0 }))
+    Ok((content, 0))
 }
 
 /// The position at which a line begins. Lines are counted from 1. If there are fewer lines, this is the end
