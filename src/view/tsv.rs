@@ -23,7 +23,15 @@ pub fn render(encodings: Encodings, record: &Record<'_>, out: &mut Vec<u8>) {
 }
 
 const fn is_escaped(byte: u8) -> bool {
-    matches!(byte, b'\t' | b'\n' | b'\r' | b'\\')
+    (byte == b'\t') | (byte == b'\n') | (byte == b'\r') | (byte == b'\\')
+}
+
+/// Returns the index of the first byte that needs an escape.
+fn find_escaped(bytes: &[u8]) -> Option<usize> {
+    // A chunk is checked without a branch, so that the compiler can use vector instructions.
+    let is_plain = |chunk: &&[u8; 16]| !chunk.iter().fold(false, |found, byte| found | is_escaped(*byte));
+    let plain_len = 16 * bytes.as_chunks().0.iter().take_while(is_plain).count();
+    Some(plain_len + bytes[plain_len..].iter().position(|byte| is_escaped(*byte))?)
 }
 
 /// Returns the number of bytes that [`push_field`] appends for a field that isn't null.
@@ -42,7 +50,7 @@ pub(super) fn push_field(encoding: Encoding, field: Option<&[u8]>, out: &mut Vec
         encoding.push(rest, out);
         return;
     }
-    while let Some(at) = rest.iter().position(|byte| is_escaped(*byte)) {
+    while let Some(at) = find_escaped(rest) {
         let (plain, special) = rest.split_at(at);
         out.extend_from_slice(plain);
         let Some((byte, after)) = special.split_first() else { return };
