@@ -409,7 +409,11 @@ impl Segment {
             return false;
         }
         match info.cost {
-            Cost::Local => self.may_be(info) || self.open().is_ok(),
+            Cost::Local => {
+                // A file that retention has deleted since the listing was not replaced. The next listing drops it.
+                let is_deleted = || info.changed.is_some() && self.shared.source.state(info).is_none();
+                self.may_be(info) || self.open().is_ok() || is_deleted()
+            }
             Cost::Fetched => self.len == info.len && !self.was_cut(),
         }
     }
