@@ -31,6 +31,7 @@ impl TooLarge {
             BatchError::DecodedLimit { .. } => {
                 Err(io::Error::other(Self { position, fault: Fault::Batch(*error) }))
             }
+            BatchError::NoMemory { .. } => Err(io::Error::new(io::ErrorKind::OutOfMemory, *error)),
             _ => Ok(()),
         }
     }
