@@ -9,7 +9,7 @@ use crate::common::mounted::{bash, made_by};
 fn every_command_fails_if_its_output_is_lost() {
     let directory = made_by(
         "mkdir d; seq 9 | topicfs append --create d t/0; touch d/t-0/odd; echo > c.yaml
-        cp -a d torn; rm torn/.kafka_cleanshutdown; truncate -s -3 torn/t-0/*.log",
+        cp -a d bare; rm bare/t-0/*.index; cp -a d torn; rm torn/.kafka_cleanshutdown; truncate -s -3 torn/t-0/*.log",
     );
     std::os::unix::fs::symlink(case("4.4.0", "groups").data(), directory.path().join("groups")).unwrap();
     let commands = [
@@ -33,8 +33,7 @@ fn every_command_fails_if_its_output_is_lost() {
         "salvage --dry-run -o out d",
         "recover --dry-run torn",
         "clean --dry-run d",
-        "reindex --dry-run d",
-        "reindex d",
+        "reindex --dry-run bare",
         "truncate --dry-run --to 0 d t/0",
     ];
     for command in commands {

@@ -85,6 +85,7 @@ mod tools;
 mod transactions;
 mod truncate;
 mod truncate_crash;
+mod unreadable;
 mod upkeep_crash;
 mod upkeep_mount;
 mod verify;

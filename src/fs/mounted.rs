@@ -192,12 +192,14 @@ impl Fs {
     pub fn lookup(&self, parent: u64, name: &OsStr) -> Result<(Attributes, Duration), FsError> {
         let request = self.request();
         let directory = self.names.inodes.get(parent)?;
-        let attributes = request.retry_if_source_changed(|| {
-            let node = request.child(&directory, name)?;
+        let answer = |node: Node| {
             let ino = self.names.look_up(parent, &directory, name, &node);
             let attributes = request.attributes(ino, &node, Effort::Bytes(CHEAP_BYTES));
             attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
-        })?;
+        };
+        let attributes = request
+            .retry_if_source_changed(|| answer(request.child(&directory, name)?))
+            .or_else(|error| answer(request.stand_in(&directory, name, error)?))?;
         // With a cached name, a program that has a tail open could get that one again, see `open_for`.
         let is_open_tail =
             self.names.inodes.get(attributes.ino).is_ok_and(|node| self.names.tails.is_open(&node));

@@ -11,6 +11,7 @@ use crate::fs::mounted::{Fs, IsWanted};
 use crate::fs::names::by_time::no_later;
 use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::names::tails::begins_at_opening;
+use crate::fs::names::unreadable::UNREADABLE_BYTES;
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::measuring::Measurable;
 use crate::fs::options::Passthrough;
@@ -59,7 +60,11 @@ impl Fs {
     ) -> Result<Attributes, FsError> {
         let deadline = Instant::now() + self.options.measure_wait;
         loop {
-            let (attributes, unmeasured) = self.stat(ino, followed)?;
+            let (attributes, unmeasured) = self.stat(ino, followed).map_err(|error| {
+                // The kernel looks the name up again, and then gets its stand-in.
+                let is_replaced = self.names.inodes.opens(ino) == 0 && self.request().is_unreadable(&error);
+                if is_replaced { FsError::UnknownHandle } else { error }
+            })?;
             let Some(file) = unmeasured else {
                 return Ok(self.open_files.reported_sizes.keep_size_in_use(attributes));
             };
@@ -192,6 +197,7 @@ impl Request<'_> {
             attributes.mtime = source_time(path);
         }
         match node {
+            node if node.unreadable().is_some() => attributes.size = UNREADABLE_BYTES,
             node if begins_at_opening(node) && self.names.inodes.opens(ino) == 0 => {
                 attributes.is_sized = false;
             }

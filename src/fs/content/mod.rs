@@ -102,6 +102,9 @@ impl Request<'_> {
     }
 
     fn content_once(&self, ino: u64, node: &Node) -> Result<Content, FsError> {
+        if let Some(unreadable) = node.unreadable() {
+            return Err(self.error_of(unreadable));
+        }
         self.check_in_place_changes(node)?;
         if !self.is_current(node)? {
             return Err(FsError::UnknownHandle);

@@ -18,6 +18,9 @@ impl Request<'_> {
     /// # Errors
     /// [`FsError::NotFound`] when the partition is gone, or if it can't be listed.
     pub(in crate::fs) fn is_current(&self, node: &Node) -> Result<bool, FsError> {
+        if let Some(unreadable) = node.unreadable() {
+            return Ok(self.is_unreadable(&self.error_of(unreadable)));
+        }
         match node {
             Node::Of(key, Item::Records(records)) => {
                 Ok(self.begins_at(key, records.generation, records.start)?

@@ -151,7 +151,7 @@ impl Fs {
 
     /// Whether a name in `parent` is a directory if it exists. `None` if `mkdir` may be about to create it, which needs
     /// the real answer.
-    fn is_directory_name(&self, parent: &Node, name: &str) -> Option<bool> {
+    pub(super) fn is_directory_name(&self, parent: &Node, name: &str) -> Option<bool> {
         let formats = self.formats();
         let is_range =
             || matches!(ByOffset::parse(name, formats), Some(ByOffset::Range { format: None, .. }));

@@ -31,6 +31,9 @@ impl Request<'_> {
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
     pub fn child(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
+        if let Some(unreadable) = parent.unreadable() {
+            return Err(self.error_of(unreadable));
+        }
         let text = name.to_str().ok_or(FsError::NotFound);
         match parent {
             Node::Root => self.root_child(text?),

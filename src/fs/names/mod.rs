@@ -10,6 +10,7 @@
 //! | `deferred` | answers look-ups that take long before their nodes are found |
 //! | `current` | checks whether a name still stands for the same node |
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
+//! | `unreadable` | stand-ins for the names of a partition that can't be read |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
 
 pub(in crate::fs) mod all;
@@ -29,6 +30,7 @@ mod offsets;
 pub mod suggest;
 pub(in crate::fs) mod tails;
 pub mod time_names;
+pub(in crate::fs) mod unreadable;
 pub mod walk;
 
 use std::collections::VecDeque;

@@ -12,6 +12,7 @@ use crate::fs::content::overview::OverviewForm;
 use crate::fs::coordinators::CoordinatorNode;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::time_names::Unit;
+use crate::fs::names::unreadable::UnreadableName;
 use crate::log::files::FileId;
 use crate::units::{LeaderEpoch, Offset, Period, Timestamp};
 use crate::view::dump::entry::Level;
@@ -157,6 +158,8 @@ pub enum AllItem {
     Records(AllRecords),
     /// A file that never ends, with merged records as they arrive.
     Follow(Follow),
+    /// A name that can't be looked up, because a partition is unreadable.
+    Unreadable(UnreadableName),
 }
 
 /// A file of merged records.
@@ -245,6 +248,8 @@ pub enum Item {
     DumpDir,
     /// A file in `dump`.
     Dump(DumpOf),
+    /// A name that can't be looked up, because the partition is unreadable.
+    Unreadable(UnreadableName),
 }
 
 /// The directory of a range in `by-offset`.
@@ -388,6 +393,9 @@ pub enum RecordsKind {
 impl Node {
     /// Whether this is a directory.
     pub const fn is_dir(&self) -> bool {
+        if let Some(unreadable) = self.unreadable() {
+            return unreadable.is_dir;
+        }
         match self {
             Self::Root | Self::Control | Self::Topic(_) | Self::Partition(_) | Self::All(_) => true,
             Self::Readme | Self::Ignore | Self::ControlFile(_) | Self::Topics(_) | Self::TopicInfo(..) => {

@@ -157,7 +157,12 @@ impl Source for LocalSource {
 
     fn version(&self, partition: &PartitionInfo) -> Result<Option<Version>, LogError> {
         let path = partition.origin.path();
-        let metadata = std::fs::metadata(path).map_err(|error| LogError::io(path, "stat", error))?;
+        let metadata =
+            std::fs::metadata(path).map_err(|source| match partition.id.is_none() && path.is_symlink() {
+                // The partition is still there, but its link leads nowhere.
+                true => LogError::Io { path: path.to_owned(), action: "follow the link", source },
+                false => LogError::io(path, "stat", source),
+            })?;
         let file = FileId::of(&metadata);
         if partition.id.is_some_and(|id| id != file.into()) {
             return Err(LogError::Stale { path: path.to_owned() });

@@ -127,7 +127,9 @@ impl Tree {
             dir.is_some_and(|dir| dir.kind == Kind::Current && dir.partition.topic == topic)
         };
         match self.unlisted.iter().find(|(path, _)| is_of_topic(path)) {
-            Some((path, kind)) => Err(LogError::io(path, "list", (*kind).into())),
+            Some((path, kind)) => {
+                Err(LogError::Io { path: path.clone(), action: "list", source: (*kind).into() })
+            }
             None => Ok(()),
         }
     }
