@@ -84,7 +84,7 @@ impl Family<'_> {
             '\n' => self.text.push_str("\\n"),
             // The format has no other escapes, so this one becomes a part of the value.
             other if other != '\t' && !is_printable(other) => {
-                self.text.push_str(&format!("\\{}", other.escape_default()))
+                self.text.push_str(&format!("\\{}", other.escape_default()));
             }
             c => self.text.push(c),
         }

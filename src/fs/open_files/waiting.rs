@@ -37,7 +37,12 @@ impl Fs {
         is_wanted: IsWanted<'_>,
     ) -> Result<(), FsError> {
         let request = self.request();
-        if let Some(needed) = request.retry_if_source_changed(|| request.needed_by_lookup(parent, name))? {
+        let needed = match request.retry_if_source_changed(|| request.needed_by_lookup(parent, name)) {
+            // The look-up meets the same error, and answers with a stand-in.
+            Err(error) if request.is_unreadable(&error) => None,
+            needed => needed?,
+        };
+        if let Some(needed) = needed {
             self.wait_for_measurement(&needed, WaitsFor::Name, None, is_wanted);
         }
         Ok(())

@@ -38,9 +38,9 @@ impl Sources {
             }
             for part in own_parts {
                 if is_single_file(Path::new(&part)) {
-                    sources.files.push(part.into())
+                    sources.files.push(part.into());
                 } else {
-                    parts.push(part)
+                    parts.push(part);
                 }
             }
         }
