@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::append_guards::{assert_appended, numbers, signal, stderr_of, umount, values};
 use crate::append_mount::AppendMount;
@@ -48,7 +48,7 @@ fn lost_input_fails_the_writer_if_possible_and_always_the_unmount() {
         let Some(own) = AppendMount::new("max.message.bytes=1000") else { return };
         let output = own.sh(command);
         assert_eq!(!output.status.success(), *fails, "{command}: {output:?}");
-        let output = unmounted(&own.mount);
+        let output = umount(&own.mount);
         let said = stderr_of(&output);
         assert_eq!(output.status.code(), Some(2), "{command}: {said}");
         assert!(
@@ -64,15 +64,8 @@ fn lost_input_fails_the_writer_if_possible_and_always_the_unmount() {
 fn the_unmount_names_a_refusal_that_the_writer_was_told_of_and_succeeds() {
     let Some(own) = AppendMount::new("") else { return };
     assert!(!own.sh(r"printf 'k\tone\ntwo\n' | cat >> append.tsv").status.success());
-    let output = unmounted(&own.mount);
+    let output = umount(&own.mount);
     assert!(output.status.success() && stderr_of(&output).contains("t-0: \"two\": "), "{output:?}");
-}
-
-/// Unmounts. A program that another test starts may hold our files for a moment.
-fn unmounted(mount: &Mounted) -> Output {
-    let mut output = None;
-    wait_until("it isn't busy", || !stderr_of(output.insert(umount(mount))).contains("is busy"));
-    output.unwrap()
 }
 
 #[test]
@@ -90,7 +83,7 @@ fn a_line_may_be_written_in_pieces_through_several_descriptors() {
             os.write(first, b"k"); os.close(first); os.write(second, b"\tc"); os.close(second)'"#;
     let output = own.sh(script);
     assert!(output.status.success(), "{output:?}");
-    let output = unmounted(&own.mount);
+    let output = umount(&own.mount);
     assert!(output.status.success(), "{output:?}");
     assert_eq!(values(own.data.path()), "a\nB\nc\n");
 }
