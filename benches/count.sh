@@ -4,8 +4,8 @@
 #   benches/count.sh [WORD..]                  # only loops whose name contains one of the words; by default all
 #   TOPICFS_BLESS=1 benches/count.sh           # updates the table
 #
-# topicfs is built like a release, but without link-time optimisation. Its libraries are built like for the tests, where most are optimised, too:
-# so they needn't be built again. Needs valgrind.
+# topicfs is optimised like a release. Its libraries are those of the tests, where most are optimised too, so they needn't be built again.
+# Needs valgrind.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_INCREMENTAL=0
