@@ -157,6 +157,13 @@ pub fn check_problems(fs: &Fs, archive: &Archive) {
             let number = field.strip_prefix(name).and_then(|number| number.trim().parse().ok());
             number.unwrap_or_else(|| panic!("{line}"))
         };
+        // A partition that has lost all its records has no file to name, so the line names its directory.
+        if (name, kind) == ("t-0", "lost-end") {
+            assert_eq!((position, length), ("position 0", "length 0"), "{line}");
+            let has_logs = archive.partition().any(|(name, _)| name.strip_suffix(".log").is_some());
+            assert!(has_logs || cause.starts_with("it has no segments"), "{line}");
+            continue;
+        }
         // Problems of checkpoints belong to the data directory, and problems of unread data to the whole
         // partition.
         let Some((_, file)) = archive.partition().find(|(known, _)| *known == name) else {
