@@ -69,6 +69,32 @@ fn the_unmount_names_a_refusal_that_the_writer_was_told_of_and_succeeds() {
 }
 
 #[test]
+fn the_unmount_waits_for_a_writer_and_reports_what_it_loses_meanwhile() {
+    for (input, status, stored) in [("k\tone\n", 0, "one\n"), ("no tab", 2, "")] {
+        let Some(own) = AppendMount::new("") else { return };
+        let syncs = || {
+            let metrics = fs::read_to_string(own.mount.path(".topicfs/metrics")).unwrap();
+            let count =
+                |line: &str| line.strip_prefix("topicfs_requests_total{operation=\"fsync\"} ")?.parse().ok();
+            metrics.lines().find_map(count).unwrap_or(0_u64)
+        };
+        let mut file = own.append(".tsv");
+        let unmounting =
+            topicfs().arg("umount").arg(own.mount.point()).stderr(Stdio::piped()).spawn().unwrap();
+        wait_until("the first attempt has failed", || syncs() > 1);
+        file.write_all(input.as_bytes()).unwrap();
+        let before = syncs();
+        wait_until("an attempt has begun after the write", || syncs() > before);
+        drop(file);
+        let output = unmounting.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        assert!(!own.mount.path("t").exists(), "{output:?}");
+        wait_until("the mount's process has ended", || !own.mount.is_running());
+        assert_eq!(values(own.data.path()), stored);
+    }
+}
+
+#[test]
 fn a_line_may_be_written_in_pieces_through_several_descriptors() {
     let Some(own) = AppendMount::new("") else { return };
     if !has("python3") {

@@ -327,23 +327,6 @@ fn a_busy_mount_can_be_unmounted_lazily() {
 }
 
 #[test]
-fn umount_waits_for_a_user_that_is_about_to_end() {
-    let Some(setup) = MountSetup::new() else { return };
-    let mut child = setup.mount_in_foreground();
-    let user = user_of(&setup);
-    let ending = std::thread::spawn(|| {
-        std::thread::sleep(Duration::from_millis(300));
-        end(user);
-    });
-
-    let output = setup.umount(&[]);
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(setup.mounts(), 0);
-    ending.join().unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(0));
-}
-
-#[test]
 fn a_second_signal_ends_a_busy_mount_at_once() {
     let Some(setup) = MountSetup::new() else { return };
     let mut child = setup.mount_in_foreground();

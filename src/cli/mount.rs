@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 
@@ -29,7 +29,7 @@ use crate::mount::ready;
 use crate::mount::session::{self, MountPlan, Mounted};
 use crate::mount::signals::{Hangup, Signals};
 use crate::mount::sys::{self, ClosedPipe};
-use crate::mount::unmount::{self, UnmountMode};
+use crate::mount::unmount::{self, UnmountError, UnmountMode};
 
 /// A mount to make, whose options and mountpoint have been checked.
 struct MountJob {
@@ -78,13 +78,23 @@ pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// If unmounting fails, input was not stored, or the logs were not closed cleanly.
 pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
+    /// A process that is ending or starting a program still holds its files for a moment.
+    const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
+    const BUSY_PAUSE: Duration = Duration::from_millis(50);
     let how = if args.lazy { UnmountMode::Detach } else { UnmountMode::IfUnused };
     let found = std::fs::symlink_metadata(&args.mountpoint);
     if found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
         return Err(anyhow!("{} does not exist, so nothing is mounted there", args.mountpoint.display()));
     }
-    let synced = closed::sync(&args.mountpoint);
-    let mount = unmount::unmount(&args.mountpoint, how, is_follow)?;
+    let deadline = Instant::now() + BUSY_TIMEOUT;
+    let (synced, mount) = loop {
+        // Each attempt syncs anew, since the program that keeps the mount busy may still be writing.
+        let synced = closed::sync(&args.mountpoint);
+        match unmount::unmount(&args.mountpoint, how, is_follow) {
+            Err(UnmountError::Busy { .. }) if Instant::now() < deadline => std::thread::sleep(BUSY_PAUSE),
+            unmounted => break (synced, unmounted?),
+        }
+    };
     match how {
         _ if !mount.is_writable => {}
         UnmountMode::IfUnused => closed::wait(&mount.source, synced)?,

@@ -6,16 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::checks::{is_dead, resolve};
 use super::mountinfo::{Mount, Mounts};
 use super::{FS_TYPE, sys};
-
-/// How long a busy mount gets to become unused. A process that is ending or starting a program still holds its
-/// files for a moment, and `/proc` may not show them any more.
-const CLOSING_TIME: Duration = Duration::from_secs(2);
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The reason why nothing was unmounted. The message is one line.
 #[derive(Debug, thiserror::Error)]
@@ -86,8 +81,7 @@ pub enum UnmountMode {
 /// Implements `topicfs umount`: unmounts the topicfs mount on `path`.
 ///
 /// A busy mount is detached if its process has ended, or if `endless` is true for all its open files. Readers
-/// of such files then get the end of the file. Otherwise [`UnmountMode::IfUnused`] fails if the mount is still
-/// busy after two seconds.
+/// of such files then get the end of the file. Otherwise [`UnmountMode::IfUnused`] fails.
 ///
 /// # Errors
 /// [`UnmountError`] with the reason.
@@ -107,31 +101,19 @@ pub fn unmount(
     if mount.fs_type != FS_TYPE {
         return Err(UnmountError::NotOurs { path: point, fs_type: mount.fs_type.clone() });
     }
-    match release_when_unused(&point, how, endless) {
-        Ok(()) => Ok(mount.clone()),
+    let released = match release(&point, how) {
+        Err(error)
+            if error.kind() == io::ErrorKind::ResourceBusy
+                && (looks_dead(&point) || is_open_only_for(&point, endless)) =>
+        {
+            release(&point, UnmountMode::Detach).map_err(|cause| UnmountError::Refused { path: point, cause })
+        }
         Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
             Err(UnmountError::Busy { holders: describe_users(&point), path: point })
         }
-        Err(cause) => Err(UnmountError::Refused { path: point, cause }),
-    }
-}
-
-/// Tries to unmount for [`CLOSING_TIME`]. Detaches a busy mount that would never become unused.
-fn release_when_unused(point: &Path, how: UnmountMode, endless: impl Fn(&Path) -> bool) -> io::Result<()> {
-    let deadline = Instant::now() + CLOSING_TIME;
-    loop {
-        let busy = match release(point, how) {
-            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => error,
-            other => return other,
-        };
-        if looks_dead(point) || is_open_only_for(point, &endless) {
-            return release(point, UnmountMode::Detach);
-        }
-        if Instant::now() >= deadline {
-            return Err(busy);
-        }
-        thread::sleep(RETRY_PAUSE);
-    }
+        other => other.map_err(|cause| UnmountError::Refused { path: point, cause }),
+    };
+    released.map(|()| mount.clone())
 }
 
 /// Unmounts whatever is mounted on `point`, as root or with fusermount3.
