@@ -55,18 +55,14 @@ fn push_field(encoding: Encoding, bytes: &[u8], formulas_as_text: bool, out: &mu
     if encoding.is_plain() && !bytes.is_empty() {
         return encoding.push(bytes, out);
     }
-    if needs_quotes { push_quoted(bytes, out) } else { out.extend_from_slice(bytes) }
-}
-
-/// Appends `bytes` with each quote doubled, and the closing quote.
-fn push_quoted(bytes: &[u8], out: &mut Vec<u8>) {
-    // JSON has a quote in about every eight bytes. So the room is filled with quotes, and the loop needs no branch.
-    let start = out.len();
-    out.resize(start + bytes.len() + memchr::memchr_iter(b'"', bytes).count() + 1, b'"');
-    let (room, mut at) = (&mut out[start..], 0);
-    for byte in bytes {
-        room[at] = *byte;
-        at += 1 + usize::from(*byte == b'"');
+    for (index, part) in bytes.split(|byte| *byte == b'"').enumerate() {
+        if index > 0 {
+            out.extend_from_slice(b"\"\"");
+        }
+        out.extend_from_slice(part);
+    }
+    if needs_quotes {
+        out.push(b'"');
     }
 }
 
