@@ -10,8 +10,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 
 use crate::fs::mounted::Fs;
-use crate::fs::names::grammar::RecordForm;
-use crate::fs::names::node::{AllItem, Item, Node};
+use crate::fs::names::node::Node;
 use crate::fs::open_files::handles::Content;
 use crate::log::bounded;
 use crate::log::problem::{Kind, Problem};
@@ -51,7 +50,7 @@ impl Fs {
         at: u64,
         pieces: impl Iterator<Item = &'a [u8]>,
     ) {
-        let Some(format @ (Format::Csv | Format::Tsv)) = format_of(node) else { return };
+        let Some(format @ (Format::Csv | Format::Tsv)) = node.format() else { return };
         if self.not_text.0.lock().contains(node) {
             return;
         }
@@ -95,17 +94,4 @@ impl Fs {
             tracing::warn!("{directory}: {cause}");
         }
     }
-}
-
-/// The format of a file with records.
-const fn format_of(node: &Node) -> Option<Format> {
-    Some(match node {
-        Node::Of(_, Item::Records(records)) => records.format,
-        Node::Of(_, Item::Timed(period)) => period.format,
-        Node::Of(_, Item::KeyRecords(records)) => records.format,
-        Node::Of(_, Item::Record(_, RecordForm::Rendered(format), _)) => *format,
-        Node::Of(_, Item::Follow(follow)) | Node::OfAll(_, AllItem::Follow(follow)) => follow.format,
-        Node::OfAll(_, AllItem::Records(records)) => records.format,
-        _ => return None,
-    })
 }

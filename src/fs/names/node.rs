@@ -391,6 +391,19 @@ pub enum RecordsKind {
 }
 
 impl Node {
+    /// The format of a file with records.
+    pub(in crate::fs) const fn format(&self) -> Option<Format> {
+        Some(match self {
+            Self::Of(_, Item::Records(records)) => records.format,
+            Self::Of(_, Item::Timed(period)) => period.format,
+            Self::Of(_, Item::KeyRecords(records)) => records.format,
+            Self::Of(_, Item::Record(_, RecordForm::Rendered(format), _)) => *format,
+            Self::Of(_, Item::Follow(follow)) | Self::OfAll(_, AllItem::Follow(follow)) => follow.format,
+            Self::OfAll(_, AllItem::Records(records)) => records.format,
+            _ => return None,
+        })
+    }
+
     /// Whether this is a directory.
     pub const fn is_dir(&self) -> bool {
         if let Some(unreadable) = self.unreadable() {

@@ -153,7 +153,7 @@ impl Request<'_> {
             |pinned: &PinnedSegments| pinned.first().is_some_and(|(first, _)| first.min_offset() <= start);
         let held = self.open_files.handles.content_of(|handle| {
             matches!(&handle.content, Content::RecordFile(_, pinned) if begins_there(pinned))
-                && format_of(&handle.node) == Some(format)
+                && handle.node.format() == Some(format)
                 && tail_of_node(&handle.node).as_ref() == Some(&searched)
         })?;
         match held {
@@ -174,8 +174,7 @@ impl Request<'_> {
             |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
         let own = openers.into_iter().filter(|(_, opener)| is_caller(*opener));
         let handles = own.filter_map(|(number, _)| self.open_files.handles.get(number).ok());
-        let followed =
-            handles.filter(|handle| format_of(&handle.node) == format_of(&node) && self.goes_on(handle));
+        let followed = handles.filter(|handle| handle.node.format() == node.format() && self.goes_on(handle));
         followed.map(|handle| handle.ino).collect()
     }
 
@@ -222,15 +221,6 @@ fn tail_of_node(node: &Node) -> Option<(TailOf, TailStart)> {
             let begin = TailStart { stamp: records.stamp, starts: records.starts.clone() };
             Some((TailOf::All(key.clone()), begin))
         }
-        _ => None,
-    }
-}
-
-/// Returns the format of a file of records.
-const fn format_of(node: &Node) -> Option<Format> {
-    match node {
-        Node::Of(_, Item::Records(records)) => Some(records.format),
-        Node::OfAll(_, AllItem::Records(records)) => Some(records.format),
         _ => None,
     }
 }
