@@ -23,7 +23,7 @@ use crate::mount::mountinfo::Mounts;
 /// How long the sync may take. After that time the file system is unmounted without it.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What a mount says before it is unmounted.
+/// The refused and lost input of a mount, read just before it is unmounted.
 #[derive(Default)]
 pub(super) struct Synced {
     /// The partition and the cause of each recent refusal.

@@ -1,6 +1,6 @@
 //! Standard output for all commands. It remembers a failed write, so that no command ends as if it had succeeded.
 //!
-//! [`io::stdout`] does not serve: it takes a descriptor that isn't open for writing for `/dev/null`.
+//! [`io::stdout`] is not enough: it ignores `EBADF`, so a write to a read-only descriptor would seem to succeed.
 
 use std::io::{self, Write};
 use std::sync::OnceLock;

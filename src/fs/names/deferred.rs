@@ -130,7 +130,7 @@ impl Fs {
     /// Finds the node of a provisional inode. Does nothing for other inodes.
     ///
     /// # Errors
-    /// Those of the look-up.
+    /// If the name doesn't exist, or the source can't be read.
     pub(crate) fn finish_lookup(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<(), FsError> {
         let Some(lookup) = self.names.pending(ino) else { return Ok(()) };
         self.wait_before_lookup(lookup.parent, &lookup.name, is_wanted)?;

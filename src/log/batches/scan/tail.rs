@@ -1,4 +1,4 @@
-//! Tells the ways apart in which a segment can end behind its last sound batch.
+//! Classifies the bytes after the last sound batch of a segment: zeros, a torn batch, or damage.
 
 use std::io;
 

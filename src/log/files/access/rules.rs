@@ -108,18 +108,18 @@ impl Rules {
         (self.owner << 6 | mask << 3 | self.others, acl)
     }
 
-    /// What a user may do, whatever groups they are in.
+    /// The permissions that the user `uid` has for certain, without knowing their groups.
     fn of_user(&self, uid: u32) -> Bits {
         let named = if uid == self.uid { Some(&self.owner) } else { self.users.get(&uid) };
         named.copied().unwrap_or_else(|| self.of_anybody())
     }
 
-    /// What every member of a group may do whom no entry names.
+    /// The least permissions of a member of the group `gid` who has no user entry.
     fn of_group(&self, gid: u32) -> Bits {
         self.groups.get(&gid).copied().unwrap_or_else(|| self.of_anybody())
     }
 
-    /// What every user may do whom no entry names.
+    /// The least permissions of a user who has no user entry.
     fn of_anybody(&self) -> Bits {
         self.groups.values().fold(self.others, |all, bits| all & bits)
     }
@@ -132,7 +132,7 @@ mod tests {
 
     use super::*;
 
-    /// What a user in these groups may do, by the algorithm of acl(5).
+    /// The permissions of the user `uid` with the groups `gids`, by the access check of acl(5).
     fn permitted(rules: &Rules, uid: u32, gids: &[u32]) -> Bits {
         let of_groups = gids.iter().filter_map(|gid| rules.groups.get(gid).copied()).reduce(|a, b| a | b);
         let named = if uid == rules.uid { Some(rules.owner) } else { rules.users.get(&uid).copied() };
