@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
+use kafka_protocol::messages::{FetchRequest, MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
 
 use super::api::Api;
 use super::error::{ClientError, ErrorCode, ErrorKind};
+use super::groups::unanswered;
 use super::metadata::{Broker, BrokerId, Metadata, Partition};
 use super::node::Node;
 use super::settings::Settings;
@@ -165,15 +166,9 @@ impl Cluster {
         let mut oldest = began.checked_sub(ROUTING_AGE);
         let mut pause = FIRST_PAUSE;
         loop {
-            let result = self.metadata_since(oldest, deadline).and_then(|cached| {
-                let attempt_now = Attempt {
-                    metadata: cached.metadata,
-                    deadline: attempt_deadline(deadline),
-                    is_fresh: cached.requested >= began,
-                    asked: AtomicI32::new(-1),
-                };
-                attempt(&attempt_now).map_err(|error| attempt_now.name_broker(error))
-            });
+            let result = self
+                .metadata_since(oldest, deadline)
+                .and_then(|cached| Attempt::new(cached, began, deadline).run(&mut attempt));
             let error = match result {
                 Err(error) if error.is_passing() => error,
                 result => return result,
@@ -188,6 +183,23 @@ impl Cluster {
         }
     }
 
+    /// Makes one attempt, for callers that repeat it on their own. Its metadata was requested at `newer_than` or
+    /// later. With `None`, the newest metadata that the client has will do.
+    pub(super) fn once<T>(
+        &self,
+        newer_than: Option<Instant>,
+        attempt: impl FnOnce(&Attempt) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        let (began, deadline) = (newer_than.unwrap_or_else(Instant::now), self.deadline());
+        Attempt::new(self.metadata_since(newer_than, deadline)?, began, deadline).run(attempt)
+    }
+
+    /// Returns metadata that was requested at `newer_than` or later. Callers that wait at the same time share one
+    /// request.
+    pub(crate) fn renew_metadata(&self, newer_than: Instant) -> Result<Arc<Metadata>, ClientError> {
+        Ok(self.metadata_since(Some(newer_than), self.deadline())?.metadata)
+    }
+
     /// Sends a request to the broker with this number.
     pub(super) fn ask<R: Api>(
         &self,
@@ -195,10 +207,24 @@ impl Cluster {
         broker: BrokerId,
         request: &R,
     ) -> Result<R::Answer, ClientError> {
+        self.ask_all(attempt, broker, std::slice::from_ref(request))?.pop().ok_or_else(unanswered)
+    }
+
+    /// Sends requests to a broker on one connection, without waiting for each answer. The answers have the order of
+    /// the requests.
+    pub(super) fn ask_all<R: Api>(
+        &self,
+        attempt: &Attempt,
+        broker: BrokerId,
+        requests: &[R],
+    ) -> Result<Vec<R::Answer>, ClientError> {
+        if requests.is_empty() {
+            return Ok(Vec::new());
+        }
         let found = attempt.metadata.broker(broker);
         let found = found.ok_or_else(|| ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE))?;
         attempt.asked.store(broker, Ordering::Relaxed);
-        self.ask_at(&found.address(), request, attempt.deadline)
+        self.node(&found.address()).ask_all(requests, self.settings(), attempt.deadline)
     }
 
     /// Sends a request to `host:port`.
@@ -208,7 +234,8 @@ impl Cluster {
         request: &R,
         deadline: Instant,
     ) -> Result<R::Answer, ClientError> {
-        self.node(address).ask(request, &self.shared.settings, deadline)
+        let answers = self.node(address).ask_all(std::slice::from_ref(request), self.settings(), deadline);
+        answers?.pop().ok_or_else(unanswered)
     }
 
     /// Returns the addresses of all known brokers. The preferred one comes first.
@@ -233,6 +260,12 @@ impl Cluster {
     /// Whether the last request to a broker got no answer.
     pub fn is_silent(&self, broker: &Broker) -> bool {
         self.node(&broker.address()).is_silent()
+    }
+
+    /// Returns when the last byte of an answer to `Fetch` arrived from a broker. If the broker throttles fetches beyond
+    /// that, it is the end of the pause, which may be in the future.
+    pub(crate) fn last_heard(&self, broker: BrokerId) -> Option<Instant> {
+        self.node(&self.last_metadata().broker(broker)?.address()).last_heard(FetchRequest::KEY)
     }
 
     /// The replica that the partition's leader has named for this machine (KIP-392).
@@ -305,6 +338,20 @@ impl Cluster {
 }
 
 impl Attempt {
+    /// `began` and `deadline` are those of the whole call.
+    fn new(cached: Cached, began: Instant, deadline: Instant) -> Self {
+        Self {
+            metadata: cached.metadata,
+            deadline: attempt_deadline(deadline),
+            is_fresh: cached.requested >= began,
+            asked: AtomicI32::new(-1),
+        }
+    }
+
+    fn run<T>(&self, attempt: impl FnOnce(&Self) -> Result<T, ClientError>) -> Result<T, ClientError> {
+        attempt(self).map_err(|error| self.name_broker(error))
+    }
+
     /// Adds the address of the broker that has answered with an error code.
     fn name_broker(&self, error: ClientError) -> ClientError {
         match self.metadata.broker(self.asked.load(Ordering::Relaxed)) {

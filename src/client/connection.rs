@@ -1,9 +1,9 @@
-//! One connection to a broker. It carries one request at a time.
+//! One connection to a broker. The broker answers its requests in their order.
 //!
 //! A request and its answer are frames: a length of 4 bytes, a header, and the message. The answer's header
 //! repeats the request's correlation id.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
@@ -25,6 +25,10 @@ const MAX_FRAME: usize = 256 * 1024 * 1024;
 
 /// How much memory is reserved for an answer before any of it has arrived.
 const RESERVED: usize = 1024 * 1024;
+
+/// How many bytes of requests may wait behind the one that the broker is answering. A broker reads nothing while it
+/// sends an answer, so they have to fit into the buffers of the two sockets. Otherwise both sides would wait.
+const MAX_QUEUED: usize = 64 * 1024;
 
 /// Brokers close connections after 10 minutes without a request, and load balancers after 6.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(300);
@@ -118,20 +122,50 @@ impl Connection {
         self.used.elapsed() < MAX_IDLE_TIME && self.stream.is_open()
     }
 
-    /// Sends a request and waits for its answer. After an error the connection can't be used any more, unless
-    /// the error is of the kind `Unsupported`.
-    pub(super) fn ask<R: Api>(
+    /// Sends requests and waits for their answers. Calls `heard` whenever bytes of them arrive. After an error the
+    /// connection can't be used any more, unless the error is of the kind `Unsupported`.
+    pub(super) fn ask_all<R: Api>(
         &mut self,
-        request: &R,
+        requests: &[R],
         settings: &Settings,
         deadline: Instant,
-    ) -> Result<Answer<R::Answer>, ClientError> {
-        let version = self.version_of(request)?;
+        heard: &dyn Fn(),
+    ) -> Result<Vec<Answer<R::Answer>>, ClientError> {
+        let mut version = R::NEWEST;
+        for request in requests {
+            version = self.version_of(request)?;
+        }
         self.stream.set_deadline(deadline);
         if self.authenticate_at.is_some_and(|time| time <= Instant::now()) {
             self.authenticate(settings, deadline)?;
         }
-        let mut body = self.exchange(request, version)?;
+        let mut answers = Vec::with_capacity(requests.len());
+        // The correlation id and the size of each request without an answer.
+        let mut open: VecDeque<(i32, usize)> = VecDeque::new();
+        for request in requests {
+            let frame = self.frame(request, version)?;
+            while open.iter().skip(1).map(|(_, len)| len).sum::<usize>() + frame.len() > MAX_QUEUED
+                && let Some((id, _)) = open.pop_front()
+            {
+                answers.push(self.answer::<R>(id, version, heard)?);
+            }
+            self.send(&frame)?;
+            open.push_back((self.correlation_id, frame.len()));
+        }
+        for (id, _) in open {
+            answers.push(self.answer::<R>(id, version, heard)?);
+        }
+        Ok(answers)
+    }
+
+    /// Reads the next answer, and notes the pause that it demands.
+    fn answer<R: Api>(
+        &mut self,
+        id: i32,
+        version: i16,
+        heard: &dyn Fn(),
+    ) -> Result<Answer<R::Answer>, ClientError> {
+        let mut body = self.receive::<R>(id, version, heard)?;
         let len = body.len();
         let message = R::Answer::decode(&mut body, version).map_err(|error| malformed(&error))?;
         self.used = Instant::now();
@@ -188,24 +222,37 @@ impl Connection {
 
     /// Sends a request and returns the answer without its header.
     fn exchange<R: Api>(&mut self, request: &R, version: i16) -> Result<Bytes, ClientError> {
-        self.correlation_id = self.correlation_id.wrapping_add(1);
         let frame = self.frame(request, version)?;
-        self.stream
-            .write_all(&frame)
-            .and_then(|()| self.stream.flush())
-            .map_err(|error| ClientError::of_io(&error))?;
-        let mut answer = self.read_frame()?;
+        self.send(&frame)?;
+        self.receive::<R>(self.correlation_id, version, &|| ())
+    }
+
+    fn send(&mut self, frame: &[u8]) -> Result<(), ClientError> {
+        let sent = self.stream.write_all(frame).and_then(|()| self.stream.flush());
+        sent.map_err(|error| ClientError::of_io(&error))
+    }
+
+    /// Returns the next answer without its header. It must have the correlation id `expected`.
+    fn receive<R: Api>(
+        &mut self,
+        expected: i32,
+        version: i16,
+        heard: &dyn Fn(),
+    ) -> Result<Bytes, ClientError> {
+        let mut answer = self.read_frame(heard)?;
         let header = ResponseHeader::decode(&mut answer, R::Answer::header_version(version))
             .map_err(|error| malformed(&error))?;
-        if header.correlation_id != self.correlation_id {
-            let (expected, got) = (self.correlation_id, header.correlation_id);
+        if header.correlation_id != expected {
+            let got = header.correlation_id;
             let reason = format!("the answer has correlation id {got} instead of {expected}");
             return Err(ClientError::new(ErrorKind::Other, reason));
         }
         Ok(answer)
     }
 
-    fn frame<R: Api>(&self, request: &R, version: i16) -> Result<BytesMut, ClientError> {
+    /// Encodes a request with the next correlation id.
+    fn frame<R: Api>(&mut self, request: &R, version: i16) -> Result<BytesMut, ClientError> {
+        self.correlation_id = self.correlation_id.wrapping_add(1);
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
@@ -223,7 +270,7 @@ impl Connection {
         Ok(frame)
     }
 
-    fn read_frame(&mut self) -> Result<Bytes, ClientError> {
+    fn read_frame(&mut self, heard: &dyn Fn()) -> Result<Bytes, ClientError> {
         let mut start = [0; 4];
         self.stream.read_exact(&mut start).map_err(|error| ClientError::of_io(&error))?;
         if start.starts_with(&TLS_ALERT) {
@@ -243,7 +290,7 @@ impl Connection {
             }
             match self.stream.read_more(&mut frame) {
                 Ok(0) => return Err(ClientError::of_io(&std::io::ErrorKind::UnexpectedEof.into())),
-                Ok(_) => {}
+                Ok(_) => heard(),
                 Err(error) => return Err(ClientError::of_io(&error)),
             }
         }

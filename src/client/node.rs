@@ -25,6 +25,8 @@ pub(super) struct Node {
     /// When requests of an API may be sent again. Quotas belong to the client and not to a connection, so
     /// another connection doesn't help.
     throttled: Mutex<HashMap<i16, Instant>>,
+    /// When the last byte of an answer arrived, for each API.
+    heard: Mutex<HashMap<i16, Instant>>,
     is_silent: AtomicBool,
     /// Shared by all nodes of the cluster.
     traffic: Arc<Mutex<Traffic>>,
@@ -36,6 +38,7 @@ impl Node {
             address,
             idle: Mutex::default(),
             throttled: Mutex::default(),
+            heard: Mutex::default(),
             is_silent: false.into(),
             traffic,
         }
@@ -46,27 +49,35 @@ impl Node {
         self.is_silent.load(Ordering::Relaxed)
     }
 
-    /// Sends a request and waits for its answer, on a connection that nobody else uses.
-    pub(super) fn ask<R: Api>(
+    /// When the last byte of an answer of this API arrived, or the end of its throttling if that is later.
+    pub(super) fn last_heard(&self, api_key: i16) -> Option<Instant> {
+        let heard = self.heard.lock().get(&api_key).copied();
+        heard.max(self.throttled.lock().get(&api_key).copied())
+    }
+
+    /// Sends requests and waits for their answers, on a connection that nobody else uses.
+    pub(super) fn ask_all<R: Api>(
         &self,
-        request: &R,
+        requests: &[R],
         settings: &Settings,
         deadline: Instant,
-    ) -> Result<R::Answer, ClientError> {
+    ) -> Result<Vec<R::Answer>, ClientError> {
+        let heard = || {
+            self.heard.lock().insert(R::KEY, Instant::now());
+        };
         let answer = self.connection(R::KEY, settings, deadline).and_then(|mut connection| {
-            let answer = connection.ask(request, settings, deadline);
+            let answer = connection.ask_all(requests, settings, deadline, &heard);
             if !answer.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unsupported) {
                 self.keep(connection);
             }
             answer
         });
-        match answer {
-            Ok(Answer { message, len, throttle }) => {
-                self.note_answer(R::KEY, len, throttle);
-                Ok(message)
-            }
-            Err(error) => Err(self.note_error(R::NAME, error)),
-        }
+        let answers = answer.map_err(|error| self.note_error(R::NAME, error))?;
+        let messages = answers.into_iter().map(|Answer { message, len, throttle }| {
+            self.note_answer(R::KEY, len, throttle);
+            message
+        });
+        Ok(messages.collect())
     }
 
     /// Returns a connection for a request, once the broker no longer throttles its API.
