@@ -25,7 +25,7 @@ pub const MEMORY: usize = 1 << 20;
 pub type Target = (&'static str, fn(&[u8]), usize);
 
 /// All targets. Each also has a program in `fuzz_targets/`.
-pub const TARGETS: [Target; 26] = [
+pub const TARGETS: [Target; 27] = [
     ("batch", targets::batch::check, 512),
     ("message_set", targets::message_set::check, 512),
     ("gzip", targets::compressed::gzip, 512),
@@ -51,5 +51,6 @@ pub const TARGETS: [Target; 26] = [
     ("config_words", targets::config::words, 64),
     ("template", targets::template::check, 128),
     ("append_lines", targets::append_lines::check, 256),
+    ("answers", targets::answers::check, 512),
     ("directory", targets::directory::check, 8192),
 ];

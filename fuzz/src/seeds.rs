@@ -13,6 +13,7 @@ use topicfs::format::batch::{Batch, Codec, Decoder, Limits};
 
 use crate::archive::Archive;
 use crate::oracle;
+use crate::targets::answers;
 
 /// The largest number of seeds for a target.
 const MOST: usize = 150;
@@ -58,6 +59,9 @@ pub fn all() -> Corpora {
         add(&mut corpora, "directory", archive.encode(), MAX_DIRECTORY);
     }
     add_texts(&mut corpora, root);
+    for seed in answers::seeds() {
+        add(&mut corpora, "answers", seed, MAX_LEN);
+    }
     for seeds in corpora.values_mut() {
         if let Some(first_left_out) = seeds.keys().nth(MOST).copied() {
             seeds.split_off(&first_left_out);

@@ -83,7 +83,7 @@ impl Cluster {
             });
             Ok(configs.collect())
         };
-        self.repeat(self.deadline(), |attempt| self.ask_any(&request, attempt.deadline, configs))
+        self.repeat(self.deadline(), |attempt| self.ask_any(&request, &attempt.limit, configs))
             .map_err(|error| error.in_request("DescribeConfigs", Some(&topic)))
     }
 
@@ -128,7 +128,9 @@ impl Cluster {
             let result = result.ok_or_else(|| ClientError::new(ErrorKind::Other, "the answer is empty"))?;
             match ErrorCode::of(result.error_code) {
                 Some(code) => {
-                    Err(ClientError::of_code(code).because(&result.error_message.unwrap_or_default()))
+                    let error = ClientError::of_code(code).because(&result.error_message.unwrap_or_default());
+                    // After a time-out the controller goes on creating the topic, and would refuse a second request.
+                    Err(if error.kind() == ErrorKind::TimedOut { error.lasting() } else { error })
                 }
                 None => Ok(()),
             }

@@ -10,8 +10,9 @@ use parking_lot::Mutex;
 
 use super::api::Api;
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorKind};
+use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::groups::unanswered;
+use super::time_limit::TimeLimit;
 
 /// The wait before a second broker gets the request. It doubles for each further broker, so that a slow cluster gets
 /// few additional requests.
@@ -25,31 +26,32 @@ impl Cluster {
     pub(super) fn ask_any<R, T: Send + 'static>(
         &self,
         request: &R,
-        deadline: Instant,
+        limit: &TimeLimit,
         accept: fn(R::Answer) -> Result<T, ClientError>,
     ) -> Result<T, ClientError>
     where
         R: Api + Clone + Send + Sync + 'static,
     {
         let accepted = Arc::new(Mutex::new(None));
-        let (cluster, request, slot) = (self.clone(), request.clone(), accepted.clone());
+        let (cluster, request, slot, own_limit) =
+            (self.clone(), request.clone(), accepted.clone(), limit.clone());
         let ask = move |address: &str| {
-            let answer = accept(cluster.ask_at(address, &request, deadline)?)?;
+            let answer = accept(cluster.ask_at(address, &request, &own_limit)?)?;
             *slot.lock() = Some(answer);
             Ok(())
         };
-        self.race(&(Arc::new(ask) as Ask), deadline)?;
+        self.race(&(Arc::new(ask) as Ask), limit)?;
         accepted.lock().take().ok_or_else(unanswered)
     }
 
     /// Calls `ask` for one broker after the other, until one call succeeds or fails for good.
-    fn race(&self, ask: &Ask, deadline: Instant) -> Result<(), ClientError> {
+    fn race(&self, ask: &Ask, limit: &TimeLimit) -> Result<(), ClientError> {
         let mut addresses = self.addresses().into_iter();
         let (sender, answers) = mpsc::channel();
         let (mut head_start, mut under_way) = (HEAD_START, 0_usize);
         let mut failure = ClientError::new(ErrorKind::TimedOut, "no broker has answered in time");
         loop {
-            if let Some(address) = addresses.next().filter(|_| Instant::now() < deadline) {
+            if let Some(address) = addresses.next().filter(|_| Instant::now() < limit.end()) {
                 let (ask, sender) = (ask.clone(), sender.clone());
                 let ask = move || {
                     let answer = ask(&address).map_err(|error| error.at_broker(&address));
@@ -59,7 +61,7 @@ impl Cluster {
                 let spawned = std::thread::Builder::new().name("any-broker".into()).spawn(ask);
                 spawned.map_err(|error| ClientError::new(ErrorKind::Other, format!("no thread: {error}")))?;
                 under_way += 1;
-            } else if under_way == 0 || Instant::now() > deadline + HEAD_START {
+            } else if under_way == 0 || Instant::now() > limit.end() + HEAD_START {
                 return Err(failure);
             }
             let Ok((address, answer)) = answers.recv_timeout(head_start) else {
@@ -69,6 +71,8 @@ impl Cluster {
             under_way -= 1;
             match answer {
                 Err(error) if error.is_passing() => failure = error,
+                // One wrong address says nothing about the other brokers.
+                Err(error) if error.code() == Some(ErrorCode::INCONSISTENT_CLUSTER_ID) => failure = error,
                 result => return result.inspect(|()| self.prefer(address)),
             }
         }

@@ -3,6 +3,8 @@
 //! A request is sent in the newest version that both sides know. The lowest version of each is one that brokers
 //! 0.11 know and 4.x still accept (KIP-896).
 
+use std::ops::RangeInclusive;
+
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
@@ -29,9 +31,14 @@ pub(super) trait Api: Encodable + HeaderVersion {
     /// the answer itself.
     const THROTTLED_FROM: i16;
 
-    /// The oldest version that can say what this request asks for.
-    fn oldest(&self) -> i16 {
-        Self::OLDEST
+    /// The versions that can say what this request asks for.
+    fn versions(&self) -> RangeInclusive<i16> {
+        Self::OLDEST..=Self::NEWEST
+    }
+
+    /// The id of the cluster, if the answer has it.
+    fn cluster_id(_: &Self::Answer) -> Option<&str> {
+        None
     }
 
     /// How long the broker will read no further request from this connection.
@@ -39,7 +46,7 @@ pub(super) trait Api: Encodable + HeaderVersion {
 }
 
 macro_rules! apis {
-    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr, $throttled_from:literal $(, $oldest:ident)?;)*) => {$(
+    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr, $throttled_from:literal $(, versions by $narrowed:ident)? $(, cluster in $id:ident)?;)*) => {$(
         impl Api for $request {
             type Answer = $answer;
             const NAME: &'static str = $name;
@@ -48,8 +55,12 @@ macro_rules! apis {
             const NEWEST: i16 = *$versions.end();
             const THROTTLED_FROM: i16 = $throttled_from;
 
-            $(fn oldest(&self) -> i16 {
-                $oldest(self)
+            $(fn versions(&self) -> RangeInclusive<i16> {
+                $narrowed(self)
+            })?
+
+            $(fn cluster_id(answer: &$answer) -> Option<&str> {
+                answer.$id.as_deref()
             })?
 
             fn throttle_ms(answer: &$answer) -> i32 {
@@ -59,20 +70,19 @@ macro_rules! apis {
     )*};
 }
 
-// Name, key, versions, the first version after which the client waits, and what decides on the oldest version.
+// Name, key, versions, and the first version after which the client waits.
 apis! {
     // 12 is the last version that names topics; later ones have ids. The same holds for `Fetch`.
     ProduceRequest => ProduceResponse: "Produce", 0, 3..=12, 6;
     FetchRequest => FetchResponse: "Fetch", 1, 4..=12, 8;
-    ListOffsetsRequest => ListOffsetsResponse: "ListOffsets", 2, 1..=10, 3, oldest_list_offsets;
+    ListOffsetsRequest => ListOffsetsResponse: "ListOffsets", 2, 1..=10, 3, versions by list_offsets_versions;
     // In versions before 4, asking for a topic may create it.
-    MetadataRequest => MetadataResponse: "Metadata", 3, 4..=12, 6;
-    // Version 8 has another form, for many groups at once.
-    OffsetFetchRequest => OffsetFetchResponse: "OffsetFetch", 9, 2..=7, 4;
+    MetadataRequest => MetadataResponse: "Metadata", 3, 4..=12, 6, cluster in cluster_id;
+    OffsetFetchRequest => OffsetFetchResponse: "OffsetFetch", 9, 2..=8, 4, versions by offset_fetch_versions;
     DescribeGroupsRequest => DescribeGroupsResponse: "DescribeGroups", 15, 0..=6, 2;
     ListGroupsRequest => ListGroupsResponse: "ListGroups", 16, 0..=5, 2;
     ApiVersionsRequest => ApiVersionsResponse: "ApiVersions", 18, 0..=3, 2;
-    CreateTopicsRequest => CreateTopicsResponse: "CreateTopics", 19, 2..=7, 3, oldest_create_topics;
+    CreateTopicsRequest => CreateTopicsResponse: "CreateTopics", 19, 2..=7, 3, versions by create_topics_versions;
     InitProducerIdRequest => InitProducerIdResponse: "InitProducerId", 22, 0..=5, 1;
     // Before version 3 only brokers may send it.
     OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse: "OffsetForLeaderEpoch", 23, 3..=4, 2;
@@ -112,17 +122,29 @@ sasl_apis! {
 /// `ListOffsets` asks for the record with the largest timestamp by this number (KIP-734).
 pub(super) const MAX_TIMESTAMP: i64 = -3;
 
-fn oldest_list_offsets(request: &ListOffsetsRequest) -> i16 {
+/// Whether requests of this API change the cluster.
+pub(super) const fn writes(api_key: i16) -> bool {
+    matches!(api_key, ProduceRequest::KEY | CreateTopicsRequest::KEY | InitProducerIdRequest::KEY)
+}
+
+fn list_offsets_versions(request: &ListOffsetsRequest) -> RangeInclusive<i16> {
     let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
-    match partitions.any(|partition| partition.timestamp == MAX_TIMESTAMP) {
+    let oldest = match partitions.any(|partition| partition.timestamp == MAX_TIMESTAMP) {
         true => 7,
         false if request.isolation_level != 0 => 2,
         false => 1,
-    }
+    };
+    oldest..=ListOffsetsRequest::NEWEST
+}
+
+/// Version 8 has another form, for many groups at once.
+fn offset_fetch_versions(request: &OffsetFetchRequest) -> RangeInclusive<i16> {
+    if request.groups.is_empty() { OffsetFetchRequest::OLDEST..=7 } else { 8..=OffsetFetchRequest::NEWEST }
 }
 
 /// Before version 4 the broker has no defaults for partitions and replicas.
-fn oldest_create_topics(request: &CreateTopicsRequest) -> i16 {
+fn create_topics_versions(request: &CreateTopicsRequest) -> RangeInclusive<i16> {
     let has_defaults = |topic: &CreatableTopic| topic.num_partitions < 0 || topic.replication_factor < 0;
-    if request.topics.iter().any(has_defaults) { 4 } else { 2 }
+    let oldest = if request.topics.iter().any(has_defaults) { 4 } else { 2 };
+    oldest..=CreateTopicsRequest::NEWEST
 }

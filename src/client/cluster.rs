@@ -9,11 +9,13 @@ use kafka_protocol::messages::{FetchRequest, MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
 
 use super::api::Api;
+use super::context::Context;
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::groups::unanswered;
 use super::metadata::{Broker, BrokerId, Metadata, Partition};
 use super::node::Node;
 use super::settings::Settings;
+use super::time_limit::{Excused, Pauses, TimeLimit};
 use super::traffic::Traffic;
 use crate::units::TopicPartition;
 
@@ -24,13 +26,6 @@ const LISTING_AGE: Duration = Duration::from_secs(5);
 /// so age does no harm. It is the default of Java's `metadata.max.age.ms`.
 const ROUTING_AGE: Duration = Duration::from_secs(300);
 
-/// The pause before a request is repeated. It doubles each time, up to the longest one.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-
-/// A time limit below this is not divided between attempts.
-const SHORTEST_ATTEMPT: Duration = Duration::from_secs(2);
-
 /// A Kafka cluster. Clones share connections and metadata, and can be used from any number of threads.
 #[derive(Debug, Clone)]
 pub struct Cluster {
@@ -40,7 +35,7 @@ pub struct Cluster {
 
 #[derive(Debug)]
 struct Shared {
-    settings: Settings,
+    context: Arc<Context>,
     /// By address.
     nodes: Mutex<HashMap<String, Arc<Node>>>,
     cached: Mutex<Option<Cached>>,
@@ -48,10 +43,11 @@ struct Shared {
     near: Mutex<HashMap<TopicPartition, (BrokerId, Instant)>>,
     /// Locked by the thread that asks for metadata, so that others wait for its result.
     refreshing: Mutex<()>,
+    /// Moves the time limits of all threads that wait for metadata.
+    refresh_excused: Arc<Excused>,
     /// The address that has answered the last request to any broker.
     preferred: Mutex<Option<String>>,
     produced: AtomicU64,
-    traffic: Arc<Mutex<Traffic>>,
 }
 
 #[derive(Debug, Clone)]
@@ -66,6 +62,8 @@ pub(super) struct Attempt {
     pub(super) metadata: Arc<Metadata>,
     /// Earlier than the time limit of the call, if there is time for another attempt.
     pub(super) deadline: Instant,
+    /// Begins at `deadline`.
+    pub(super) limit: TimeLimit,
     /// Whether the metadata was requested during this call.
     is_fresh: bool,
     /// The number of the broker that was asked last, for messages; -1 before the first request.
@@ -77,14 +75,14 @@ impl Cluster {
     pub fn new(settings: Settings) -> Self {
         let timeout = settings.timeout;
         let shared = Shared {
-            settings,
+            context: Arc::new(Context::new(settings)),
             nodes: Mutex::default(),
             cached: Mutex::default(),
             near: Mutex::default(),
             refreshing: Mutex::default(),
+            refresh_excused: Arc::default(),
             preferred: Mutex::default(),
             produced: AtomicU64::new(0),
-            traffic: Arc::default(),
         };
         Self { shared: Arc::new(shared), timeout }
     }
@@ -96,7 +94,7 @@ impl Cluster {
 
     /// The settings that the cluster was made with.
     pub fn settings(&self) -> &Settings {
-        &self.shared.settings
+        &self.shared.context.settings
     }
 
     /// Brokers, topics and partitions, as they were a few seconds ago at most. Never creates a topic.
@@ -106,7 +104,7 @@ impl Cluster {
     /// connections, so a wrong address is reported at once.
     pub fn metadata(&self) -> Result<Arc<Metadata>, ClientError> {
         let oldest = Instant::now().checked_sub(LISTING_AGE);
-        Ok(self.metadata_since(oldest, self.deadline())?.metadata)
+        Ok(self.metadata_since(oldest, &self.limit())?.metadata)
     }
 
     /// Returns the newest metadata that the client has, without a request. It is empty before the first answer.
@@ -121,7 +119,7 @@ impl Cluster {
 
     /// Returns the counts of all requests so far.
     pub fn traffic(&self) -> Traffic {
-        *self.shared.traffic.lock()
+        *self.shared.context.traffic.lock()
     }
 
     pub(super) fn count_produced(&self) {
@@ -156,7 +154,12 @@ impl Cluster {
         now.checked_add(self.timeout).unwrap_or(now)
     }
 
-    /// Repeats `attempt` after errors that pass, until it succeeds or the time is over.
+    pub(super) fn limit(&self) -> TimeLimit {
+        TimeLimit::new(self.deadline())
+    }
+
+    /// Repeats `attempt` after errors that pass, until it succeeds or the time is over. The time in which answers arrive
+    /// doesn't count, nor do the pauses that brokers demand.
     pub(super) fn repeat<T>(
         &self,
         deadline: Instant,
@@ -164,22 +167,19 @@ impl Cluster {
     ) -> Result<T, ClientError> {
         let began = Instant::now();
         let mut oldest = began.checked_sub(ROUTING_AGE);
-        let mut pause = FIRST_PAUSE;
+        let (limit, mut pauses) = (TimeLimit::new(deadline), Pauses::new());
         loop {
             let result = self
-                .metadata_since(oldest, deadline)
-                .and_then(|cached| Attempt::new(cached, began, deadline).run(&mut attempt));
+                .metadata_since(oldest, &limit)
+                .and_then(|cached| Attempt::new(cached, began, &limit).run(&mut attempt));
             let error = match result {
                 Err(error) if error.is_passing() => error,
                 result => return result,
             };
-            let now = Instant::now();
-            if now + pause >= deadline {
+            oldest = Some(Instant::now());
+            if !pauses.sleep_before(limit.end()) {
                 return Err(error);
             }
-            std::thread::sleep(pause);
-            pause = LONGEST_PAUSE.min(pause * 2);
-            oldest = Some(now);
         }
     }
 
@@ -190,14 +190,14 @@ impl Cluster {
         newer_than: Option<Instant>,
         attempt: impl FnOnce(&Attempt) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        let (began, deadline) = (newer_than.unwrap_or_else(Instant::now), self.deadline());
-        Attempt::new(self.metadata_since(newer_than, deadline)?, began, deadline).run(attempt)
+        let (began, limit) = (newer_than.unwrap_or_else(Instant::now), self.limit());
+        Attempt::new(self.metadata_since(newer_than, &limit)?, began, &limit).run(attempt)
     }
 
     /// Returns metadata that was requested at `newer_than` or later. Callers that wait at the same time share one
     /// request.
     pub(crate) fn renew_metadata(&self, newer_than: Instant) -> Result<Arc<Metadata>, ClientError> {
-        Ok(self.metadata_since(Some(newer_than), self.deadline())?.metadata)
+        Ok(self.metadata_since(Some(newer_than), &self.limit())?.metadata)
     }
 
     /// Sends a request to the broker with this number.
@@ -224,7 +224,7 @@ impl Cluster {
         let found = attempt.metadata.broker(broker);
         let found = found.ok_or_else(|| ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE))?;
         attempt.asked.store(broker, Ordering::Relaxed);
-        self.node(&found.address()).ask_all(requests, self.settings(), attempt.deadline)
+        self.node(&found.address()).ask_all(requests, &attempt.limit)
     }
 
     /// Sends a request to `host:port`.
@@ -232,10 +232,9 @@ impl Cluster {
         &self,
         address: &str,
         request: &R,
-        deadline: Instant,
+        limit: &TimeLimit,
     ) -> Result<R::Answer, ClientError> {
-        let answers = self.node(address).ask_all(std::slice::from_ref(request), self.settings(), deadline);
-        answers?.pop().ok_or_else(unanswered)
+        self.node(address).ask_all(std::slice::from_ref(request), limit)?.pop().ok_or_else(unanswered)
     }
 
     /// Returns the addresses of all known brokers. The preferred one comes first.
@@ -286,12 +285,12 @@ impl Cluster {
         let mut nodes = self.shared.nodes.lock();
         let node = nodes
             .entry(address.to_owned())
-            .or_insert_with(|| Arc::new(Node::new(address.to_owned(), self.shared.traffic.clone())));
+            .or_insert_with(|| Arc::new(Node::new(address.to_owned(), self.shared.context.clone())));
         Arc::clone(node)
     }
 
     /// Metadata that was requested at `oldest` or later.
-    fn metadata_since(&self, oldest: Option<Instant>, deadline: Instant) -> Result<Cached, ClientError> {
+    fn metadata_since(&self, oldest: Option<Instant>, limit: &TimeLimit) -> Result<Cached, ClientError> {
         let cached = || {
             let cached = self.shared.cached.lock().clone();
             cached.filter(|cached| oldest.is_none_or(|oldest| cached.requested >= oldest))
@@ -299,22 +298,37 @@ impl Cluster {
         if let Some(cached) = cached() {
             return Ok(cached);
         }
-        let Some(_guard) = self.shared.refreshing.try_lock_until(deadline) else {
-            return Err(ClientError::new(ErrorKind::TimedOut, "no broker has answered in time"));
+        let (began, shared) =
+            (Instant::now(), TimeLimit::moving_with(limit.end(), self.shared.refresh_excused.clone()));
+        let refreshed = self.refresh(cached, &shared);
+        limit.excuse(began, began + shared.gained());
+        refreshed
+    }
+
+    /// Asks for metadata, unless `cached` returns some once it is this thread's turn.
+    fn refresh(&self, cached: impl Fn() -> Option<Cached>, limit: &TimeLimit) -> Result<Cached, ClientError> {
+        let _guard = loop {
+            match self.shared.refreshing.try_lock_until(limit.end()) {
+                Some(guard) => break guard,
+                None if limit.remaining().is_zero() => {
+                    return Err(ClientError::new(ErrorKind::TimedOut, "no broker has answered in time"));
+                }
+                None => {}
+            }
         };
         // Another thread may have asked while this one waited.
         if let Some(cached) = cached() {
             return Ok(cached);
         }
         let requested = Instant::now();
-        let metadata = Arc::new(self.request_metadata(deadline)?);
+        let metadata = Arc::new(self.request_metadata(limit)?);
         let cached = Cached { metadata, requested };
         *self.shared.cached.lock() = Some(cached.clone());
         Ok(cached)
     }
 
     /// Repeats the request until a broker answers it.
-    fn request_metadata(&self, deadline: Instant) -> Result<Metadata, ClientError> {
+    fn request_metadata(&self, limit: &TimeLimit) -> Result<Metadata, ClientError> {
         let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
         // A broker that has just started may not know the others yet.
         let accept = |answer: MetadataResponse| match answer.brokers.is_empty() {
@@ -322,27 +336,27 @@ impl Cluster {
             false => Ok(Metadata::of(answer)),
         };
         let was_reached = self.shared.cached.lock().is_some();
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = Pauses::new();
         loop {
-            let error = match self.ask_any(&request, attempt_deadline(deadline), accept) {
+            let error = match self.ask_any(&request, &limit.of_attempt(), accept) {
                 Err(error) if error.is_passing() => error,
                 result => return result,
             };
-            if !was_reached && error.kind() == ErrorKind::Unreachable || Instant::now() + pause >= deadline {
+            if !was_reached && error.kind() == ErrorKind::Unreachable || !pauses.sleep_before(limit.end()) {
                 return Err(error.in_request(MetadataRequest::NAME, None));
             }
-            std::thread::sleep(pause);
-            pause = LONGEST_PAUSE.min(pause * 2);
         }
     }
 }
 
 impl Attempt {
-    /// `began` and `deadline` are those of the whole call.
-    fn new(cached: Cached, began: Instant, deadline: Instant) -> Self {
+    /// `began` and `limit` are those of the whole call.
+    fn new(cached: Cached, began: Instant, limit: &TimeLimit) -> Self {
+        let limit = limit.of_attempt();
         Self {
             metadata: cached.metadata,
-            deadline: attempt_deadline(deadline),
+            deadline: limit.end(),
+            limit,
             is_fresh: cached.requested >= began,
             asked: AtomicI32::new(-1),
         }
@@ -353,7 +367,7 @@ impl Attempt {
     }
 
     /// Adds the address of the broker that has answered with an error code.
-    fn name_broker(&self, error: ClientError) -> ClientError {
+    pub(super) fn name_broker(&self, error: ClientError) -> ClientError {
         match self.metadata.broker(self.asked.load(Ordering::Relaxed)) {
             Some(broker) => error.at_broker(&broker.address()),
             None => error,
@@ -369,12 +383,4 @@ impl Attempt {
         let leader = found.leader.ok_or_else(|| ClientError::of_code(ErrorCode::LEADER_NOT_AVAILABLE))?;
         Ok((found, leader))
     }
-}
-
-/// Gives an attempt half of the time that is left. A broker that has died without closing its connections thus
-/// leaves time to ask its successor.
-fn attempt_deadline(deadline: Instant) -> Instant {
-    let now = Instant::now();
-    let half = deadline.saturating_duration_since(now) / 2;
-    if half < SHORTEST_ATTEMPT { deadline } else { now + half }
 }

@@ -12,7 +12,11 @@ pub struct ErrorCode(pub i16);
 impl ErrorCode {
     pub(super) const UNKNOWN_TOPIC_OR_PARTITION: Self = Self(3);
     pub(super) const LEADER_NOT_AVAILABLE: Self = Self(5);
+    pub(super) const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
     pub(super) const BROKER_NOT_AVAILABLE: Self = Self(8);
+    pub(super) const NOT_ENOUGH_REPLICAS: Self = Self(19);
+    /// The client uses this code for a broker of another cluster.
+    pub(crate) const INCONSISTENT_CLUSTER_ID: Self = Self(104);
 
     /// Returns `None` for 0, which means success.
     pub(super) const fn of(code: i16) -> Option<Self> {
@@ -41,7 +45,22 @@ impl ErrorCode {
                 | ResponseError::UnknownLeaderEpoch
                 | ResponseError::OffsetNotAvailable
                 | ResponseError::UnknownTopicId
+                | ResponseError::InconsistentTopicId
+                | ResponseError::RequestTimedOut
+                | ResponseError::NotEnoughReplicas
+                | ResponseError::NotEnoughReplicasAfterAppend
+                | ResponseError::ListenerNotFound
+                | ResponseError::FetchSessionIdNotFound
+                | ResponseError::InvalidFetchSessionEpoch
+                | ResponseError::FetchSessionTopicIdError
+                | ResponseError::UnstableOffsetCommit
         )
+    }
+
+    /// Whether Java's consumer repeats this request after the error, although other requests fail with it.
+    fn is_passing_in(self, api: &str) -> bool {
+        self.known() == ResponseError::UnknownServerError
+            && matches!(api, "Fetch" | "ListOffsets" | "OffsetForLeaderEpoch")
     }
 
     fn kind(self) -> ErrorKind {
@@ -111,12 +130,15 @@ pub struct ClientError {
     reason: Box<str>,
     /// Whether the same request may succeed with new metadata or a moment later.
     is_passing: bool,
+    /// Whether a broker may have carried out the request all the same.
+    is_in_doubt: bool,
 }
 
 impl ClientError {
     pub(super) fn new(kind: ErrorKind, reason: impl Into<String>) -> Self {
         let is_passing = matches!(kind, ErrorKind::Unreachable | ErrorKind::TimedOut);
-        Self { kind, code: None, broker: None, request: None, reason: reason.into().into(), is_passing }
+        let reason = reason.into().into();
+        Self { kind, code: None, broker: None, request: None, reason, is_passing, is_in_doubt: false }
     }
 
     pub(super) fn of_code(code: ErrorCode) -> Self {
@@ -128,6 +150,17 @@ impl ClientError {
     pub(super) const fn lasting(mut self) -> Self {
         self.is_passing = false;
         self
+    }
+
+    /// Marks an error after which a broker may have carried out the request all the same.
+    pub(super) const fn in_doubt(mut self) -> Self {
+        self.is_in_doubt = true;
+        self
+    }
+
+    /// Whether a broker may have carried out the request all the same.
+    pub(crate) const fn is_in_doubt(&self) -> bool {
+        self.is_in_doubt
     }
 
     /// Adds an explanation to the name of the code.
@@ -160,8 +193,10 @@ impl ClientError {
         self
     }
 
-    /// Adds the name of the request and its subject, unless the error has them.
+    /// Adds the name of the request and its subject, unless the error has them. The request decides whether some
+    /// codes pass.
     pub(super) fn in_request(mut self, api: &str, subject: Option<&dyn fmt::Display>) -> Self {
+        self.is_passing |= self.code.is_some_and(|code| code.is_passing_in(api));
         self.request.get_or_insert_with(|| match subject {
             Some(subject) => format!("{api} of {subject}").into(),
             None => api.into(),
@@ -213,6 +248,13 @@ mod tests {
         for (code, name) in [(1, "OFFSET_OUT_OF_RANGE"), (-1, "UNKNOWN_SERVER_ERROR"), (9999, "error 9999")] {
             assert_eq!(ErrorCode(code).to_string(), name);
         }
+    }
+
+    #[test]
+    fn the_request_decides_whether_an_unknown_error_passes() {
+        let passes = |code, api| ClientError::of_code(ErrorCode(code)).in_request(api, None).is_passing();
+        assert!(passes(-1, "Fetch") && passes(-1, "ListOffsets") && passes(7, "ListOffsets"));
+        assert!(!passes(-1, "Produce") && !passes(29, "Fetch") && !passes(1, "Fetch"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
@@ -18,6 +19,8 @@ pub(crate) enum Reply {
     Answer(Bytes),
     /// Sends only so many bytes of it, then closes the connection.
     Cut(Bytes, usize),
+    /// Sends this answer byte by byte, within this time.
+    Slowly(Bytes, Duration),
     /// Sends nothing, and keeps the connection open.
     Silence,
     /// Sends these bytes as they are, then closes the connection.
@@ -31,6 +34,10 @@ pub(crate) struct Received {
     body: Bytes,
     /// How often this API was asked before, on any connection.
     pub(crate) earlier: usize,
+    /// How many connections the broker has accepted before this one.
+    pub(crate) connection: usize,
+    /// The broker's own port.
+    pub(crate) port: i32,
 }
 
 impl Received {
@@ -62,9 +69,9 @@ impl FakeBroker {
         let received = Arc::new(Mutex::new(Vec::new()));
         let (answer, seen) = (Arc::new(answer), Arc::clone(&received));
         std::thread::spawn(move || {
-            for stream in listener.incoming() {
+            for (connection, stream) in listener.incoming().enumerate() {
                 let (answer, seen) = (Arc::clone(&answer), Arc::clone(&seen));
-                std::thread::spawn(move || serve(&stream.unwrap(), &*answer, &seen));
+                std::thread::spawn(move || serve(&stream.unwrap(), connection, &*answer, &seen));
             }
         });
         Self { address, received }
@@ -82,7 +89,15 @@ impl FakeBroker {
 }
 
 /// Answers requests until the client closes the connection.
-fn serve(mut stream: &TcpStream, answer: &dyn Fn(&Received) -> Reply, seen: &Mutex<Vec<ApiKey>>) {
+fn serve(
+    mut stream: &TcpStream,
+    connection: usize,
+    answer: &dyn Fn(&Received) -> Reply,
+    seen: &Mutex<Vec<ApiKey>>,
+) {
+    let port = stream.local_addr().unwrap().port().into();
+    // As in Kafka. Otherwise the second of two answers would wait for the acknowledgement of the first.
+    stream.set_nodelay(true).unwrap();
     loop {
         let mut len = [0; 4];
         if stream.read_exact(&mut len).is_err() {
@@ -98,22 +113,26 @@ fn serve(mut stream: &TcpStream, answer: &dyn Fn(&Received) -> Reply, seen: &Mut
             seen.push(api);
             seen.iter().filter(|one| **one == api).count() - 1
         };
-        let request = Received { api, version: header.request_api_version, body, earlier };
-        let mut frame = BytesMut::zeroed(4);
-        frame.extend_from_slice(&header.correlation_id.to_be_bytes());
-        if api.response_header_version(request.version) > 0 {
-            frame.extend_from_slice(&[0]);
-        }
-        let mut send = |body: &[u8], limit: usize| {
-            frame.extend_from_slice(body);
-            let len = u32::try_from(frame.len() - 4).unwrap();
-            frame[..4].copy_from_slice(&len.to_be_bytes());
-            // The client may have given up.
-            let _ = stream.write_all(&frame[..frame.len().min(limit)]);
+        let request = Received { api, version: header.request_api_version, body, earlier, connection, port };
+        let framed = |body: &[u8]| {
+            let tags: &[u8] = if api.response_header_version(request.version) > 0 { &[0] } else { &[] };
+            let len = u32::try_from(4 + tags.len() + body.len()).unwrap();
+            [&len.to_be_bytes(), &header.correlation_id.to_be_bytes(), tags, body].concat()
         };
+        // Writing fails if the client has given up.
         match answer(&request) {
-            Reply::Answer(body) => send(&body, usize::MAX),
-            Reply::Cut(body, limit) => return send(&body, limit),
+            Reply::Answer(body) => drop(stream.write_all(&framed(&body))),
+            Reply::Cut(body, limit) => {
+                let frame = framed(&body);
+                return drop(stream.write_all(&frame[..frame.len().min(limit)]));
+            }
+            Reply::Slowly(body, time) => {
+                let frame = framed(&body);
+                for byte in frame.chunks(1) {
+                    drop(stream.write_all(byte));
+                    std::thread::sleep(time / u32::try_from(frame.len()).unwrap());
+                }
+            }
             Reply::Silence => {}
             Reply::Raw(bytes) => return drop(stream.write_all(bytes)),
         }

@@ -1,20 +1,25 @@
-//! Consumer groups and share groups, their members, and the offsets that they have committed.
+//! Consumer groups and share groups, and the offsets that they have committed.
 //!
 //! Every broker lists the groups that it coordinates, so `FindCoordinator` is not needed. That request would
 //! create `__consumer_offsets` in a cluster without groups.
 
-use bytes::{Buf, Bytes};
-use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ListGroupsRequest, OffsetFetchRequest,
-    ShareGroupDescribeRequest,
-};
+use std::collections::HashMap;
+
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::{GroupId, ListGroupsRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::cluster::Cluster;
+use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::metadata::BrokerId;
 use super::partial::Partial;
-use crate::units::{LeaderEpoch, Offset, PartitionId, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, TopicPartition};
+
+/// Keeps the answers small if groups read many partitions.
+const GROUPS_PER_REQUEST: usize = 250;
+
+/// What a coordinator has answered about groups, by their names.
+pub(super) type ByGroup<T> = HashMap<String, Result<T, ClientError>>;
 
 /// A group as its coordinator lists it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,98 +73,58 @@ pub struct Committed {
     pub metadata: String,
 }
 
+/// Reads the offsets of a group in an answer to `OffsetFetch`. Its two forms have the same fields in different types.
+macro_rules! committed_in {
+    ($group:expr) => {
+        check($group.error_code).and_then(|()| {
+            let mut committed = Vec::new();
+            for topic in $group.topics {
+                for one in topic.partitions {
+                    check(one.error_code)?;
+                    let partition =
+                        TopicPartition { topic: topic.name.to_string(), partition: one.partition_index };
+                    let epoch = one.committed_leader_epoch;
+                    // -1 means that there is no offset.
+                    committed.extend((one.committed_offset >= 0).then(|| Committed {
+                        partition,
+                        offset: Offset(one.committed_offset),
+                        leader_epoch: (epoch >= 0).then_some(LeaderEpoch(epoch)),
+                        metadata: one.metadata.unwrap_or_default().to_string(),
+                    }));
+                }
+            }
+            Ok(committed)
+        })
+    };
+}
+
 impl Cluster {
     /// The groups of all brokers that are running.
     ///
     /// # Errors
     /// If no metadata can be read. Errors of single brokers are in the result.
     pub fn groups(&self) -> Result<Partial<Group>, ClientError> {
-        self.each_broker("ListGroups", |attempt, broker| {
-            let answer = self.ask(attempt, broker, &ListGroupsRequest::default())?;
-            check(answer.error_code)?;
-            let groups = answer.groups.into_iter().map(|group| Group {
-                name: group.group_id.to_string(),
-                kind: match group.group_type.as_str() {
-                    "" => "classic".to_owned(),
-                    kind => kind.to_ascii_lowercase(),
-                },
-                state: group.group_state.to_string(),
-                coordinator: broker,
-            });
-            Ok(groups.collect())
-        })
+        self.each_broker("ListGroups", |attempt, broker| self.list_groups(attempt, broker))
     }
 
-    /// The members of a group with their partitions, and what they have agreed on.
-    ///
-    /// # Errors
-    /// If the coordinator has changed since [`Cluster::groups`], or can't describe this kind of group.
-    pub fn describe(&self, group: &Group) -> Result<Description, ClientError> {
-        let ids = vec![group_id(&group.name)];
-        let described = self.repeat(self.deadline(), |attempt| match group.kind.as_str() {
-            "classic" => {
-                let request = DescribeGroupsRequest::default().with_groups(ids.clone());
-                let answer = self.ask(attempt, group.coordinator, &request)?;
-                let described = answer.groups.into_iter().next().ok_or_else(unanswered)?;
-                check(described.error_code)?;
-                let is_consumer = described.protocol_type.as_str() == "consumer";
-                let members = described.members.into_iter().map(|member| Member {
-                    id: member.member_id.to_string(),
-                    instance_id: member.group_instance_id.map(|id| id.to_string()),
-                    client_id: member.client_id.to_string(),
-                    host: member.client_host.to_string(),
-                    assignment: if is_consumer { assignment(member.member_assignment) } else { Vec::new() },
-                });
-                let assignor = Some(described.protocol_data.to_string()).filter(|name| !name.is_empty());
-                Ok(Description { epoch: None, assignor, members: members.collect() })
-            }
-            "consumer" => {
-                let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids.clone());
-                let answer = self.ask(attempt, group.coordinator, &request)?;
-                let described = answer.groups.into_iter().next().ok_or_else(unanswered)?;
-                check(described.error_code)?;
-                let members = described.members.into_iter().map(|member| Member {
-                    id: member.member_id.to_string(),
-                    instance_id: member.instance_id.map(|id| id.to_string()),
-                    client_id: member.client_id.to_string(),
-                    host: member.client_host.to_string(),
-                    assignment: partitions(
-                        member
-                            .assignment
-                            .topic_partitions
-                            .iter()
-                            .map(|one| (&*one.topic_name, &one.partitions)),
-                    ),
-                });
-                let members = members.collect();
-                Ok(Description { epoch: Some(described.group_epoch), assignor: None, members })
-            }
-            "share" => {
-                let request = ShareGroupDescribeRequest::default().with_group_ids(ids.clone());
-                let answer = self.ask(attempt, group.coordinator, &request)?;
-                let described = answer.groups.into_iter().next().ok_or_else(unanswered)?;
-                check(described.error_code)?;
-                let members = described.members.into_iter().map(|member| Member {
-                    id: member.member_id.to_string(),
-                    instance_id: None,
-                    client_id: member.client_id.to_string(),
-                    host: member.client_host.to_string(),
-                    assignment: partitions(
-                        member
-                            .assignment
-                            .topic_partitions
-                            .iter()
-                            .map(|one| (&*one.topic_name, &one.partitions)),
-                    ),
-                });
-                let members = members.collect();
-                Ok(Description { epoch: Some(described.group_epoch), assignor: None, members })
-            }
-            kind => {
-                Err(ClientError::new(ErrorKind::Unsupported, format!("{kind} groups can't be described")))
-            }
+    /// The groups of one broker. The request is not repeated.
+    pub(crate) fn groups_of(&self, broker: BrokerId) -> Result<Vec<Group>, ClientError> {
+        self.once(None, |attempt| self.list_groups(attempt, broker))
+    }
+
+    fn list_groups(&self, attempt: &Attempt, broker: BrokerId) -> Result<Vec<Group>, ClientError> {
+        let answer = self.ask(attempt, broker, &ListGroupsRequest::default())?;
+        check(answer.error_code)?;
+        let groups = answer.groups.into_iter().map(|group| Group {
+            name: group.group_id.to_string(),
+            kind: match group.group_type.as_str() {
+                "" => "classic".to_owned(),
+                kind => kind.to_ascii_lowercase(),
+            },
+            state: group.group_state.to_string(),
+            coordinator: broker,
         });
-        described.map_err(|error| error.in_request("DescribeGroups", Some(&group.name)))
+        Ok(groups.collect())
     }
 
     /// The offsets that a group has committed. Share groups have none.
@@ -167,33 +132,67 @@ impl Cluster {
     /// # Errors
     /// If the coordinator has changed since [`Cluster::groups`].
     pub fn committed(&self, group: &Group) -> Result<Vec<Committed>, ClientError> {
-        let request = OffsetFetchRequest::default().with_group_id(group_id(&group.name)).with_topics(None);
-        let committed = self.repeat(self.deadline(), |attempt| {
-            let answer = self.ask(attempt, group.coordinator, &request)?;
-            check(answer.error_code)?;
-            let mut committed = Vec::new();
-            for topic in answer.topics {
-                for one in topic.partitions {
-                    check(one.error_code)?;
-                    // -1 means that there is no offset.
-                    if one.committed_offset < 0 {
-                        continue;
-                    }
-                    committed.push(Committed {
-                        partition: TopicPartition {
-                            topic: topic.name.to_string(),
-                            partition: one.partition_index,
-                        },
-                        offset: Offset(one.committed_offset),
-                        leader_epoch: (one.committed_leader_epoch >= 0)
-                            .then_some(LeaderEpoch(one.committed_leader_epoch)),
-                        metadata: one.metadata.unwrap_or_default().to_string(),
-                    });
+        self.committed_of_all(group.coordinator, &[group]).pop().unwrap_or_else(|| Err(unanswered()))
+    }
+
+    /// The committed offsets of groups of one coordinator. The results have the order of the groups.
+    pub(crate) fn committed_of_all(
+        &self,
+        coordinator: BrokerId,
+        groups: &[&Group],
+    ) -> Vec<Result<Vec<Committed>, ClientError>> {
+        self.about_groups("OffsetFetch", groups, |attempt, groups| {
+            let whole = |id| OffsetFetchRequestGroup::default().with_group_id(id).with_topics(None);
+            let request =
+                |ids: Vec<_>| OffsetFetchRequest::default().with_groups(ids.into_iter().map(whole).collect());
+            let requests: Vec<_> = id_lists(groups).map(request).collect();
+            let answers = match self.ask_all(attempt, coordinator, &requests) {
+                Err(error) if error.kind() == ErrorKind::Unsupported => {
+                    return self.committed_of_each(attempt, coordinator, groups);
                 }
-            }
-            Ok(committed)
+                answers => answers?,
+            };
+            let groups = answers.into_iter().flat_map(|answer| answer.groups);
+            Ok(groups.map(|group| (group.group_id.to_string(), committed_in!(group))).collect())
+        })
+    }
+
+    /// Brokers before 3.0 need a request for each group.
+    fn committed_of_each(
+        &self,
+        attempt: &Attempt,
+        coordinator: BrokerId,
+        groups: &[&Group],
+    ) -> Result<ByGroup<Vec<Committed>>, ClientError> {
+        let request = |id| OffsetFetchRequest::default().with_group_id(id).with_topics(None);
+        let requests: Vec<_> = id_lists(groups).flatten().map(request).collect();
+        let answers = groups.iter().zip(self.ask_all(attempt, coordinator, &requests)?);
+        Ok(answers.map(|(group, answer)| (group.name.clone(), committed_in!(answer))).collect())
+    }
+
+    /// Calls `ask` for all groups, and again for those with an error that passes. The results have their order.
+    pub(super) fn about_groups<T>(
+        &self,
+        api: &str,
+        groups: &[&Group],
+        ask: impl Fn(&Attempt, &[&Group]) -> Result<ByGroup<T>, ClientError>,
+    ) -> Vec<Result<T, ClientError>> {
+        let (mut results, mut open) = (ByGroup::new(), groups.to_vec());
+        let finished = self.repeat(self.deadline(), |attempt| {
+            let answers = ask(attempt, &open)?.into_iter();
+            results
+                .extend(answers.map(|(name, one)| (name, one.map_err(|error| attempt.name_broker(error)))));
+            let passing =
+                |group: &Group| results.get(&group.name)?.as_ref().err().filter(|error| error.is_passing());
+            open.retain(|group| passing(group).is_some());
+            open.first().and_then(|group| passing(group)).cloned().map_or(Ok(()), Err)
         });
-        committed.map_err(|error| error.in_request("OffsetFetch", Some(&group.name)))
+        let unknown = finished.err().unwrap_or_else(unanswered);
+        let results = groups.iter().map(|group| {
+            let result = results.remove(&group.name).unwrap_or_else(|| Err(unknown.clone()));
+            result.map_err(|error| error.in_request(api, Some(&group.name)))
+        });
+        results.collect()
     }
 }
 
@@ -205,50 +204,8 @@ pub(super) fn unanswered() -> ClientError {
     ClientError::new(ErrorKind::Other, "the answer is empty")
 }
 
-fn group_id(name: &str) -> GroupId {
-    StrBytes::from_string(name.to_owned()).into()
-}
-
-fn partitions<'a>(topics: impl Iterator<Item = (&'a StrBytes, &'a Vec<PartitionId>)>) -> Vec<TopicPartition> {
-    let one = |topic: &StrBytes, partition| TopicPartition { topic: topic.to_string(), partition };
-    topics.flat_map(|(topic, numbers)| numbers.iter().map(move |number| one(topic, *number))).collect()
-}
-
-/// Reads the assignment of a member of a classic group: a version, then topics with their partitions. Consumers
-/// write it themselves, so it may be anything; what can't be read is left out.
-fn assignment(mut bytes: Bytes) -> Vec<TopicPartition> {
-    let mut found = Vec::new();
-    let mut read = || {
-        bytes.try_get_i16().ok()?;
-        for _ in 0..bytes.try_get_i32().ok()? {
-            let len = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
-            let name = (len <= bytes.len()).then(|| bytes.split_to(len))?;
-            let topic = std::str::from_utf8(&name).ok()?;
-            for _ in 0..bytes.try_get_i32().ok()? {
-                let partition = bytes.try_get_i32().ok()?;
-                found.push(TopicPartition { topic: topic.to_owned(), partition });
-            }
-        }
-        Some(())
-    };
-    // The version doesn't matter: newer ones only add fields at the end.
-    let _ = read();
-    found
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn assignments_are_read_as_far_as_they_are_sound() {
-        let whole = b"\0\x01\0\0\0\x01\0\x06orders\0\0\0\x02\0\0\0\0\0\0\0\x03\xff\xff\xff\xff";
-        let of = |bytes: &'static [u8]| -> Vec<_> {
-            assignment(Bytes::from_static(bytes)).iter().map(ToString::to_string).collect()
-        };
-        assert_eq!(of(whole), ["orders-0", "orders-3"]);
-        assert_eq!(of(&whole[..24]), ["orders-0"]);
-        assert_eq!(of(b"\0\0\x7f\xff\xff\xff\0\x01"), [""; 0]);
-        assert_eq!(of(b""), [""; 0]);
-    }
+/// Returns the ids of the groups, in a list for each request.
+pub(super) fn id_lists(groups: &[&Group]) -> impl Iterator<Item = Vec<GroupId>> {
+    let id = |group: &&Group| StrBytes::from_string(group.name.clone()).into();
+    groups.chunks(GROUPS_PER_REQUEST).map(move |groups| groups.iter().map(id).collect())
 }

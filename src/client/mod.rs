@@ -1,12 +1,13 @@
 //! A small blocking Kafka client that returns the broker's own record batches.
 //!
 //! [`Cluster`] is the entry point. It is cheap to clone, and any number of threads can use it. Every call ends
-//! within a time limit ([`Settings::timeout`], or [`Cluster::with_timeout`] for single calls).
+//! within a time limit ([`Settings::timeout`], or [`Cluster::with_timeout`] for single calls). The time in which
+//! an answer arrives doesn't count, nor does a pause that a broker demands.
 //!
 //! - Records are returned as the broker stores them, so checksums, producers, codecs and control batches are
 //!   the same as in its files.
-//! - Each request that is under way has a connection of its own. A fetch that waits for new records doesn't
-//!   delay a listing, and a dead broker delays only requests to itself.
+//! - Each request that is under way has a connection of its own, up to eight for each broker. A fetch that waits for
+//!   new records doesn't delay a listing, and a dead broker delays only requests to itself.
 //! - Requests are repeated with new metadata after errors that pass, such as a change of leader.
 //! - Brokers from 0.11 to 4.x are supported. Reading never creates a topic.
 //!
@@ -23,33 +24,41 @@
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
 //! | `fetch` | record batches |
 //! | `admin` | configurations of topics, sizes of replicas, new topics |
-//! | `groups`, `transactions` | what the coordinators know |
+//! | `groups`, `descriptions`, `transactions` | what the coordinators know |
 //! | `produce` | writes batches |
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
 //! | `api` | the requests that the client sends, with their versions |
-//! | `node`, `traffic` | idle connections to one broker, its throttling, and counters |
-//! | `connection` | one connection: frames, versions, answers |
+//! | `time_limit` | deadlines that move, and the pauses between attempts |
+//! | `context`, `traffic` | what all connections share: the cluster's id, and counters |
+//! | `node`, `pool` | one broker: its throttling, and its few connections |
+//! | `connection` | one connection: versions, logins, its check, and requests that follow each other |
+//! | `frames`, `decode` | requests and answers as bytes; bounds on the lengths in answers |
 //! | `stream` | TCP with or without TLS |
-//! | `socket` | reads and writes that end at a deadline |
+//! | `socket` | reads and writes that end in time |
 
 mod admin;
 mod any_broker;
 mod api;
 mod cluster;
 mod connection;
+mod context;
+mod decode;
+mod descriptions;
 mod ec_key;
 mod epochs;
 mod error;
 #[cfg(test)]
 pub(crate) mod fake_broker;
 mod fetch;
+mod frames;
 mod groups;
 mod http;
 mod metadata;
 mod node;
 mod offsets;
 mod partial;
+mod pool;
 mod produce;
 mod properties;
 mod sasl;
@@ -59,6 +68,7 @@ mod socket;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod time_limit;
 mod tls;
 mod token;
 mod traffic;
@@ -74,5 +84,6 @@ pub use offsets::At;
 pub use partial::Partial;
 pub use security::Security;
 pub use settings::{Settings, SettingsError};
+pub(crate) use time_limit::Pauses;
 pub use traffic::Traffic;
 pub use transactions::{ActiveProducer, Transaction};

@@ -1,5 +1,6 @@
-//! The connections to one broker.
+//! The requests to one broker.
 
+use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,38 +10,39 @@ use parking_lot::Mutex;
 
 use super::api::Api;
 use super::connection::{Answer, Connection};
+use super::context::Context;
 use super::error::{ClientError, ErrorKind};
-use super::settings::Settings;
-use super::traffic::Traffic;
+use super::pool::Pool;
+use super::time_limit::TimeLimit;
 
-/// Idle connections that are kept for each broker. More are used at the same time if there are more requests.
-const MAX_IDLE: usize = 8;
+/// The longest pause for a quota. A pause is no time-out, so a damaged number could stop readers for weeks. A broker
+/// that wants a longer pause says so again in its next answer.
+const LONGEST_THROTTLE: Duration = Duration::from_secs(30);
 
-/// One address of a cluster, with its idle connections.
+/// One address of a cluster, with its connections.
 #[derive(Debug)]
 pub(super) struct Node {
     /// `host:port`.
     address: String,
-    idle: Mutex<Vec<Connection>>,
+    pool: Pool,
     /// When requests of an API may be sent again. Quotas belong to the client and not to a connection, so
     /// another connection doesn't help.
     throttled: Mutex<HashMap<i16, Instant>>,
     /// When the last byte of an answer arrived, for each API.
     heard: Mutex<HashMap<i16, Instant>>,
     is_silent: AtomicBool,
-    /// Shared by all nodes of the cluster.
-    traffic: Arc<Mutex<Traffic>>,
+    context: Arc<Context>,
 }
 
 impl Node {
-    pub(super) fn new(address: String, traffic: Arc<Mutex<Traffic>>) -> Self {
+    pub(super) fn new(address: String, context: Arc<Context>) -> Self {
         Self {
             address,
-            idle: Mutex::default(),
+            pool: Pool::default(),
             throttled: Mutex::default(),
             heard: Mutex::default(),
             is_silent: false.into(),
-            traffic,
+            context,
         }
     }
 
@@ -59,20 +61,10 @@ impl Node {
     pub(super) fn ask_all<R: Api>(
         &self,
         requests: &[R],
-        settings: &Settings,
-        deadline: Instant,
+        limit: &TimeLimit,
     ) -> Result<Vec<R::Answer>, ClientError> {
-        let heard = || {
-            self.heard.lock().insert(R::KEY, Instant::now());
-        };
-        let answer = self.connection(R::KEY, settings, deadline).and_then(|mut connection| {
-            let answer = connection.ask_all(requests, settings, deadline, &heard);
-            if !answer.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unsupported) {
-                self.keep(connection);
-            }
-            answer
-        });
-        let answers = answer.map_err(|error| self.note_error(R::NAME, error))?;
+        self.wait_while_throttled(R::KEY, limit);
+        let answers = self.exchange(requests, limit).map_err(|error| self.note_error(R::NAME, error))?;
         let messages = answers.into_iter().map(|Answer { message, len, throttle }| {
             self.note_answer(R::KEY, len, throttle);
             message
@@ -80,32 +72,45 @@ impl Node {
         Ok(messages.collect())
     }
 
-    /// Returns a connection for a request, once the broker no longer throttles its API.
-    fn connection(
+    /// Uses an idle connection. Opens one if there is none, or if it has died while it was idle.
+    fn exchange<R: Api>(
         &self,
-        api_key: i16,
-        settings: &Settings,
-        deadline: Instant,
-    ) -> Result<Connection, ClientError> {
-        self.wait_while_throttled(api_key, deadline)?;
-        self.idle_connection().map_or_else(|| Connection::open(&self.address, settings, deadline), Ok)
-    }
-
-    fn keep(&self, connection: Connection) {
-        let mut idle = self.idle.lock();
-        if idle.len() < MAX_IDLE {
-            idle.push(connection);
+        requests: &[R],
+        limit: &TimeLimit,
+    ) -> Result<Vec<Answer<R::Answer>>, ClientError> {
+        let first_byte = OnceCell::new();
+        let heard = || {
+            let now = Instant::now();
+            limit.excuse(*first_byte.get_or_init(|| now), now);
+            self.heard.lock().insert(R::KEY, now);
+        };
+        let (permit, mut idle) = self.pool.take(R::KEY, &self.context, limit)?;
+        loop {
+            let is_reused = idle.is_some();
+            let open = || Connection::open(&self.address, self.context.clone(), limit.end());
+            let mut connection = idle.take().map_or_else(open, Ok)?;
+            let answers = connection.ask_all(requests, limit, &heard);
+            match &answers {
+                Ok(_) => permit.keep(connection),
+                Err(error) if error.kind() == ErrorKind::Unsupported => permit.keep(connection),
+                Err(error) if error.is_passing() && is_reused => {
+                    self.context.retire_idle();
+                    if connection.has_died_idle() && !limit.remaining().is_zero() {
+                        continue;
+                    }
+                }
+                Err(_) => {}
+            }
+            return answers;
         }
     }
 
     fn note_answer(&self, api_key: i16, len: usize, throttle: Duration) {
         self.is_silent.store(false, Ordering::Relaxed);
-        if !throttle.is_zero()
-            && let Some(until) = Instant::now().checked_add(throttle)
-        {
-            self.throttled.lock().insert(api_key, until);
+        if !throttle.is_zero() {
+            self.throttled.lock().insert(api_key, Instant::now() + throttle.min(LONGEST_THROTTLE));
         }
-        let mut traffic = self.traffic.lock();
+        let mut traffic = self.context.traffic.lock();
         traffic.requests += 1;
         traffic.received_bytes += len as u64;
         traffic.throttled += throttle;
@@ -114,33 +119,18 @@ impl Node {
     /// Returns the error with the names of the request and the broker.
     fn note_error(&self, api: &str, error: ClientError) -> ClientError {
         self.is_silent.store(error.is_passing(), Ordering::Relaxed);
-        let mut traffic = self.traffic.lock();
+        let mut traffic = self.context.traffic.lock();
         traffic.requests += 1;
         traffic.unanswered += u64::from(error.is_passing());
         error.in_request(api, None).at_broker(&self.address)
     }
 
-    /// Takes the connection that was used last, without those that the broker has closed meanwhile.
-    fn idle_connection(&self) -> Option<Connection> {
-        let mut idle = self.idle.lock();
-        while let Some(index) = idle.iter().rposition(|connection| !connection.is_muted()) {
-            let connection = idle.remove(index);
-            if connection.is_open() {
-                return Some(connection);
-            }
-        }
-        None
-    }
-
-    fn wait_while_throttled(&self, api_key: i16, deadline: Instant) -> Result<(), ClientError> {
-        let Some(until) = self.throttled.lock().get(&api_key).copied() else { return Ok(()) };
+    fn wait_while_throttled(&self, api_key: i16, limit: &TimeLimit) {
         let now = Instant::now();
-        std::thread::sleep(until.min(deadline).saturating_duration_since(now));
-        if until > deadline {
-            let rest: Duration = until.saturating_duration_since(deadline);
-            let reason = format!("the broker throttles this client for another {} ms", rest.as_millis());
-            return Err(ClientError::new(ErrorKind::TimedOut, reason));
+        let until = self.throttled.lock().get(&api_key).copied();
+        if let Some(until) = until.filter(|until| *until > now) {
+            limit.excuse(now, until);
+            std::thread::sleep(until - now);
         }
-        Ok(())
     }
 }

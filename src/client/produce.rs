@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
@@ -28,8 +28,7 @@ impl Cluster {
     /// lost connection: the broker recognises it. One without could be written twice, so the error is returned.
     ///
     /// # Errors
-    /// If the batch isn't known to be written. Without a producer id it may be written all the same, unless the
-    /// error has a code.
+    /// If the batch isn't known to be written. It may be written all the same.
     pub fn produce(&self, partition: &TopicPartition, batch: Bytes) -> Result<Offset, ClientError> {
         // The broker sets the offset, and refuses a batch that has another one than 0.
         let mut batch = BytesMut::from(batch);
@@ -45,20 +44,20 @@ impl Cluster {
             .with_name(StrBytes::from_string(partition.topic.clone()).into())
             .with_partition_data(vec![data]);
         let mut request = ProduceRequest::default().with_acks(ALL).with_topic_data(vec![topic]);
+        let mut is_in_doubt = false;
         let written = self.repeat(self.deadline(), |attempt| {
             let (_, leader) = attempt.leader(partition)?;
             let remaining = attempt.deadline.saturating_duration_since(Instant::now());
             request.timeout_ms = i32::try_from(remaining.as_millis()).unwrap_or(i32::MAX);
-            let answer = self.ask(attempt, leader, &request);
-            let answer = answer.map_err(|error| if is_recognised { error } else { error.lasting() })?;
-            let one = answer.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-            let one = one.ok_or_else(unanswered)?;
-            match ErrorCode::of(one.error_code) {
-                Some(code) => Err(ClientError::of_code(code).because(&one.error_message.unwrap_or_default())),
-                None => Ok(Offset(one.base_offset)),
-            }
+            self.ask(attempt, leader, &request).and_then(base_offset).map_err(|error| {
+                is_in_doubt |= error.is_in_doubt();
+                // Nearly always, the broker had lost the partition before the batch arrived.
+                let has_moved = error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+                if is_recognised || has_moved || !error.is_in_doubt() { error } else { error.lasting() }
+            })
         });
         self.count_produced();
+        let written = written.map_err(|error| if is_in_doubt { error.in_doubt() } else { error });
         written.map_err(|error| error.in_request("Produce", Some(partition)))
     }
 
@@ -72,11 +71,23 @@ impl Cluster {
         let request =
             InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         let given = self.repeat(self.deadline(), |attempt| {
-            self.ask_any(&request, attempt.deadline, |answer| {
+            self.ask_any(&request, &attempt.limit, |answer| {
                 check(answer.error_code)?;
                 Ok((ProducerId(answer.producer_id.0), answer.producer_epoch))
             })
         });
         given.map_err(|error| error.in_request("InitProducerId", None))
     }
+}
+
+/// Returns the offset that the broker has given to the batch.
+fn base_offset(answer: ProduceResponse) -> Result<Offset, ClientError> {
+    let one = answer.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
+    let one = one.ok_or_else(|| unanswered().in_doubt())?;
+    let Some(code) = ErrorCode::of(one.error_code) else { return Ok(Offset(one.base_offset)) };
+    let error = ClientError::of_code(code).because(&one.error_message.unwrap_or_default());
+    // Most errors that pass can also happen while the leader waits for its followers to copy the batch.
+    let is_refused = !error.is_passing()
+        || matches!(code, ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    Err(if is_refused { error } else { error.in_doubt() })
 }

@@ -10,6 +10,8 @@ use crate::format::properties::PropertiesError;
 
 /// Kafka's usual port, for addresses without one.
 const DEFAULT_PORT: u16 = 9092;
+/// Azure's load balancers forget a connection that is idle for 240 s, and tell neither side.
+const DEFAULT_MAX_IDLE: Duration = Duration::from_secs(180);
 /// No host name has these characters. They mark credentials, as in `user:password@host` or `host?password=...`.
 const CREDENTIAL_MARKS: [char; 2] = ['@', '='];
 
@@ -29,6 +31,10 @@ pub struct Settings {
     pub rack: Option<String>,
     /// The broker whose replicas are read, whether it leads them or not. With `None`, the leaders are read.
     pub replica: Option<BrokerId>,
+    /// A connection that was idle for so long is not used again.
+    pub(super) max_idle: Duration,
+    /// Whether batches are written with a producer id.
+    pub(crate) is_idempotent: bool,
 }
 
 /// The settings can't be used. The message contains no value that may be a secret.
@@ -108,6 +114,8 @@ impl Settings {
             timeout,
             rack: None,
             replica: None,
+            max_idle: DEFAULT_MAX_IDLE,
+            is_idempotent: true,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! A TCP connection whose reads and writes end at a deadline.
+//! A TCP connection whose reads and writes end at a deadline, or when the other side is silent for too long.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -6,11 +6,24 @@ use std::time::{Duration, Instant};
 
 use rustix::buffer::spare_capacity;
 
-/// A TCP connection with a deadline for the request that uses it.
+use super::time_limit::uptime;
+
+/// A socket's timeout doesn't count the time that the machine sleeps, so a long wait looks at the clock this often.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A TCP connection with a time limit for the request that uses it.
 #[derive(Debug)]
 pub(super) struct Socket {
     stream: TcpStream,
-    deadline: Instant,
+    limit: Limit,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Limit {
+    /// For all reads and writes together.
+    Deadline(Instant),
+    /// For each read or write.
+    Patience(Duration),
 }
 
 impl Socket {
@@ -27,7 +40,7 @@ impl Socket {
                 Ok(stream) => {
                     // Requests are written in one piece, so waiting for more data only costs time.
                     stream.set_nodelay(true)?;
-                    return Ok(Self { stream, deadline });
+                    return Ok(Self { stream, limit: Limit::Deadline(deadline) });
                 }
                 Err(error) => failure = error,
             }
@@ -37,13 +50,40 @@ impl Socket {
 
     /// Reads into the free space of `buffer`, which is not zeroed before. Returns 0 at the end.
     pub(super) fn read_more(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
-        self.stream.set_read_timeout(Some(remaining(self.deadline)?))?;
-        rustix::io::retry_on_intr(|| rustix::io::read(&self.stream, spare_capacity(buffer)))
-            .map_err(|error| timed_out(error.into()))
+        self.wait(TcpStream::set_read_timeout, |stream| Ok(rustix::io::read(stream, spare_capacity(buffer))?))
     }
 
-    pub(super) const fn set_deadline(&mut self, deadline: Instant) {
-        self.deadline = deadline;
+    /// Replaces the deadline: from now on, each read or write may wait so long.
+    pub(super) const fn set_patience(&mut self, patience: Duration) {
+        self.limit = Limit::Patience(patience);
+    }
+
+    /// Repeats a read or a write until it moves bytes, or the time is over.
+    fn wait(
+        &self,
+        set_timeout: fn(&TcpStream, Option<Duration>) -> io::Result<()>,
+        mut transfer: impl FnMut(&TcpStream) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        let mut left = match self.limit {
+            Limit::Deadline(deadline) => remaining(deadline)?,
+            Limit::Patience(patience) => patience,
+        };
+        let end = uptime().saturating_add(left);
+        while !left.is_zero() {
+            set_timeout(&self.stream, Some(left.min(CLOCK_INTERVAL)))?;
+            match transfer(&self.stream) {
+                // The system reports a timeout of the socket as `WouldBlock`.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    left = end.saturating_sub(uptime());
+                }
+                // The process may have been stopped while bytes arrived, so it reads once more.
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                    left = end.saturating_sub(uptime()).max(Duration::from_millis(1));
+                }
+                result => return result,
+            }
+        }
+        Err(io::ErrorKind::TimedOut.into())
     }
 
     /// Whether an idle connection is still open. A broker closes connections that were idle for long, and
@@ -67,22 +107,15 @@ fn remaining(deadline: Instant) -> io::Result<Duration> {
     }
 }
 
-/// The system reports a timeout of the socket as `WouldBlock`.
-fn timed_out(error: io::Error) -> io::Error {
-    if error.kind() == io::ErrorKind::WouldBlock { io::ErrorKind::TimedOut.into() } else { error }
-}
-
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.stream.set_read_timeout(Some(remaining(self.deadline)?))?;
-        self.stream.read(buffer).map_err(timed_out)
+        self.wait(TcpStream::set_read_timeout, |mut stream| stream.read(buffer))
     }
 }
 
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.set_write_timeout(Some(remaining(self.deadline)?))?;
-        self.stream.write(bytes).map_err(timed_out)
+        self.wait(TcpStream::set_write_timeout, |mut stream| stream.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -55,10 +55,11 @@ impl Stream {
         }
     }
 
-    pub(super) fn set_deadline(&mut self, deadline: Instant) {
+    /// Replaces the deadline: from now on, each read or write may wait so long.
+    pub(super) fn set_patience(&mut self, patience: Duration) {
         match self {
-            Self::Plain(socket) => socket.set_deadline(deadline),
-            Self::Tls(stream) => stream.sock.set_deadline(deadline),
+            Self::Plain(socket) => socket.set_patience(patience),
+            Self::Tls(stream) => stream.sock.set_patience(patience),
         }
     }
 

@@ -1,5 +1,8 @@
 //! What the client does when a broker fails, hangs, throttles or hands a partition over.
 
+mod answers;
+mod connections;
+
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -36,15 +39,11 @@ fn fetched(error: i16, records: &'static [u8]) -> FetchResponse {
 
 /// A broker that leads `orders-0` and answers `Fetch` as `answer` says.
 fn leader(answer: impl Fn(&Received) -> Reply + Send + Sync + 'static) -> FakeBroker {
-    let port = Arc::new(OnceLock::new());
-    let own = Arc::clone(&port);
-    let broker = FakeBroker::start(move |request| match request.api {
+    FakeBroker::start(move |request| match request.api {
         ApiKey::ApiVersions => request.answer(&all_versions()),
-        ApiKey::Metadata => request.answer(&metadata(&[(1, *own.wait())], &[1])),
+        ApiKey::Metadata => request.answer(&metadata(&[(1, request.port)], &[1])),
         _ => answer(request),
-    });
-    port.set(broker.port()).unwrap();
-    broker
+    })
 }
 
 const LONG: Duration = Duration::from_secs(20);

@@ -101,7 +101,7 @@ impl Cluster {
     pub fn sees_all_transactions(&self) -> Result<bool, ClientError> {
         let id = StrBytes::from_static_str("topicfs-permission-check");
         let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id.into()]);
-        self.ask_any(&request, self.deadline(), |answer| {
+        self.ask_any(&request, &self.limit(), |answer| {
             let one = answer.transaction_states.first().ok_or_else(unanswered)?;
             Ok(!check(one.error_code).is_err_and(|error| error.kind() == ErrorKind::NotAuthorized))
         })

@@ -1,5 +1,6 @@
 //! The checks of the targets.
 
+pub mod answers;
 pub mod append_lines;
 pub mod batch;
 pub mod compressed;

@@ -52,6 +52,8 @@ pub(super) fn settings(text: &[u8], directory: &Path) -> Result<Settings, Settin
             settings.timeout = Duration::from_millis(ms);
         }
     }
+    settings.max_idle = keys.max_idle()?.unwrap_or(settings.max_idle);
+    settings.is_idempotent = keys.is_idempotent()?;
     settings.security = keys.security()?;
     Ok(settings)
 }
@@ -92,6 +94,24 @@ impl<'a> Keys<'a> {
     /// The value of a key, unless it is empty.
     fn get(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    fn max_idle(&self) -> Result<Option<Duration>, SettingsError> {
+        const KEY: &str = "connections.max.idle.ms";
+        let Some(text) = self.get(KEY) else { return Ok(None) };
+        let ms: i64 = text.parse().map_err(|_| value(KEY, "it is not a number of milliseconds"))?;
+        // No limit is -1 for Java, and 0 for librdkafka.
+        Ok(Some(if ms > 0 { Duration::from_millis(ms.unsigned_abs()) } else { Duration::MAX }))
+    }
+
+    fn is_idempotent(&self) -> Result<bool, SettingsError> {
+        const KEY: &str = "enable.idempotence";
+        // The short forms are librdkafka's.
+        match self.get(KEY).map(str::to_ascii_lowercase).as_deref() {
+            None | Some("true" | "t" | "1") => Ok(true),
+            Some("false" | "f" | "0") => Ok(false),
+            Some(_) => Err(value(KEY, "expected true or false")),
+        }
     }
 
     fn security(&self) -> Result<Security, SettingsError> {
@@ -265,6 +285,8 @@ mod tests {
             ),
             ("security.protocol=TLS", "security.protocol: "),
             ("socket.timeout.ms=soon", "socket.timeout.ms: "),
+            ("connections.max.idle.ms=3m", "connections.max.idle.ms: "),
+            ("enable.idempotence=no", "enable.idempotence: "),
         ] {
             let error = sasl(text).unwrap_err().to_string();
             assert!(error.starts_with(key), "{error}");

@@ -1,0 +1,56 @@
+//! What all connections to a cluster share.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::error::{ClientError, ErrorCode};
+use super::settings::Settings;
+use super::time_limit::uptime;
+use super::traffic::Traffic;
+
+#[derive(Debug)]
+pub(super) struct Context {
+    pub(super) settings: Settings,
+    pub(super) traffic: Mutex<Traffic>,
+    /// The id in the first answer that had one.
+    cluster_id: OnceLock<String>,
+    /// The [`uptime`] at which a connection was last found dead.
+    found_dead: Mutex<Duration>,
+}
+
+impl Context {
+    pub(super) fn new(settings: Settings) -> Self {
+        Self {
+            settings,
+            traffic: Mutex::default(),
+            cluster_id: OnceLock::new(),
+            found_dead: Mutex::default(),
+        }
+    }
+
+    /// Checks that a broker belongs to the cluster that has answered first. A cluster that advertises `localhost:9092`
+    /// would otherwise lead the client to another one on the user's machine.
+    pub(super) fn check_cluster_id(&self, id: &str) -> Result<(), ClientError> {
+        let expected = self.cluster_id.get_or_init(|| id.to_owned());
+        if id == expected {
+            return Ok(());
+        }
+        Err(ClientError::of_code(ErrorCode::INCONSISTENT_CLUSTER_ID).because(&format!(
+            "this address leads to cluster {id:?}, but the source is cluster {expected:?}. Check that the brokers' \
+             advertised.listeners are right for this machine. If the cluster was replaced, start topicfs again"
+        )))
+    }
+
+    /// Gives up the connections to all brokers that are idle now. What has killed one connection, such as a change of
+    /// the network, has probably killed the others too.
+    pub(super) fn retire_idle(&self) {
+        *self.found_dead.lock() = uptime();
+    }
+
+    /// Whether a connection that was last used at this [`uptime`] must not be used again.
+    pub(super) fn is_retired(&self, used: Duration) -> bool {
+        used <= *self.found_dead.lock() || uptime().saturating_sub(used) >= self.settings.max_idle
+    }
+}
