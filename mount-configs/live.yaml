@@ -5,7 +5,7 @@
 # The first look at a large partition reads all of it. Leave the disk to the broker.
 max_read_rate: 50MiB
 
-# How long `ls -l` or `tail` waits for the size of an open file. After that, the size is 0.
+# How long `tail -f` waits until new records are measured. After that, it gets the last size and asks again.
 measure_wait: 3s
 
 # Other users can read what they can read in the source (docs/access.md).

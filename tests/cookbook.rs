@@ -111,7 +111,13 @@ fn the_queries_of_the_cookbook_print_what_it_shows() {
 
 /// The directory of a Python that has DuckDB and Polars, which pip puts below `target` the first time. If that can't be done, it has
 /// been said.
-fn python() -> Option<PathBuf> {
+pub fn python() -> Option<PathBuf> {
+    /// Two tests must not install at the same time.
+    static PYTHON: std::sync::OnceLock<Option<PathBuf>> = std::sync::OnceLock::new();
+    PYTHON.get_or_init(install_python).clone()
+}
+
+fn install_python() -> Option<PathBuf> {
     if !mounted::has("python3") {
         return None;
     }

@@ -213,8 +213,9 @@ fn sizes_of_long_dumps_are_known_after_opening() {
     let data = one_segment(&batches(300, 10, 900, Compression::None));
     let Some(mounted) = Mounted::with(data.path(), "") else { return };
     let path = mounted.path("t/0/dump/00000000000000000000.log");
-    assert_eq!(fs::metadata(&path).expect("stat").len(), 0, "nobody has it open");
+    let estimate = fs::metadata(&path).expect("stat").len();
     let text = mounted::read(&path);
+    assert!(estimate > text.len() as u64, "nobody had it open");
     assert!(text.len() > 2_000_000);
     let file = data.path().join("t-0/00000000000000000000.log");
     assert!(text == dump_file(&file, "t-0/00000000000000000000.log", ShownParts::all(Level::Contents)).text);

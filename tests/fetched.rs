@@ -1,6 +1,5 @@
 //! A fake live cluster: which records topicfs fetches, and how it treats retention and a damaged cache.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -173,14 +172,12 @@ fn listings_fetch_nothing_and_the_first_lines_fetch_little() {
         assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(cluster.take_fetches(), 0, "{script}");
     }
-    let mut file = std::fs::File::open(mounted.path("t/0/log")).unwrap();
-    assert_eq!(file.metadata().unwrap().len(), 0, "most programs call fstat before they read");
-    let mut first = [0; 4];
-    file.read_exact(&mut first).unwrap();
-    assert_eq!(&first, b"0\n1\n");
+    let head = Command::new("head").args(["-n", "2"]).arg(mounted.path("t/0/log")).output().unwrap();
+    assert_eq!(head.stdout, b"0\n1\n");
     assert!(cluster.take_fetches() < 40, "the log has 500 segments");
-    assert_eq!(std::io::read_to_string(&file).unwrap(), lines(2..4000));
+    let file = std::fs::File::open(mounted.path("t/0/log")).unwrap();
     assert_eq!(file.metadata().unwrap().len(), lines(0..4000).len() as u64);
+    assert_eq!(std::io::read_to_string(&file).unwrap(), lines(0..4000));
 }
 
 #[test]

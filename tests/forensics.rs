@@ -325,7 +325,7 @@ fn compressed_segments_can_be_read_through_a_mount() {
     }
     let Some(mount) = Mounted::new(partition.parent().unwrap()) else { return };
     let path = mount.path("seg-size/0/log.jsonl");
-    assert_eq!(fs::metadata(&path).unwrap().len(), 0, "a stat unpacks nothing");
+    assert!(![0, log.len() as u64].contains(&fs::metadata(&path).unwrap().len()), "a stat unpacks nothing");
     assert!(mounted::read(&path) == log);
     assert_eq!(fs::metadata(&path).unwrap().len(), log.len() as u64);
     // A file that is already open stays readable after the source is deleted.

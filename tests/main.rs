@@ -74,6 +74,7 @@ mod reindex;
 mod rights;
 mod salvage;
 mod secrets;
+mod sizes;
 mod sources;
 mod suspects;
 mod template;

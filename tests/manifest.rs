@@ -333,8 +333,9 @@ fn a_mount_has_unlisted_manifest_files() {
     for (name, format) in [("manifest", "text"), ("manifest.json", "json"), ("manifest.sha256", "sha256sum")]
     {
         let path = control.join(name);
-        assert_eq!(fs::metadata(&path).unwrap().len(), 0, "nothing is read for a size");
+        assert_eq!(fs::metadata(&path).unwrap().len(), 16 * 1024, "nothing is read for an estimate");
         let shown = fs::read(&path).unwrap();
+        assert_eq!(fs::File::open(&path).unwrap().metadata().unwrap().len(), shown.len() as u64, "{name}");
         assert!(!shown.is_empty());
         assert_eq!(shown, manifest(&["--format", format, data.to_str().unwrap()]).stdout, "{name}");
         let cat =

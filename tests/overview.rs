@@ -159,8 +159,8 @@ fn values_that_need_a_scan_are_shown_as_a_dash() {
     assert_eq!(topics(&shown::open(directory.spec(), all))["t/0"][0], "0");
 }
 
-/// A `stat` may only look at a limited number of partitions. If there are more, the size is 0 until the file
-/// is opened.
+/// A `stat` may only look at a limited number of partitions. If there are more, the size is an estimate until
+/// the file is opened.
 #[test]
 fn overviews_of_many_partitions_get_their_size_when_opened() {
     let directory = Directory::default();
@@ -172,12 +172,13 @@ fn overviews_of_many_partitions_get_their_size_when_opened() {
     let Some(mount) = Mounted::new(directory.spec()) else { return };
     for file in ["topics.tsv", "many/info", "many/info.json"] {
         let path = mount.path(file);
-        assert_eq!(fs::metadata(&path).unwrap().len(), 0, "{file}");
+        let estimate = fs::metadata(&path).unwrap().len();
         let open = fs::File::open(&path).unwrap();
         let size = open.metadata().unwrap().len();
         let mut read = Vec::new();
         std::io::Read::read_to_end(&mut { open }, &mut read).unwrap();
         assert_eq!(size, read.len() as u64, "{file}");
+        assert!(estimate > size, "{file}");
     }
     let script = "awk '{n += $4} END {print NR, n}' topics.tsv; sort -nk4 topics.tsv | tail -n 1 | cut -f 2; cp topics.tsv /dev/stdout | wc -l; ls many | tail -n 2";
     let output =

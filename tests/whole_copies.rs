@@ -73,14 +73,15 @@ fn a_copy_is_whole_while_others_look_at_the_file() {
     let data = tempfile::tempdir().expect("a directory");
     let expected = write_partition(data.path(), (0..40_000).map(|_| "v".repeat(1023)));
     for _ in 0..3 {
-        // A wait of nothing makes `stat` answer before the file is measured.
-        let Some(mounted) = Mounted::with(data.path(), "measure_wait=0s") else { return };
+        let Some(mounted) = Mounted::new(data.path()) else { return };
         let (target, is_copied) = (data.path().join("copy"), AtomicBool::new(false));
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !is_copied.load(Ordering::Relaxed) {
                     if fs::metadata(&target).is_ok_and(|copy| copy.len() > 0) {
-                        fs::metadata(mounted.path("t/0/log")).expect("it is there");
+                        // This program gets an estimate, and doesn't wait until the file is measured.
+                        let stat = Command::new("stat").args(vec![mounted.path("t/0/log"); 20]).output();
+                        assert!(stat.expect("stat runs").status.success());
                     }
                 }
             });

@@ -224,7 +224,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
 pub(super) const KEYS: &[Key<Config>] = &[
     Key {
         name: "measure_wait",
-        about: "how long `stat` of an open file waits for its size",
+        about: "how long `stat` of a growing file waits for its new size",
         kind: of_mount!(Time, options.measure_wait),
     },
     Key {

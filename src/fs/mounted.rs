@@ -190,6 +190,16 @@ impl Fs {
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
     pub fn lookup(&self, parent: u64, name: &OsStr) -> Result<(Attributes, Duration), FsError> {
+        self.lookup_for(0, parent, name)
+    }
+
+    /// Like [`Self::lookup`], for the thread `caller`.
+    pub(crate) fn lookup_for(
+        &self,
+        caller: u32,
+        parent: u64,
+        name: &OsStr,
+    ) -> Result<(Attributes, Duration), FsError> {
         let request = self.request();
         let directory = self.names.inodes.get(parent)?;
         let answer = |node: Node| {
@@ -198,13 +208,13 @@ impl Fs {
             attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
         };
         let attributes = request
-            .retry_if_source_changed(|| answer(request.child(&directory, name)?))
+            .retry_if_source_changed(|| answer(request.child_for(caller, &directory, name)?))
             .or_else(|error| answer(request.stand_in(&directory, name, error)?))?;
         // With a cached name, a program that has a tail open could get that one again, see `open_for`.
         let is_open_tail =
             self.names.inodes.get(attributes.ino).is_ok_and(|node| self.names.tails.is_open(&node));
         let name_ttl = if is_open_tail { Duration::ZERO } else { NAME_TTL };
-        Ok((self.open_files.reported_sizes.keep_reported_size(attributes), name_ttl))
+        Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
     }
 
     /// Notes the answer that the kernel gets to a look-up; `None` for an error.
@@ -246,6 +256,7 @@ impl Fs {
             }
         })?;
         self.note_caller(opened.0, caller);
+        self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
         Ok(opened)
     }
 

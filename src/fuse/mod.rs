@@ -43,7 +43,9 @@ use crate::fs::open_files::handles::Entry;
 use backing::Backing;
 use calls::{call, count_error, count_request, guard};
 use followers::Followers;
-use replies::{defer_look_up, look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_xattr};
+use replies::{
+    defer_look_up, look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_seek, reply_xattr,
+};
 use requests::{Answer, Reply, Requests as RunningRequests};
 use threads::Threads;
 
@@ -98,11 +100,12 @@ impl Adapter {
         reply: R,
         work: impl FnOnce(&Arc<Fs>, Answer<R>) + Send + 'static,
     ) {
-        self.serve_begun(operation, ino, self.running.begin(request, operation, reply), work);
+        self.serve_begun(request.pid(), operation, ino, self.running.begin(request, operation, reply), work);
     }
 
     fn serve_begun<R: Reply>(
         &self,
+        caller: u32,
         operation: Operation,
         ino: INodeNo,
         answer: Answer<R>,
@@ -110,7 +113,7 @@ impl Adapter {
     ) {
         count_request(operation);
         let work = move |fs: &Arc<Fs>, answer: Answer<R>| match call(operation.name(), ino.0, || {
-            fs.finish_lookup(ino.0, &|| answer.is_wanted())
+            fs.finish_lookup(caller, ino.0, &|| answer.is_wanted())
         }) {
             Ok(()) => work(fs, answer),
             Err(errno) => answer.error(errno),
@@ -160,10 +163,10 @@ impl Filesystem for Adapter {
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let (name, answer) =
             (Arc::<OsStr>::from(name), self.running.begin(request, Operation::Lookup, reply));
-        let (fs, deferred) = (self.fs.clone(), name.clone());
+        let (fs, deferred, caller) = (self.fs.clone(), name.clone(), request.pid());
         answer.set_substitute(move |reply| defer_look_up(&fs, parent.0, &deferred, reply));
-        self.serve_begun(Operation::Lookup, parent, answer, move |fs, answer| {
-            look_up(fs, parent.0, &name, &answer);
+        self.serve_begun(caller, Operation::Lookup, parent, answer, move |fs, answer| {
+            look_up(fs, caller, parent.0, &name, &answer);
         });
     }
 
@@ -343,7 +346,7 @@ impl Filesystem for Adapter {
         let name = name.to_owned();
         self.serve(request, Operation::Mkdir, parent, reply, move |fs, answer| {
             match call("mkdir", parent.0, || fs.make_directory(parent.0, &name, mode)) {
-                Ok(()) => look_up(fs, parent.0, &name, &answer),
+                Ok(()) => look_up(fs, 0, parent.0, &name, &answer),
                 Err(errno) => answer.error(errno),
             }
         });
@@ -511,10 +514,12 @@ impl Filesystem for Adapter {
         reply.error(Errno::ENOSYS);
     }
 
-    fn lseek(&self, _: &Request, _: INodeNo, _: FileHandle, _: i64, _: i32, reply: ReplyLseek) {
-        count_request(Operation::Lseek);
-        // After this error the kernel handles SEEK_DATA and SEEK_HOLE itself, for files without holes.
-        reply.error(Errno::ENOSYS);
+    fn lseek(&self, request: &Request, ino: INodeNo, _: FileHandle, at: i64, whence: i32, reply: ReplyLseek) {
+        let caller = request.pid();
+        self.serve(request, Operation::Lseek, ino, reply, move |fs, answer| {
+            let size = call("lseek", ino.0, || fs.size_for_holes(caller, ino.0, &|| answer.is_wanted()));
+            reply_seek(size, at, whence, &answer);
+        });
     }
 
     fn poll(

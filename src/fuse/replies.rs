@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use fuser::{
     Errno, FileAttr, FileType, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry,
-    ReplyXattr,
+    ReplyLseek, ReplyXattr,
 };
 
 use super::call;
@@ -18,13 +18,13 @@ use crate::view::reply_bytes::ReplyBytes;
 
 /// Replies to a look-up. The kernel counts successful look-ups, so a result that can't be delivered is
 /// forgotten again.
-pub(super) fn look_up(fs: &Fs, parent: u64, name: &OsStr, answer: &Answer<ReplyEntry>) {
+pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &Answer<ReplyEntry>) {
     let found = call("lookup", parent, || {
         // Without a caller the work is skipped, since it may wait for a dead source or build an index.
         if answer.is_wanted() {
             fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
         }
-        answer.is_wanted().then(|| fs.lookup(parent, name)).transpose()
+        answer.is_wanted().then(|| fs.lookup_for(caller, parent, name)).transpose()
     });
     match (found, answer.take()) {
         (Ok(Some((found, name_ttl))), Some(reply)) => {
@@ -58,6 +58,25 @@ pub(super) fn reply_attributes(found: Result<Attributes, Errno>, answer: &Answer
         (Ok(found), Some(reply)) => reply.attr(&found.lasting.attributes_ttl(), &attr(&found)),
         (Err(errno), Some(reply)) => reply.error(errno),
         (_, None) => {}
+    }
+}
+
+/// Replies to a search for data or a hole from position `at` on, in a file without holes. Without a size, the answer is
+/// that of a file system which doesn't support the search.
+pub(super) fn reply_seek(
+    size: Result<Option<u64>, Errno>,
+    at: i64,
+    whence: i32,
+    answer: &Answer<ReplyLseek>,
+) {
+    let Some(reply) = answer.take() else { return };
+    match size.map(|size| size.and_then(|size| i64::try_from(size).ok())) {
+        Ok(Some(size)) if (0..size).contains(&at) => {
+            reply.offset(if whence == libc::SEEK_HOLE { size } else { at })
+        }
+        Ok(Some(_)) => reply.error(Errno::ENXIO),
+        Ok(None) => reply.error(Errno::EINVAL),
+        Err(errno) => reply.error(errno),
     }
 }
 

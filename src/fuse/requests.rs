@@ -15,8 +15,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use fuser::{
-    Errno, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyPoll, ReplyWrite,
-    ReplyXattr, Request, RequestId,
+    Errno, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen, ReplyPoll,
+    ReplyWrite, ReplyXattr, Request, RequestId,
 };
 use parking_lot::Mutex;
 
@@ -62,6 +62,7 @@ replies!(
     ReplyDirectory,
     ReplyEmpty,
     ReplyEntry,
+    ReplyLseek,
     ReplyOpen,
     ReplyPoll,
     ReplyWrite,

@@ -13,7 +13,7 @@ pub mod events;
 pub mod exposition;
 #[expect(dead_code, reason = "the unit tests of the client use more of it")]
 #[path = "../../src/client/fake_broker.rs"]
-mod fake_broker;
+pub mod fake_broker;
 pub mod fake_cluster;
 pub mod fixtures;
 pub mod growing;

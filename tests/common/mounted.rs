@@ -220,8 +220,8 @@ impl Drop for Mounted {
     }
 }
 
-/// Reads a whole file of a mount and checks its size. Before the file is opened, `stat` may report 0 instead
-/// of the size.
+/// Reads a whole file of a mount and checks its size. Before the file is opened, `stat` may report an estimate,
+/// which is a multiple of 4096 and never 0.
 pub fn read(path: &Path) -> Vec<u8> {
     let describe = |error: std::io::Error| -> ! { panic!("{}: {error}", path.display()) };
     let before = fs::metadata(path).unwrap_or_else(|error| describe(error)).len();
@@ -230,7 +230,11 @@ pub fn read(path: &Path) -> Vec<u8> {
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).unwrap_or_else(|error| describe(error));
     let len = bytes.len() as u64;
-    assert!(before == 0 || before == len, "{}: stat {before}, {len} bytes", path.display());
+    assert!(
+        before == len || before > 0 && before % 4096 == 0,
+        "{}: stat {before}, {len} bytes",
+        path.display()
+    );
     assert_eq!(open, len, "{}: stat of the open file", path.display());
     assert_eq!(fs::metadata(path).unwrap_or_else(|error| describe(error)).len(), len, "{}", path.display());
     bytes

@@ -41,7 +41,7 @@ pub enum Note {
 pub const NOTES: &[(Note, &str)] = &[
     (
         Note::LooksFirst,
-        "Asks for the size before it opens the file, or without opening it. The size is 0 until the file has been measured: \
+        "Asks for the size before it opens the file, or without opening it. The size is an estimate until the file has been measured: \
          read the file once, or run `topicfs index`.",
     ),
     (
@@ -63,11 +63,7 @@ pub const DIFFERENCES: &[(&str, Column, Note)] = &[
     ("find -size", Column::Unmeasured, Note::LooksFirst),
     ("du -b", Column::Unmeasured, Note::LooksFirst),
     ("stat", Column::Unmeasured, Note::LooksFirst),
-    ("test -s", Column::Unmeasured, Note::LooksFirst),
     ("ls -l", Column::Unmeasured, Note::LooksFirst),
-    ("file", Column::Unmeasured, Note::LooksFirst),
-    ("busybox tar", Column::Unmeasured, Note::LooksFirst),
-    ("busybox find", Column::Unmeasured, Note::LooksFirst),
     ("head -n", Column::Follow, Note::Buffers),
     ("tail -n +1 -f", Column::Follow, Note::Buffers),
     ("grep", Column::Follow, Note::Buffers),

@@ -1,6 +1,9 @@
 //! Type, size, times and access of a node.
 
 pub mod caching;
+pub(in crate::fs) mod callers;
+mod estimates;
+mod exact;
 pub mod rights;
 pub mod sizes;
 pub mod stat;
@@ -19,12 +22,12 @@ pub struct Attributes {
     pub ino: u64,
     /// If not, the node is a regular file.
     pub is_dir: bool,
-    /// In bytes; 0 while it isn't known.
+    /// In bytes. While it isn't known, it is 0, or an estimate in the answer to `stat`.
     pub size: u64,
     /// Whether `size` is known.
     pub is_sized: bool,
-    /// The disk space in the source, in units of 512 bytes. Only files of `segments/` have any, so that `du` counts
-    /// each segment once.
+    /// The disk space in the source, in units of 512 bytes. Only files of `segments/` have any, and one `log` of each
+    /// partition of a cluster, so that `du` counts each record once.
     pub blocks: u64,
     /// How long the kernel may cache these attributes.
     pub lasting: Validity,

@@ -1,16 +1,17 @@
 //! The size that the kernel assumes while a program copies a file by sendfile(2) or copy_file_range(2).
 //!
-//! These calls read through the page cache, up to the size that the last look-up returned, and never ask for the size
-//! again. A look-up returns 0 for a large file that was never measured, so busybox `cat` and `cp` would copy nothing
-//! and report success. Measuring such a file when it is opened would delay every `head`. So the kernel first gets a
-//! size of one page. A read of the last page that it knows raises the size before the read is answered, until the end
-//! of the file is found.
+//! These calls read through the page cache, up to the size in the last answer with attributes, and never ask for the
+//! size again. For a file that was never measured, that size is a guess.
 //!
-//! Every answer with attributes sets the kernel's size too. So no answer during a copy may have a smaller one.
+//! - If it is too small, a read of the last known page raises it before the read is answered, until the end of the file
+//!   is found. No answer may have a smaller guess than the one before, since that would end the copy.
+//! - If it is too large, the short read at the end of the file lowers it. Reads beyond the end fail, since the kernel
+//!   would fill their pages with zeros.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
+use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
@@ -25,14 +26,17 @@ use crate::fs::open_files::handles::{Content, Handle};
 use crate::view::partition_view::CHEAP_BYTES;
 use crate::view::record_file::Effort;
 
-/// The first size that the kernel gets. All sizes but the last are whole pages: if a byte is stored at the start of a
+/// The smallest guess. All sizes that are stored but the last are whole pages: if a byte is stored at the start of a
 /// page, the kernel takes the rest of that page for zeros.
-const PAGE: u64 = 4096;
+pub(super) const PAGE: u64 = 4096;
 /// By how much a read of the last known page raises the size. It has to wait until that much of the file is measured.
 const STEP: u64 = 8 * 1024 * 1024;
 
 /// How long after `open` a copy is expected to begin.
 const COPY_BEGINS: Duration = Duration::from_secs(1);
+
+/// From this number of threads on, the sizes that were given to ended threads are dropped.
+const MOST_CALLERS: usize = 64;
 
 /// Stores bytes in the kernel's page cache, which raises the inode's size: inode number, position, bytes.
 type Store = dyn Fn(u64, u64, &[u8]) + Send + Sync;
@@ -47,20 +51,23 @@ pub(in crate::fs) struct ReportedSizes {
 
 #[derive(Debug, Default)]
 struct KernelSize {
-    /// The size in the last answer with attributes.
+    /// The size in the last answer with attributes, or the one that was stored since.
     answered: u64,
     /// Set from the first `open` to the last `release`.
-    open: Option<Box<ReportedSize>>,
+    open: Option<Box<OpenFile>>,
 }
 
 #[derive(Debug)]
-struct ReportedSize {
-    size: u64,
-    /// Whether the end of the file was found.
-    is_whole: bool,
+struct OpenFile {
+    /// A read through the page cache that reaches this position raises the size. `None` if the end was found.
+    raise_at: Option<u64>,
     opened: Instant,
-    /// The handles that read through the page cache. A smaller size would end their copies early.
+    /// The handles that read through the page cache.
     copies: Vec<u64>,
+    /// The open handles, with the threads that have opened them.
+    openers: Vec<(u64, u32)>,
+    /// The last answer with an exact size that each thread got while the file was open.
+    exact: HashMap<u32, Attributes>,
 }
 
 impl fmt::Debug for ReportedSizes {
@@ -74,51 +81,102 @@ impl ReportedSizes {
     fn opened(&self, ino: u64, known: Option<u64>) -> Option<u64> {
         let mut files = self.files.lock();
         let file = files.entry(ino).or_default();
+        let open = file.open.get_or_insert_with(|| {
+            let (copies, openers, exact) = Default::default();
+            Box::new(OpenFile { raise_at: None, opened: Instant::now(), copies, openers, exact })
+        });
         // A copy relies on the size that the kernel has.
-        if file.open.as_ref().is_some_and(|open| !open.copies.is_empty()) {
+        if !open.copies.is_empty() {
             return None;
         }
+        (open.raise_at, open.opened) = (known.is_none().then_some(PAGE), Instant::now());
         let size = known.unwrap_or_else(|| file.answered.max(1).next_multiple_of(PAGE));
-        let open =
-            ReportedSize { size, is_whole: known.is_some(), opened: Instant::now(), copies: Vec::new() };
-        file.open = Some(Box::new(open));
-        (size > file.answered).then_some(size)
+        (size > file.answered).then(|| {
+            file.answered = size;
+            size
+        })
     }
 
-    /// Replaces an unknown size in the answer to a look-up or to `setattr` by the one that was reported for the open file. No
-    /// program sees it, since the kernel asks for the attributes again.
-    pub(in crate::fs) fn keep_reported_size(&self, attributes: Attributes) -> Attributes {
-        self.answer(attributes, |_| true)
+    /// Notes the thread that has opened a handle. Sizes that it got for handles which it has closed don't count any more.
+    pub(in crate::fs) fn note_opener(&self, ino: u64, handle: u64, thread: u32) {
+        self.with_open(ino, |open| {
+            if open.openers.iter().all(|(_, opener)| *opener != thread) {
+                open.exact.remove(&thread);
+            }
+            open.openers.push((handle, thread));
+        });
     }
 
-    /// Replaces an unknown size in the answer to `stat`, but only during a copy. Otherwise an unknown size is 0.
-    pub(in crate::fs) fn keep_size_in_use(&self, attributes: Attributes) -> Attributes {
-        self.answer(attributes, |open| !open.copies.is_empty())
+    /// Notes the answer to a look-up or to `setattr`. No program sees an unknown size in it, since the kernel asks for
+    /// the attributes again.
+    pub(in crate::fs) fn answer_unseen(&self, attributes: Attributes) -> Attributes {
+        self.answer(if attributes.is_sized { attributes } else { Attributes { size: PAGE, ..attributes } })
     }
 
-    fn answer(&self, mut attributes: Attributes, is_kept: impl Fn(&ReportedSize) -> bool) -> Attributes {
+    /// Notes the answer to a `stat` of the thread `caller`.
+    pub(super) fn answer_stat(&self, caller: u32, attributes: Attributes) -> Attributes {
+        if attributes.is_sized {
+            self.with_open(attributes.ino, |open| {
+                if open.exact.len() >= MOST_CALLERS {
+                    open.exact
+                        .retain(|thread, _| Path::new(&format!("/proc/{thread}")).exists() || *thread == 0);
+                }
+                open.exact.insert(caller, attributes)
+            });
+        }
+        self.answer(attributes)
+    }
+
+    /// Returns the last answer with an exact size that `caller` got while the file was open.
+    pub(super) fn last_exact(&self, caller: u32, ino: u64) -> Option<Attributes> {
+        self.with_open(ino, |open| open.exact.get(&caller).copied())?
+    }
+
+    /// Notes an answer. A guess in it is raised to the size before, unless it says that a closed file is empty.
+    fn answer(&self, mut attributes: Attributes) -> Attributes {
         let mut files = self.files.lock();
         let file = match files.entry(attributes.ino) {
             Entry::Vacant(_) if attributes.size == 0 => return attributes,
             entry => entry.or_default(),
         };
-        if let Some(open) = file.open.as_ref().filter(|open| !attributes.is_sized && is_kept(open)) {
-            attributes.size = open.size.max(file.answered);
+        match &file.open {
+            _ if attributes.is_sized => {}
+            None if attributes.size == 0 => {}
+            // The file has grown since its end was found. That size is better than a guess.
+            Some(open) if (open.raise_at.is_none() || !open.exact.is_empty()) && file.answered > 0 => {
+                attributes.size = file.answered;
+            }
+            _ => attributes.size = attributes.size.max(file.answered),
         }
         file.answered = attributes.size;
         attributes
     }
 
+    /// Notes the size to which a copy has found its file to reach. `raise_at` is `None` if that is the end. Returns the
+    /// size that the kernel had.
+    fn reached(&self, ino: u64, size: u64, raise_at: Option<u64>) -> u64 {
+        let mut files = self.files.lock();
+        let Some(KernelSize { answered, open: Some(open) }) = files.get_mut(&ino) else { return 0 };
+        if open.raise_at.is_none() {
+            return *answered;
+        }
+        open.raise_at = raise_at;
+        std::mem::replace(answered, if raise_at.is_some() { size.max(*answered) } else { size })
+    }
+
     /// Whether a copy may raise the file's size at any moment. The kernel takes the size in an answer to `setattr` even if it
     /// is outdated, so such a file must not be touched.
     pub(in crate::fs) fn may_be_raised(&self, ino: u64) -> bool {
-        let is_copied = |open: &ReportedSize| !open.copies.is_empty() || open.opened.elapsed() < COPY_BEGINS;
-        self.with_open(ino, |open| !open.is_whole && is_copied(open)).unwrap_or(false)
+        let is_copied = |open: &OpenFile| !open.copies.is_empty() || open.opened.elapsed() < COPY_BEGINS;
+        self.with_open(ino, |open| open.raise_at.is_some() && is_copied(open)).unwrap_or(false)
     }
 
     /// Notes that a handle was closed. `opens` counts the file's other handles.
     pub(in crate::fs) fn released(&self, ino: u64, handle: u64, opens: impl FnOnce() -> u64) {
-        self.with_open(ino, |open| open.copies.retain(|copy| *copy != handle));
+        self.with_open(ino, |open| {
+            open.copies.retain(|copy| *copy != handle);
+            open.openers.retain(|(opened, _)| *opened != handle);
+        });
         // Counted under the lock, since another program may be opening the file.
         if let Some(file) = self.files.lock().get_mut(&ino).filter(|_| opens() == 0) {
             file.open = None;
@@ -134,7 +192,7 @@ impl ReportedSizes {
         }
     }
 
-    fn with_open<T>(&self, ino: u64, work: impl FnOnce(&mut ReportedSize) -> T) -> Option<T> {
+    fn with_open<T>(&self, ino: u64, work: impl FnOnce(&mut OpenFile) -> T) -> Option<T> {
         self.files.lock().get_mut(&ino)?.open.as_deref_mut().map(work)
     }
 
@@ -196,6 +254,12 @@ impl Fs {
     ) -> Result<Read, FsError> {
         self.raise_size_before(handle, at, len)?;
         let mut read = self.read(handle, at, len, is_wanted)?;
+        if let (Read::Bytes(bytes), Some(before)) = (&read, at.checked_sub(1))
+            && bytes.is_empty()
+            && self.byte_at(handle, before)?.is_none()
+        {
+            return Err(beyond_the_end());
+        }
         // A read also ends early before damage, which only the next read reports, and after each generated line of a manifest.
         while let Read::Bytes(bytes) = &mut read
             && (1..len).contains(&bytes.len())
@@ -208,7 +272,7 @@ impl Fs {
         Ok(read)
     }
 
-    /// Raises the size that the kernel assumes, if a read through its page cache asks for the last page that it knows.
+    /// Raises the size that the kernel assumes, before a read through its page cache gets there.
     ///
     /// # Errors
     /// If the next part of the file can't be read: the copy must fail rather than end there.
@@ -218,27 +282,31 @@ impl Fs {
             if !open.copies.contains(&handle) {
                 open.copies.push(handle);
             }
-            (!open.is_whole).then_some(open.size)
+            open.raise_at
         });
-        // A read beyond the reported size follows a `stat`, which has returned the real one. Storing a byte in a page
-        // that this read has locked would never end.
-        let Some(reported) = unfinished.flatten().filter(|size| at.saturating_add(len as u64) == *size)
-        else {
+        let read_end = at.saturating_add(len as u64);
+        let Some(from) = unfinished.flatten().filter(|raise_at| read_end >= *raise_at) else { return Ok(()) };
+        let next = read_end.next_multiple_of(PAGE) + STEP;
+        if let Some(last_byte) = self.byte_at(handle, next - 1)? {
+            // Noted first, since a look-up in between would lower the size again.
+            sizes.reached(ino, next, Some(next));
+            sizes.report(ino, next, last_byte);
             return Ok(());
-        };
-        let next = reported + STEP;
-        let (size, last_byte) = if self.byte_at(handle, next)?.is_some() {
-            (next, 0)
-        } else {
-            let size = self.end_behind(handle, reported)?;
-            (size, self.byte_at(handle, size.saturating_sub(1))?.unwrap_or(0))
-        };
-        // Noted first, since a look-up in between would lower the size again.
-        sizes.with_open(ino, |open| open.size = size);
-        if size > reported {
+        }
+        let measured = self.open_files.handles.get(handle)?.content.size(Effort::Bytes(CHEAP_BYTES));
+        let size = self.end_behind(handle, measured.ok().flatten().unwrap_or(from - PAGE))?;
+        // Storing a byte in a page that this read has locked would never end.
+        if size > read_end {
+            let last_byte = self.byte_at(handle, size - 1)?.unwrap_or(0);
+            sizes.reached(ino, size, Some(size));
             sizes.report(ino, size, last_byte);
         }
-        sizes.with_open(ino, |open| open.is_whole = size != next);
+        let assumed = sizes.reached(ino, size, None);
+        // The kernel ignores a short read if another program got an estimate meanwhile. After an error in reading ahead,
+        // it reads single pages again, and from now on all answers have the right size.
+        if size < read_end && size < assumed && len as u64 > PAGE {
+            return Err(beyond_the_end());
+        }
         Ok(())
     }
 
@@ -249,7 +317,7 @@ impl Fs {
         }
     }
 
-    /// Returns the size of a file that ends less than a step after `at`.
+    /// Returns the size of a file that has at least `at` bytes.
     fn end_behind(&self, handle: u64, at: u64) -> Result<u64, FsError> {
         let mut end = at;
         loop {
@@ -259,4 +327,8 @@ impl Fs {
             }
         }
     }
+}
+
+fn beyond_the_end() -> FsError {
+    FsError::Unknown { reason: "the kernel reads ahead beyond the end of a file".to_owned() }
 }

@@ -1,19 +1,17 @@
-//! Answers `stat`: type, size, time and access of a node.
+//! Finds the type, size, time and access of a node, as far as that is cheap.
 
 use std::os::unix::fs::MetadataExt;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::fs::attributes::caching::{ReadMode, Validity};
 use crate::fs::attributes::{Attributes, source_time};
 use crate::fs::error::FsError;
-use crate::fs::metrics::requests::WaitsFor;
-use crate::fs::mounted::{Fs, IsWanted};
+use crate::fs::mounted::Fs;
 use crate::fs::names::by_time::no_later;
 use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::unreadable::UNREADABLE_BYTES;
 use crate::fs::open_files::handles::Content;
-use crate::fs::open_files::measuring::Measurable;
 use crate::fs::options::Passthrough;
 use crate::fs::request::Request;
 use crate::log::files::{FileId, SourceFile};
@@ -22,124 +20,45 @@ use crate::view::partition_view::CHEAP_BYTES;
 use crate::view::record_file::Effort;
 
 impl Fs {
-    /// Answers `stat`. Waits up to `measure_wait` while the size of an open file is measured.
-    ///
-    /// # Errors
-    /// If the source can't be read.
-    pub fn stat_measured(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<Attributes, FsError> {
-        self.stat_for(0, ino, is_wanted)
-    }
-
-    /// Like [`Self::stat_measured`], for the thread `caller`. A program that follows a tail sees the inode number with
-    /// which it has opened the tail.
-    pub(crate) fn stat_for(
-        &self,
-        caller: u32,
-        ino: u64,
-        is_wanted: IsWanted<'_>,
-    ) -> Result<Attributes, FsError> {
-        let followed = self.request().followed_tails(caller, ino);
-        let attributes = match (self.stat_waiting(ino, &followed, is_wanted), followed.first()) {
-            // See `open_for`.
-            (Err(error), Some(own)) if error.errno() == libc::ESTALE => {
-                self.stat_waiting(*own, &followed, is_wanted)?
-            }
-            (attributes, _) => attributes?,
-        };
-        Ok(Attributes {
-            ino: self.names.shown_number(followed.first().copied().unwrap_or(ino)),
-            ..attributes
-        })
-    }
-
-    fn stat_waiting(
-        &self,
-        ino: u64,
-        followed: &[u64],
-        is_wanted: IsWanted<'_>,
-    ) -> Result<Attributes, FsError> {
-        let deadline = Instant::now() + self.options.measure_wait;
-        loop {
-            let (attributes, unmeasured) = self.stat(ino, followed).map_err(|error| {
-                // The kernel looks the name up again, and then gets its stand-in.
-                let is_replaced = self.names.inodes.opens(ino) == 0 && self.request().is_unreadable(&error);
-                if is_replaced { FsError::UnknownHandle } else { error }
-            })?;
-            let Some(file) = unmeasured else {
-                return Ok(self.open_files.reported_sizes.keep_size_in_use(attributes));
-            };
-            let measurement = self.open_files.measuring.begin(ino, &self.data_directory_of(ino), file);
-            if !self.wait_for_measurement(&measurement, WaitsFor::Size, Some(deadline), is_wanted) {
-                tracing::warn!(
-                    ino,
-                    "measuring takes longer than measure_wait: the size stays 0 for now, and the file streams to its end"
-                );
-                let attributes = Attributes { lasting: Validity::Changing, ..attributes };
-                return Ok(self.open_files.reported_sizes.keep_size_in_use(attributes));
-            }
-            // If the log has grown much meanwhile, the size has to be measured again.
-        }
-    }
-
     /// Answers `setattr`, which changes nothing.
     ///
     /// # Errors
     /// If the source can't be read.
     pub fn touched(&self, ino: u64) -> Result<Attributes, FsError> {
-        let attributes = self.open_files.reported_sizes.keep_reported_size(self.stat(ino, &[])?.0);
+        let attributes = self.open_files.reported_sizes.answer_unseen(self.request().stat(ino, &[])?);
         Ok(Attributes { ino: self.names.shown_number(ino), ..attributes })
     }
+}
 
-    /// Answers `stat` without waiting. Also returns an open file whose size still has to be measured. `followed` are
-    /// the inodes of tails that the caller can read on.
+impl Request<'_> {
+    /// Answers `stat` without measuring. `followed` are the inodes of tails that the caller can read on.
     ///
     /// # Errors
     /// If the source can't be read.
-    fn stat(&self, ino: u64, followed: &[u64]) -> Result<(Attributes, Option<Measurable>), FsError> {
-        let request = self.request();
+    pub(super) fn stat(&self, ino: u64, followed: &[u64]) -> Result<Attributes, FsError> {
         let node = self.names.inodes.get(ino)?;
         // The node of an open file is always current, except for a `tail` that the caller can't read on: there
         // `tail -F` has to notice the new file.
         let is_tail = matches!(&*node, Node::Of(_, Item::Records(records)) if records.kind == RecordsKind::Tail)
             && !followed.contains(&ino);
-        if (is_tail || self.names.inodes.opens(ino) == 0) && !request.is_current(&node)? {
+        // Only opening a stand-in asks a cluster again, since that may take the whole time limit.
+        let is_offline = node.unreadable().is_some() && self.source.live_cluster().is_some();
+        if (is_tail || self.names.inodes.opens(ino) == 0) && !is_offline && !self.is_current(&node)? {
             return Err(FsError::UnknownHandle);
         }
-        let mut attributes = match request.attributes(ino, &node, Effort::Bytes(CHEAP_BYTES)) {
-            Err(gone) => return Ok((request.stat_of_deleted(ino, &node).ok_or(gone)?, None)),
+        let mut attributes = match self.attributes(ino, &node, Effort::Bytes(CHEAP_BYTES)) {
+            Err(gone) => return self.stat_of_deleted(ino, &node).ok_or(gone),
             Ok(attributes) => attributes,
         };
-        if self.names.inodes.opens(ino) == 0 {
-            return Ok((attributes, None));
-        }
         // A small text is made at each open, and `stat` must give the size of the text that is being read.
-        if let Some(size) = self.open_files.handles.len_of_bytes(ino) {
+        if self.names.inodes.opens(ino) > 0
+            && let Some(size) = self.open_files.handles.len_of_bytes(ino)
+        {
             attributes.set_size(Some(size));
         }
-        if attributes.is_sized {
-            return Ok((attributes, None));
-        }
-        let content = match &*node {
-            Node::Of(key, Item::Records(records)) => {
-                Content::RecordFile(request.record_file(key, records)?, Vec::new())
-            }
-            Node::Of(key, Item::Timed(_)) => Content::Filtered(request.filtered(key, &node)?),
-            Node::OfAll(key, AllItem::Records(records)) => Content::Merged(request.merged(key, records)?),
-            Node::Of(key, Item::Dump(dump)) => Content::Dump(request.dump(key, dump)?),
-            Node::Of(key, Item::Suspects) => Content::Suspects(request.view(key)?),
-            Node::Of(key, Item::KeyRecords(records)) => {
-                Content::KeyHistory(request.key_history(key, records)?)
-            }
-            _ => return Ok((attributes, None)),
-        };
-        if self.source.live_cluster().is_some() && is_large_download(&content)? {
-            return Ok((Attributes { lasting: Validity::Changing, ..attributes }, None));
-        }
-        Ok((attributes, Some(Measurable::File(content))))
+        Ok(attributes)
     }
-}
 
-impl Request<'_> {
     /// Returns the attributes of an open file whose source was deleted. The bytes stay readable while the file is open.
     fn stat_of_deleted(&self, ino: u64, node: &Node) -> Option<Attributes> {
         let (size, mtime) = match self.open_files.handles.content_of(|handle| handle.ino == ino)? {
@@ -336,17 +255,6 @@ impl Request<'_> {
         let last = partition.segments()?.iter().rev().find(|segment| segment.min_offset() < end);
         Ok(last.map_or(self.started, |segment| segment.modified().unwrap_or(UNIX_EPOCH)))
     }
-}
-
-/// Whether measuring a file would fetch too much. Most programs call `fstat` first, even `head` on a log of a terabyte.
-fn is_large_download(content: &Content) -> Result<bool, FsError> {
-    /// Up to 256 MiB.
-    const MAX_SEGMENTS: usize = 64;
-    Ok(match content {
-        Content::RecordFile(record_file, _) => record_file.segments_to_fetch()? > MAX_SEGMENTS,
-        Content::Merged(merged) => merged.segments_to_fetch()? > MAX_SEGMENTS,
-        _ => false,
-    })
 }
 
 /// Whether this is a file of records that grows with the log.

@@ -19,7 +19,7 @@ impl Request<'_> {
     /// [`FsError::NotFound`] when the partition is gone, or if it can't be listed.
     pub(in crate::fs) fn is_current(&self, node: &Node) -> Result<bool, FsError> {
         if let Some(unreadable) = node.unreadable() {
-            return Ok(self.is_unreadable(&self.error_of(unreadable)));
+            return Ok(self.error_of(unreadable).is_unreadable());
         }
         match node {
             Node::Of(key, Item::Records(records)) => {

@@ -127,17 +127,25 @@ impl Fs {
         Some(attributes)
     }
 
-    /// Finds the node of a provisional inode. Does nothing for other inodes.
+    /// Finds the node of a provisional inode for the thread `caller`. Does nothing for other inodes.
     ///
     /// # Errors
-    /// If the name doesn't exist, or the source can't be read.
-    pub(crate) fn finish_lookup(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<(), FsError> {
+    /// If the name doesn't exist, or the topics can't be listed.
+    pub(crate) fn finish_lookup(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<(), FsError> {
         let Some(lookup) = self.names.pending(ino) else { return Ok(()) };
         self.wait_before_lookup(lookup.parent, &lookup.name, is_wanted)?;
         if !is_wanted() {
             return Err(FsError::UnknownHandle);
         }
-        let node = self.child(&*self.names.inodes.get(lookup.parent)?, &lookup.name)?;
+        let (request, parent) = (self.request(), self.names.inodes.get(lookup.parent)?);
+        let node = request
+            .retry_if_source_changed(|| request.child_for(caller, &parent, &lookup.name))
+            .or_else(|error| request.stand_in(&parent, &lookup.name, error))?;
         // A new topic may have taken the name of a file in the root.
         if node.is_dir() != lookup.is_dir {
             return Err(FsError::UnknownHandle);

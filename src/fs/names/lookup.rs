@@ -135,13 +135,15 @@ impl Request<'_> {
         Ok(Node::Of(key.clone(), item))
     }
 
+    /// Parses `log` or `tail` in any format.
+    pub(super) fn growing_name(&self, name: &str) -> Option<(RecordsKind, Format)> {
+        let stems = [("log", RecordsKind::Log), ("tail", RecordsKind::Tail)];
+        stems.iter().find_map(|(stem, kind)| Some((*kind, grammar::format_of(name, stem, self.formats())?)))
+    }
+
     /// Returns `log` or `tail` in any format.
     fn growing_file(&self, key: &PartitionKey, name: &str) -> Result<Records, FsError> {
-        let stems = [("log", RecordsKind::Log), ("tail", RecordsKind::Tail)];
-        let found = stems
-            .iter()
-            .find_map(|(stem, kind)| Some((*kind, grammar::format_of(name, stem, self.formats())?)));
-        let (kind, format) = found.ok_or(FsError::NotFound)?;
+        let (kind, format) = self.growing_name(name).ok_or(FsError::NotFound)?;
         let partition = self.partition(key)?;
         let start = match kind {
             RecordsKind::Tail => self.tail(key, format)?.starts.first().copied().unwrap_or(Offset(0)),

@@ -4,10 +4,13 @@
 //! 0. So a look-up that can't read the source succeeds with a stand-in, and opening the stand-in fails.
 
 use std::ffi::{OsStr, OsString};
+use std::io::ErrorKind::TimedOut;
 use std::sync::Arc;
 
+use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{AllItem, Item, Node};
+use crate::fs::names::by_key::README;
+use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
 use crate::fs::request::Request;
 use crate::log::LogError;
 use crate::view::partition_view::{CHEAP_BYTES, ViewError};
@@ -34,6 +37,13 @@ impl Node {
     }
 }
 
+impl FsError {
+    /// Whether the source can't be read: a file fails, a broker is down, or the user lacks the right.
+    pub(in crate::fs) const fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Source { .. } | Self::View(ViewError::Log(LogError::Io { .. })))
+    }
+}
+
 impl Request<'_> {
     /// Returns the stand-in for a name whose look-up has failed. Returns the error if it doesn't say that the source is
     /// unreadable.
@@ -43,7 +53,7 @@ impl Request<'_> {
         name: &OsStr,
         error: FsError,
     ) -> Result<Node, FsError> {
-        if !self.is_unreadable(&error) {
+        if !error.is_unreadable() {
             return Err(error);
         }
         let text = name.to_string_lossy();
@@ -60,11 +70,28 @@ impl Request<'_> {
         }
     }
 
-    /// Whether an error says that files of the source can't be read. A live cluster's errors don't count, since
-    /// asking it again would double the wait.
-    pub(in crate::fs) fn is_unreadable(&self, error: &FsError) -> bool {
-        matches!(error, FsError::Source { .. } | FsError::View(ViewError::Log(LogError::Io { .. })))
-            && self.source.live_cluster().is_none()
+    /// Like [`Self::child`], for the thread `caller`. A program that only looks at files waits a few seconds for a
+    /// cluster's partition, and not the whole time limit.
+    pub(in crate::fs) fn child_for(&self, caller: u32, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
+        if let Some(key) = self.asked_for_offsets(parent, &name.to_string_lossy())
+            && SizeNeed::of(caller).only_looks()
+        {
+            let partition = &self.view(key)?.partition;
+            if partition.known_end().is_none() {
+                return Err(LogError::io(partition.origin.path(), "ask for offsets", TimedOut.into()).into());
+            }
+        }
+        self.child(parent, name)
+    }
+
+    /// Returns the partition of a cluster whose offsets are needed for a name that listings have.
+    fn asked_for_offsets<'a>(&self, parent: &'a Node, name: &str) -> Option<&'a PartitionKey> {
+        self.source.live_cluster()?;
+        match parent {
+            Node::Partition(key) => self.growing_name(name).map(|_| key),
+            Node::Of(key, Item::Offsets) => (name != README).then_some(key),
+            _ => None,
+        }
     }
 
     /// Repeats the look-up of a stand-in, and returns its error. If the name can be read now, the error is `ESTALE`,
@@ -72,7 +99,7 @@ impl Request<'_> {
     pub(in crate::fs) fn error_of(&self, unreadable: &UnreadableName) -> FsError {
         let found = self.child(&unreadable.parent, &unreadable.name);
         match found.and_then(|node| self.attributes(0, &node, Effort::Bytes(CHEAP_BYTES))) {
-            Err(error) if self.is_unreadable(&error) => error,
+            Err(error) if error.is_unreadable() => error,
             _ => FsError::UnknownHandle,
         }
     }

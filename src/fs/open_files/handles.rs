@@ -135,17 +135,15 @@ impl Handles {
         self.state.lock().1.values().find(|handle| is_wanted(handle)).map(|handle| handle.content.clone())
     }
 
-    /// Returns the length of a small file that is open. `None` if several programs have opened it with different
-    /// lengths.
+    /// Returns the length of a small file that is open. If several programs have opened it with different lengths, this
+    /// is the largest one, so that none of them copies a part.
     pub fn len_of_bytes(&self, ino: u64) -> Option<u64> {
         let state = self.state.lock();
-        let mut lens =
-            state.1.values().filter(|handle| handle.ino == ino).map(|handle| match &handle.content {
-                Content::Bytes(bytes) => Some(bytes.len() as u64),
-                _ => None,
-            });
-        let first = lens.next()?;
-        if lens.all(|len| len == first) { first } else { None }
+        let lens = state.1.values().filter_map(|handle| match &handle.content {
+            Content::Bytes(bytes) if handle.ino == ino => Some(bytes.len() as u64),
+            _ => None,
+        });
+        lens.max()
     }
 
     /// Returns the number of open handles of each kind.

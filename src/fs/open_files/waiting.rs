@@ -39,7 +39,7 @@ impl Fs {
         let request = self.request();
         let needed = match request.retry_if_source_changed(|| request.needed_by_lookup(parent, name)) {
             // The look-up meets the same error, and answers with a stand-in.
-            Err(error) if request.is_unreadable(&error) => None,
+            Err(error) if error.is_unreadable() => None,
             needed => needed?,
         };
         if let Some(needed) = needed {

@@ -202,7 +202,7 @@ pub struct Options {
     pub topics: Vec<TopicRule>,
     /// The built-in formats and the configured templates.
     pub formats: Arc<Formats>,
-    /// How long `stat` of an open file waits for its size.
+    /// How long `stat` of a growing file waits for its new size. Then the caller gets the size that it had before.
     pub measure_wait: Duration,
     /// The time limit of a request to a live cluster, with all its repetitions.
     pub cluster_timeout: Option<Duration>,

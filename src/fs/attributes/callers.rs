@@ -1,0 +1,76 @@
+//! Which size a program needs, judged by its name.
+//!
+//! The kernel sends the same request for `stat`, for `fstat`, and for the check of permissions in `open`. Finding an
+//! exact size may mean reading a whole log, and `head` and `ls` must not wait for that. A program that isn't listed
+//! here gets the exact size of an open file.
+
+/// The size that a program needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::fs) enum SizeNeed {
+    /// It reads from the start until it has enough, and ignores the size.
+    Streams,
+    /// It only checks that a file exists or isn't empty, as a shell does for a pattern.
+    Checks,
+    /// It shows sizes to people, so an estimate will do.
+    Lists,
+    /// It may rely on the size of a file that it has opened.
+    ExactWhenOpen,
+    /// It relies on the size from before it opens the file.
+    Exact,
+}
+
+impl SizeNeed {
+    /// Returns the need of the thread `caller`. 0 stands for a thread in another container.
+    pub(in crate::fs) fn of(caller: u32) -> Self {
+        let read = |file: &str| {
+            let bytes = std::fs::read(format!("/proc/{caller}/{file}")).ok()?;
+            Some(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        let Some(name) = read("comm") else { return Self::ExactWhenOpen };
+        let name = name.trim_end();
+        if !matches!(name, "busybox" | "coreutils" | "head" | "wc") {
+            return Self::of_command(name, &[]);
+        }
+        let line = read("cmdline").unwrap_or_default();
+        let words: Vec<_> = line.split_terminator('\0').collect();
+        match (name, words.as_slice()) {
+            ("busybox" | "coreutils", [_, name, arguments @ ..]) => Self::of_command(name, arguments),
+            (_, [_, arguments @ ..]) => Self::of_command(name, arguments),
+            _ => Self::ExactWhenOpen,
+        }
+    }
+
+    fn of_command(name: &str, arguments: &[&str]) -> Self {
+        match name {
+            "head" if counts_from_the_end(arguments) => Self::ExactWhenOpen,
+            "wc" if arguments.iter().any(|word| counts_bytes(word)) => Self::Exact,
+            "cat" | "head" | "wc" | "grep" | "jq" | "awk" | "gawk" | "mawk" | "sed" | "cut" => Self::Streams,
+            // `touch` is also the thread of topicfs that reports growth.
+            "sh" | "bash" | "dash" | "ash" | "zsh" | "fish" | "test" | "[" | "touch" => Self::Checks,
+            "ls" | "du" | "find" | "stat" | "tree" => Self::Lists,
+            "tar" | "cpio" | "diff" => Self::Exact,
+            _ => Self::ExactWhenOpen,
+        }
+    }
+
+    /// Whether the program only looks at files. It should not wait long for a broker that is down.
+    pub(in crate::fs) const fn only_looks(self) -> bool {
+        matches!(self, Self::Checks | Self::Lists)
+    }
+}
+
+/// Whether `head` has a negative count: `-n -5`, `-c-5` or `--lines=-5`.
+fn counts_from_the_end(arguments: &[&str]) -> bool {
+    let is_joined =
+        |word: &&str| word.starts_with('-') && ["n-", "c-", "=-"].iter().any(|sign| word.contains(sign));
+    let is_separate = |pair: &[&str]| {
+        matches!(pair, [option, count] if option.starts_with('-')
+            && count.strip_prefix('-').is_some_and(|count| count.starts_with(|first: char| first.is_ascii_digit())))
+    };
+    arguments.iter().any(is_joined) || arguments.windows(2).any(is_separate)
+}
+
+/// Whether this option of `wc` asks for bytes, which `wc` takes from the size.
+fn counts_bytes(word: &str) -> bool {
+    word.starts_with("--b") || word.starts_with('-') && word.contains('c')
+}

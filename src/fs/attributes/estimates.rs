@@ -1,0 +1,178 @@
+//! Estimates the sizes of files that were not measured, without reading or downloading records.
+//!
+//! An estimate is rather too large: a program that copies that many bytes then fails, and doesn't cut the file. It
+//! can be too small if batches are compressed very well. It is 0 only for a file without records.
+
+use std::ops::Range;
+
+use crate::fs::attributes::Attributes;
+use crate::fs::attributes::sizes::PAGE;
+use crate::fs::error::FsError;
+use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
+use crate::fs::names::tails::AT_OPENING;
+use crate::fs::request::Request;
+use crate::units::Offset;
+use crate::view::format::Format;
+use crate::view::snapshot::Snapshot;
+
+/// The bytes that an offset is assumed to take on a broker that doesn't report sizes.
+const ASSUMED_RECORD_BYTES: u64 = 1024;
+/// Few records take less on disk. This limits the number of records in a log with gaps.
+const SMALLEST_RECORD_BYTES: u64 = 8;
+/// The bytes that a record is assumed to take if only the size of its segment is known.
+const SMALL_RECORD_BYTES: u64 = 64;
+/// The number of records that a key is assumed to have at most.
+const RECORDS_OF_KEY: i64 = 1000;
+/// How many times as large as its file a dump is.
+const DUMP_FACTOR: u64 = 8;
+/// The size of a text such as `info`, and what each partition adds to an overview.
+const TEXT_BYTES: u64 = 16 * 1024;
+const LINE_BYTES: u64 = 512;
+
+/// The records of a file that are in one partition. The offsets may reach beyond the log.
+type Selection = (PartitionKey, Range<Offset>);
+
+impl Request<'_> {
+    /// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a cluster's partition.
+    pub(crate) fn estimated(&self, node: &Node, mut attributes: Attributes) -> Attributes {
+        if !attributes.is_sized {
+            // A partition that can't be read is reported when the file is opened.
+            let estimate = self.estimate(node).unwrap_or(PAGE);
+            attributes.size = estimate.min(i64::MAX as u64 / 2).next_multiple_of(PAGE);
+        }
+        if let Some(key) = self.stands_for_partition(node) {
+            let stored = self.partition(key).and_then(|log| stored(&log, &(Offset(0)..Offset(i64::MAX))));
+            attributes.blocks = stored.map_or(0, |(bytes, _)| bytes.div_ceil(512));
+        }
+        attributes
+    }
+
+    /// Returns the partition of a cluster whose disk space `node` shows. Only the first listed `log` does, so that `du`
+    /// counts each partition once.
+    pub(super) fn stands_for_partition<'a>(&self, node: &'a Node) -> Option<&'a PartitionKey> {
+        let Node::Of(key, Item::Records(records)) = node else { return None };
+        let is_first = || self.of_topic(&key.topic).formats_listed.first() == Some(&records.format);
+        (records.kind == RecordsKind::Log && self.source.live_cluster().is_some() && is_first())
+            .then_some(key)
+    }
+
+    /// Whether the offsets that a cluster reports prove that a file is empty.
+    pub(super) fn is_known_empty(&self, node: &Node) -> bool {
+        let is_empty = |(key, offsets): &Selection| {
+            self.partition(key).and_then(|log| count_within(&log, offsets)).is_ok_and(|count| count == 0)
+        };
+        self.source.live_cluster().is_some()
+            && node.format().is_some_and(|format| format.header().is_empty())
+            && self.selections(node).is_ok_and(|selections| selections.iter().all(is_empty))
+    }
+
+    fn estimate(&self, node: &Node) -> Result<u64, FsError> {
+        if let Some(format) = node.format() {
+            let mut size = format.header().len() as u64;
+            for (key, offsets) in self.selections(node)? {
+                let (bytes, records) = stored(&*self.partition(&key)?, &offsets)?;
+                size = size.saturating_add(rendered(format, bytes, records));
+            }
+            return Ok(size);
+        }
+        let lines = match node {
+            Node::Of(key, Item::Dump(dump)) => {
+                let len = std::fs::metadata(self.source_path(key, &dump.name)?).map_or(0, |meta| meta.len());
+                return Ok(TEXT_BYTES.saturating_add(len.saturating_mul(DUMP_FACTOR)));
+            }
+            Node::Of(_, Item::Number(_)) => return Ok(PAGE),
+            Node::TopicInfo(topic, _) => self.partitions_of(topic).len(),
+            Node::Topics(_) | Node::Coordinator(_) | Node::ControlFile(ControlFile::Metrics) => {
+                self.tree().topics.values().map(Vec::len).sum()
+            }
+            _ => 0,
+        };
+        Ok(TEXT_BYTES + LINE_BYTES * lines as u64)
+    }
+
+    fn selections(&self, node: &Node) -> Result<Vec<Selection>, FsError> {
+        let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
+            if start == AT_OPENING {
+                let count = self.of_topic(&key.topic).options.tail_records;
+                start = Offset(self.partition(key)?.end()?.0.saturating_sub_unsigned(count));
+            }
+            Ok((key.clone(), start..end.unwrap_or(Offset(i64::MAX))))
+        };
+        Ok(match node {
+            Node::Of(key, Item::Records(records)) => vec![select(key, records.start, records.end)?],
+            Node::Of(key, Item::Timed(timed)) => vec![(key.clone(), timed.start..timed.end)],
+            Node::Of(key, Item::KeyRecords(of)) => {
+                let end = of.end.min(Offset(of.start.0.saturating_add(RECORDS_OF_KEY)));
+                vec![(key.clone(), of.start..end)]
+            }
+            Node::OfAll(key, AllItem::Records(records)) => {
+                let end = |index: usize| records.ends.as_ref().and_then(|ends| ends.get(index).copied());
+                let labels = self.partitions_of(&key.topic);
+                let starts = labels.iter().zip(records.starts.iter()).enumerate();
+                starts
+                    .map(|(index, (label, start))| select(&key.partition(label), *start, end(index)))
+                    .collect::<Result<_, FsError>>()?
+            }
+            _ => return Err(FsError::NotFound),
+        })
+    }
+}
+
+/// Estimates the size of `records` records in `format`, which take `bytes` on disk.
+fn rendered(format: Format, bytes: u64, records: u64) -> u64 {
+    // The bytes for each record also allow for compression.
+    let (factor, for_each_record) = match format {
+        Format::Log => (1, 8),
+        Format::Text => (2, 64),
+        Format::Tsv | Format::Csv => (2, 128),
+        Format::Jsonl | Format::Template(_) => (2, 256),
+        Format::Dump => (4, 512),
+    };
+    bytes.saturating_mul(factor).saturating_add(records.saturating_mul(for_each_record))
+}
+
+/// Estimates the bytes that these offsets take on disk, and the number of their records.
+fn stored(log: &Snapshot, offsets: &Range<Offset>) -> Result<(u64, u64), FsError> {
+    let (mut bytes, mut count) = (0_u64, 0_u64);
+    if log.partition.is_live() {
+        count = count_within(log, offsets)?;
+        let all = common(&(log.start()?..log.end()?), &(Offset(0)..Offset(i64::MAX)));
+        // The reported size is a few seconds old, so it may be 0 for a log with records.
+        bytes = match log.partition.stored_bytes(0).filter(|bytes| *bytes > 0) {
+            Some(bytes) => share(bytes, count, all),
+            None => count.saturating_mul(ASSUMED_RECORD_BYTES),
+        };
+    } else {
+        for segment in log.segments()?.iter() {
+            let own = segment.min_offset()..segment.next_segment_offset();
+            let selected = common(&own, offsets);
+            if selected > 0 {
+                let len = segment.len_now().max(1);
+                // Only reading the last segment would tell where it ends.
+                let (len, records) = match segment.is_active() {
+                    true => (len, selected.min(len / SMALL_RECORD_BYTES)),
+                    false => (share(len, selected, common(&own, &own)), selected),
+                };
+                (bytes, count) = (bytes.saturating_add(len), count.saturating_add(records));
+            }
+        }
+    }
+    Ok((bytes, count.min(bytes / SMALLEST_RECORD_BYTES)))
+}
+
+/// Counts the offsets that a cluster's partition has in this range.
+fn count_within(log: &Snapshot, offsets: &Range<Offset>) -> Result<u64, FsError> {
+    Ok(common(&(log.start()?..log.end()?), offsets))
+}
+
+/// Counts the offsets that are in both ranges.
+fn common(one: &Range<Offset>, other: &Range<Offset>) -> u64 {
+    let (start, end) = (one.start.max(other.start), one.end.min(other.end));
+    u64::try_from(end.0.saturating_sub(start.0)).unwrap_or(0)
+}
+
+/// Returns the part of `bytes` that falls to `count` of `all` offsets, rounded up.
+fn share(bytes: u64, count: u64, all: u64) -> u64 {
+    let part = (u128::from(bytes) * u128::from(count)).div_ceil(u128::from(all.max(1)));
+    u64::try_from(part).unwrap_or(bytes)
+}
