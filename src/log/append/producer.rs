@@ -8,7 +8,10 @@
 //! [`AppendError::Unconfirmed`], and the batch is kept. If the next records are the same, because the program repeats
 //! its write, the kept batch is sent again, and the log has the records once. A sequence number is never used for two
 //! different batches: after each failure the producer begins its next epoch, in which the broker refuses older batches.
+//!
+//! With `enable.idempotence=false` batches have no producer id. Then a batch whose answer was lost is not sent again.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,9 +19,10 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::client::{ClientError, Cluster, ErrorCode, ErrorKind};
-use crate::format::batch::Codec;
+use crate::format::batch::{Batch, Codec, Decoder, HEADER_V2_LEN, Limits};
 use crate::format::batch_builder::{BatchBuilder, BatchProducer, NewRecord};
 use crate::format::compression::encoder::Compression;
+use crate::format::record::Record;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::{LogConfig, most_uncompressed};
 use crate::log::files::disk;
@@ -26,20 +30,17 @@ use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 /// How old the topic's configuration may be when a file is opened for writing.
 const CONFIG_AGE: Duration = Duration::from_secs(10);
-/// The pause before a batch is sent again because too few replicas are in sync.
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long batches are kept small after the broker has called one too large. The topic's limit may rise again.
+const SPLIT_AGE: Duration = Duration::from_secs(60);
 
 /// Codes of Kafka's answer to a batch.
 mod code {
     use super::ErrorCode;
 
     pub(super) const CORRUPT_MESSAGE: ErrorCode = ErrorCode(2);
-    pub(super) const REQUEST_TIMED_OUT: ErrorCode = ErrorCode(7);
     pub(super) const MESSAGE_TOO_LARGE: ErrorCode = ErrorCode(10);
     pub(super) const INVALID_TOPIC: ErrorCode = ErrorCode(17);
     pub(super) const RECORD_LIST_TOO_LARGE: ErrorCode = ErrorCode(18);
-    pub(super) const NOT_ENOUGH_REPLICAS: ErrorCode = ErrorCode(19);
-    pub(super) const NOT_ENOUGH_REPLICAS_AFTER_APPEND: ErrorCode = ErrorCode(20);
     pub(super) const INVALID_TIMESTAMP: ErrorCode = ErrorCode(32);
     pub(super) const POLICY_VIOLATION: ErrorCode = ErrorCode(44);
     pub(super) const OUT_OF_ORDER_SEQUENCE_NUMBER: ErrorCode = ErrorCode(45);
@@ -88,6 +89,8 @@ struct ProducerState {
     next: Option<BatchProducer>,
     /// The last batch, if it is unknown whether the log has it.
     unconfirmed: Option<SentBatch>,
+    /// Half the size of the last batch that the broker has called too large, and when. Only single records may be larger.
+    split_at: Option<(usize, Instant)>,
     end: Option<Offset>,
     is_closed: bool,
 }
@@ -132,6 +135,7 @@ impl PartitionProducer {
             compression: config.compression,
             next: None,
             unconfirmed: None,
+            split_at: None,
             end: None,
             is_closed: false,
         };
@@ -179,6 +183,7 @@ impl PartitionProducer {
         let mut state = self.state.lock();
         let config = self.config();
         state.builder.clear();
+        state.split_at.take_if(|(_, since)| since.elapsed() >= SPLIT_AGE);
         if state.compression != config.compression {
             (state.builder, state.compression) = (BatchBuilder::new(config.compression), config.compression);
         }
@@ -197,24 +202,29 @@ impl PartitionProducer {
         }
         let deadline = Instant::now() + self.cluster.settings().timeout;
         let repeated = state.unconfirmed.take().filter(|batch| batch.has_records_of(&state.builder, now));
+        let is_repeated = repeated.is_some();
         let mut batch = match repeated {
             Some(batch) => batch,
             None => self.next_batch(state, now, deadline)?,
         };
         let mut sent = self.send(&batch, deadline);
-        if sent.as_ref().is_err_and(is_sequence_refused) {
-            sent = match self.last_sequence(&batch, deadline) {
-                // An earlier attempt got no answer, but has reached the log after all.
-                Some(last) if last == batch.last_sequence() => Ok(None),
-                // The log knows this producer and hasn't got the batch. It has lost earlier ones, for example when a replica
-                // that wasn't in sync became the leader. So it refuses all further ones too.
-                Some(_) => {
+        if let Some(refusal) = sent.as_ref().err().filter(|error| is_sequence_refused(error)) {
+            // The log has forgotten this producer, or has lost its last batches, for example when a replica that wasn't
+            // in sync became the leader. So it refuses all further ones too.
+            let is_in_log = match is_repeated || refusal.is_in_doubt() {
+                // An earlier attempt got no answer, and may have reached the log after all.
+                true => self.last_sequence(&batch, deadline).map(|last| last == batch.last_sequence()),
+                false => Some(false),
+            };
+            match is_in_log {
+                Some(true) => sent = Ok(None),
+                Some(false) => {
                     state.next = None;
                     batch = self.next_batch(state, now, deadline)?;
-                    self.send(&batch, deadline)
+                    sent = self.send(&batch, deadline);
                 }
-                None => sent,
-            };
+                None => {}
+            }
         }
         match sent {
             Ok(first) => {
@@ -236,16 +246,10 @@ impl PartitionProducer {
         deadline: Instant,
     ) -> Result<SentBatch, AppendError> {
         let count = state.builder.len();
-        let fits = |next: &BatchProducer| next.base_sequence.checked_add(count).is_some();
-        let next = state.next.and_then(|next| if fits(&next) { Some(next) } else { next_epoch(next) });
-        let producer = match next {
-            Some(next) => next,
-            None => {
-                let (id, epoch) = self.until(deadline).init_producer_id()?;
-                BatchProducer { id, epoch, base_sequence: 0 }
-            }
+        let producer = match self.cluster.settings().is_idempotent {
+            true => self.take_sequences(&mut state.next, count, deadline)?,
+            false => BatchProducer::NONE,
         };
-        state.next = Some(BatchProducer { base_sequence: producer.base_sequence + count, ..producer });
         state.builder.set_producer(producer);
         // The broker assigns offsets and the leader epoch.
         let bytes = state.builder.finish(Offset(0), LeaderEpoch(-1));
@@ -260,23 +264,31 @@ impl PartitionProducer {
         })
     }
 
+    /// Returns the producer of a batch of `count` records, and moves `next` behind them.
+    fn take_sequences(
+        &self,
+        next: &mut Option<BatchProducer>,
+        count: i32,
+        deadline: Instant,
+    ) -> Result<BatchProducer, ClientError> {
+        let fits = |next: &BatchProducer| next.base_sequence.checked_add(count).is_some();
+        let producer = match next.and_then(|next| if fits(&next) { Some(next) } else { next_epoch(next) }) {
+            Some(next) => next,
+            None => {
+                let (id, epoch) = self.until(deadline).init_producer_id()?;
+                BatchProducer { id, epoch, base_sequence: 0 }
+            }
+        };
+        *next = Some(BatchProducer { base_sequence: producer.base_sequence + count, ..producer });
+        Ok(producer)
+    }
+
     /// Sends a batch until all replicas in sync have it. Returns the offset of its first record, unless the broker only
     /// says that it has the batch already.
     fn send(&self, batch: &SentBatch, deadline: Instant) -> Result<Option<Offset>, ClientError> {
-        loop {
-            let error = match self.until(deadline).produce(&self.name, batch.bytes.clone()) {
-                Ok(first) => return Ok(Some(first)),
-                Err(error) => error,
-            };
-            match error.code() {
-                Some(code::DUPLICATE_SEQUENCE_NUMBER) => return Ok(None),
-                Some(
-                    code::REQUEST_TIMED_OUT
-                    | code::NOT_ENOUGH_REPLICAS
-                    | code::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-                ) if Instant::now() + PAUSE < deadline => std::thread::sleep(PAUSE),
-                _ => return Err(error),
-            }
+        match self.until(deadline).produce(&self.name, batch.bytes.clone()) {
+            Err(error) if error.code() == Some(code::DUPLICATE_SEQUENCE_NUMBER) => Ok(None),
+            sent => sent.map(Some),
         }
     }
 
@@ -310,12 +322,15 @@ impl PartitionProducer {
         let is_certain = matches!(
             error.kind(),
             ErrorKind::NotAuthorized | ErrorKind::Authentication | ErrorKind::Unsupported | ErrorKind::Gone
-        );
+        ) || error.code() == Some(ErrorCode::INCONSISTENT_CLUSTER_ID)
+            && !error.is_in_doubt();
         if is_certain || is_content_refused(&error) {
             return AppendError::Cluster(error);
         }
-        let records = state.builder.records().to_vec();
-        state.unconfirmed = Some(SentBatch { records, ..batch });
+        if batch.producer != BatchProducer::NONE {
+            let records = state.builder.records().to_vec();
+            state.unconfirmed = Some(SentBatch { records, ..batch });
+        }
         AppendError::Unconfirmed { error }
     }
 
@@ -357,7 +372,8 @@ impl Producing<'_> {
             return Err(AppendError::NoKey);
         }
         let most = most_uncompressed(compression.codec, limit);
-        if self.state.builder.push(record, most) {
+        let shared = self.state.split_at.map_or(most, |(bytes, _)| most.min(bytes));
+        if self.state.builder.push(record, shared) {
             return Ok(());
         }
         self.append()?;
@@ -378,17 +394,37 @@ impl Producing<'_> {
         (self.appended, result)
     }
 
-    /// Appends the current batch. If that fails, its records are dropped.
+    /// Appends the current batch. If that fails, its records are dropped, but the first ones may be in the log.
     fn append(&mut self) -> Result<(), AppendError> {
         let count = self.state.builder.len();
         if count == 0 {
             return Ok(());
         }
         let appended = self.producer.append_batch(&mut self.state, self.now);
+        let appended = match appended {
+            Err(AppendError::TooLarge { .. }) if count > 1 => self.append_in_parts(),
+            appended => appended.map(|()| self.appended += u64::from(count.unsigned_abs())),
+        };
         self.state.builder.clear();
-        appended?;
-        self.appended += u64::try_from(count).unwrap_or(0);
-        Ok(())
+        appended
+    }
+
+    /// Appends the records of the current batch in batches of half its size.
+    fn append_in_parts(&mut self) -> Result<(), AppendError> {
+        let path = &self.producer.path;
+        let failed = |error| disk::failed(path, "split a batch", io::Error::other(error));
+        let state = &mut *self.state;
+        state.split_at = Some(((HEADER_V2_LEN + state.builder.records().len()) / 2, Instant::now()));
+        let bytes = state.builder.finish(Offset(0), LeaderEpoch(-1));
+        let bytes = bytes.map_err(|error| disk::failed(path, "compress", error))?.to_vec();
+        state.builder.clear();
+        let (batch, mut decoder) = (Batch::parse(&bytes).map_err(failed)?, Decoder::default());
+        let limits = Limits { max_batch_bytes: bytes.len(), max_decoded_bytes: self.config.max_batch_bytes };
+        for record in batch.records(&mut decoder, &limits).map_err(failed)? {
+            let Record { timestamp, key, value, headers, .. } = record.map_err(failed)?;
+            self.push(&NewRecord { timestamp, key, value, headers: &headers.iter().collect::<Vec<_>>() })?;
+        }
+        self.append()
     }
 }
 

@@ -10,14 +10,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::{At, ClientError, Cluster, ErrorKind};
+use crate::client::{At, ClientError, Cluster, ErrorKind, Pauses};
 use crate::log::append::appender::AppendError;
 use crate::log::append::producer::{ChosenConfig, PartitionProducer};
 use crate::units::TopicPartition;
 
 /// How long a new topic may be unknown to the broker that is asked.
 const MAX_CREATION_WAIT: Duration = Duration::from_secs(10);
-const CREATION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster, and its partitions that were appended to.
 #[derive(Debug)]
@@ -69,14 +68,12 @@ impl RemoteCluster {
     pub fn create_topic(&self, topic: &str) -> Result<(), ClientError> {
         self.cluster.create_topic(topic, None, None, &[])?;
         let first = TopicPartition { topic: topic.to_owned(), partition: 0 };
-        let begun = Instant::now();
+        let (deadline, mut pauses) = (Instant::now() + MAX_CREATION_WAIT, Pauses::new());
         loop {
             // A broker learns of the topic a moment after the controller has created it.
             let known = self.cluster.configs(topic).and_then(|_| self.cluster.offset(&first, At::End));
             match known {
-                Err(error) if error.kind() == ErrorKind::Gone && begun.elapsed() < MAX_CREATION_WAIT => {
-                    std::thread::sleep(CREATION_CHECK_INTERVAL);
-                }
+                Err(error) if error.kind() == ErrorKind::Gone && pauses.sleep_before(deadline) => {}
                 known => return known.map(|_| ()),
             }
         }

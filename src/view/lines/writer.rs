@@ -217,29 +217,21 @@ impl Target {
         let sink = self.sink.clone();
         let mut appending = sink.begin(now);
         appending.use_reserved(std::mem::take(reserved));
-        let (mut done, mut before, mut refused) = (LineEnd::NONE, LineEnd::NONE, None);
+        let (mut last_pushed, mut refused) = (LineEnd::NONE, None);
         let mut pushed = 0;
         for line in pending.lines() {
-            let known = appending.appended();
-            let records = self.push(format, line.bytes, &mut appending, now);
-            // The line didn't fit into the batch, so the batch was appended with all lines before it.
-            if appending.appended() > known {
-                done = before;
-            }
-            match records {
+            match self.push(format, line.bytes, &mut appending, now) {
                 Ok(records) => pushed += records,
                 Err(error) => {
                     refused = Some(error);
                     break;
                 }
             }
-            before = line.end;
+            last_pushed = line.end;
         }
         let (in_log, finished) = appending.finish();
         // A batch that can't be appended is dropped, also when a line is added. Then finishing succeeds without it.
-        if in_log == pushed {
-            done = before;
-        }
+        let done = if in_log == pushed { last_pushed } else { end_of_records(format, pending, in_log) };
         self.records += in_log;
         (done, finished.err().map(WriteError::from).or(refused))
     }
@@ -347,6 +339,16 @@ impl WriteError {
             _ => None,
         }
     }
+}
+
+/// Returns the end of the first `count` records of a write, with the blank lines after them.
+fn end_of_records(format: LineFormat, pending: &PendingWrite<'_>, count: u64) -> LineEnd {
+    let mut records = 0;
+    let lines = pending.lines().take_while(|line| {
+        records += u64::from(!input::is_blank(format, line.bytes));
+        count > 0 && records <= count
+    });
+    lines.last().map_or(LineEnd::NONE, |line| line.end)
 }
 
 /// Formats the beginning of a line as text in quotes.
