@@ -29,6 +29,8 @@ mod cases;
 mod churn;
 mod cli;
 mod cluster;
+mod cluster_groups;
+mod cluster_writes;
 mod common;
 mod compact;
 mod cookbook;

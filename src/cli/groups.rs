@@ -18,7 +18,7 @@ use crate::view::coordinators::{gaps, table};
 /// If the source can't be read, or has no groups.
 pub fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
     let fs = open(&args.source, &args.options.load(Caller::Person)?)?;
-    let now = match fs.groups() {
+    let now = match args.group.as_ref().map_or_else(|| fs.groups(), |name| fs.group(name)) {
         Ok(now) => now,
         Err(FsError::NotFound) => {
             anyhow::bail!("{} has no topic {OFFSETS_TOPIC}, in which Kafka keeps its groups", args.source)

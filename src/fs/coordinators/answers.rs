@@ -110,6 +110,11 @@ impl Fs {
         self.groups_now(GroupFilter::All)
     }
 
+    /// Returns the group with this name as it is now, or no group.
+    pub(crate) fn group(&self, name: &str) -> Result<GroupsNow, FsError> {
+        self.groups_now(GroupFilter::One(name.as_bytes()))
+    }
+
     /// Returns the names of all groups, sorted.
     pub(super) fn group_names(&self) -> Result<Vec<Arc<[u8]>>, FsError> {
         let mut names = self.known_names()?.found;
@@ -120,6 +125,11 @@ impl Fs {
 
     /// Finds the group for a name in `groups/`.
     pub(super) fn group_named(&self, named: &NamedKey) -> Result<Arc<[u8]>, FsError> {
+        if let NamedKey::Whole(name) = named
+            && self.coordinators.confirms_group(name)
+        {
+            return Ok(name.as_slice().into());
+        }
         let CoordinatorEntries { found, spread } = self.known_names()?;
         if let Some(name) = found.into_iter().find(|name| named.is(name)) {
             return Ok(name);

@@ -112,6 +112,11 @@ impl Coordinators {
         }
     }
 
+    /// Whether one request to a live cluster shows that a group exists. If not, [`Self::group_names`] may still have it.
+    pub(crate) fn confirms_group(&self, name: &[u8]) -> bool {
+        self.live.as_ref().is_some_and(|live| live.group_at_home(name).is_some())
+    }
+
     /// Returns all groups, or the one called `only`; `None` if the source has no information about groups.
     ///
     /// # Errors

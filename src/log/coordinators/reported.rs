@@ -3,13 +3,11 @@
 //! Every broker lists what it coordinates. So nothing here looks for the coordinator of a group: that would create the internal topics in
 //! a cluster without groups.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-use parking_lot::Mutex;
 
 use crate::client::{self, At, Broker, BrokerId, ClientError, ErrorCode, FetchOptions, Partial};
 use crate::format::batch::Header;
@@ -19,7 +17,7 @@ use crate::log::coordinators::groups::{Committed, Group, GroupType, SharedTopic}
 use crate::log::coordinators::members::{AssignedTopic, Member};
 use crate::log::coordinators::open_transactions::{OpenTransactions, SEARCH};
 use crate::log::coordinators::share_state::ShareOffsets;
-use crate::log::coordinators::spread::Spread;
+use crate::log::coordinators::spread::{Spread, partition_of};
 use crate::log::coordinators::transactional_ids::TransactionalId;
 use crate::log::coordinators::{CoordinatorEntries, LogEnds, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::partition::Partition;
@@ -28,7 +26,7 @@ use crate::log::source::cluster::failure;
 use crate::log::transactions::OpenTxn;
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 
-/// How many groups are queried at the same time.
+/// How many brokers or partitions are queried at the same time.
 const SIDE_BY_SIDE: usize = 8;
 /// How long a coordinator is waited for. It may have lost the group to another broker since it has listed it.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,38 +54,44 @@ impl Reporters {
         Ok(CoordinatorEntries { found, spread })
     }
 
+    /// Finds a group with one request, at the broker that Kafka makes its coordinator. `None` proves nothing: the user may
+    /// not see the internal topic, and other implementations place groups differently.
+    pub(super) fn group_at_home(&self, name: &[u8]) -> Option<client::Group> {
+        let (name, metadata) = (str::from_utf8(name).ok()?, self.cluster.metadata().ok()?);
+        let partition = partition_of(name, self.partition_count(OFFSETS_TOPIC)?);
+        let leader =
+            metadata.partition(&TopicPartition { topic: OFFSETS_TOPIC.to_owned(), partition })?.leader?;
+        let groups = self.cluster.with_timeout(DESCRIBE_TIMEOUT).groups_of(leader).ok()?;
+        groups.into_iter().find(|group| group.name == name)
+    }
+
     pub(super) fn groups(&self, only: Option<&[u8]>) -> Result<CoordinatorEntries<Group>, LogError> {
-        let (mut listed, mut spread) = self.listed_groups()?;
-        listed.retain(|group| only.is_none_or(|only| group.name.as_bytes() == only));
-        let mut found = Vec::with_capacity(listed.len());
-        // A broker that has not answered in time gets no requests about other groups.
-        let silent: Mutex<HashSet<BrokerId>> = Mutex::default();
-        let describe = |group: &client::Group| {
-            if silent.lock().contains(&group.coordinator) {
-                return None;
+        let (mut listed, mut spread) = match only.and_then(|name| self.group_at_home(name)) {
+            Some(group) => {
+                self.listed(OFFSETS_TOPIC, Ok(Partial { found: vec![group], errors: Vec::new() }))?
             }
-            let begun = Instant::now();
-            let described = self.group(group);
-            // The client gives up a little earlier, if there is no time for another attempt.
-            if described.is_err() && begun.elapsed() >= DESCRIBE_TIMEOUT / 2 {
-                silent.lock().insert(group.coordinator);
-            }
-            Some(described)
+            None => self.listed_groups()?,
         };
+        let mut by_coordinator: BTreeMap<BrokerId, Vec<&client::Group>> = BTreeMap::new();
+        listed.retain(|group| only.is_none_or(|only| group.name.as_bytes() == only));
+        for group in &listed {
+            by_coordinator.entry(group.coordinator).or_default().push(group);
+        }
+        let by_coordinator: Vec<_> = by_coordinator.into_iter().collect();
         let mut described = Vec::with_capacity(listed.len());
-        let all_described = Crew::of(SIDE_BY_SIDE).each(&listed, describe, |group| {
-            described.push(group);
+        let describe = |(coordinator, groups): &(BrokerId, Vec<_>)| self.groups_of(*coordinator, groups);
+        let all_described = Crew::of(SIDE_BY_SIDE).each(&by_coordinator, describe, |groups| {
+            described.extend(groups);
             Ok::<_, Infallible>(())
         });
         all_described.unwrap_or_else(|never| match never {});
-        for (listed, described) in listed.into_iter().zip(described) {
+        let mut found = Vec::with_capacity(listed.len());
+        for (listed, described) in by_coordinator.iter().flat_map(|(_, groups)| groups).zip(described) {
             match described {
-                Some(Ok(group)) => found.push(group),
-                Some(Err(error)) if error.code() == Some(GROUP_ID_NOT_FOUND) => {}
-                failed => {
-                    if let Some(Err(error)) = failed {
-                        tracing::warn!(group = listed.name, %error, "a group can't be described");
-                    }
+                Ok(group) => found.push(group),
+                Err(error) if error.code() == Some(GROUP_ID_NOT_FOUND) => {}
+                Err(error) => {
+                    tracing::warn!(group = listed.name, %error, "a group can't be described");
                     spread.miss(&listed.name);
                 }
             }
@@ -98,31 +102,27 @@ impl Reporters {
         Ok(CoordinatorEntries { found, spread })
     }
 
-    fn group(&self, group: &client::Group) -> Result<Group, ClientError> {
+    /// Asks a coordinator for the members and offsets of its groups. The results have the order of the groups.
+    fn groups_of(&self, coordinator: BrokerId, groups: &[&client::Group]) -> Vec<Result<Group, ClientError>> {
         let cluster = self.cluster.with_timeout(DESCRIBE_TIMEOUT);
-        // The client can't describe all types of groups.
-        let description = match cluster.describe(group) {
-            Err(error) if error.kind() == client::ErrorKind::Unsupported => None,
-            description => Some(description?),
-        };
-        let kind = GroupType::of(&group.kind);
-        let committed = if kind == Some(GroupType::Share) { Vec::new() } else { cluster.committed(group)? };
-        let state = if group.state.is_empty() { "Unknown" } else { &group.state };
-        let mut described = Group::without_records(group.name.clone(), kind.unwrap_or(GroupType::Classic));
-        described.has_unknown = kind.is_none();
-        described.has_members = description.is_some() || state == "Empty";
-        described.reported_state = Some(state.to_owned());
-        if let Some(client::Description { epoch, assignor, members }) = description {
-            described.epoch = epoch.map(i64::from);
-            described.assignor = assignor;
-            let members = members.into_iter().map(|member| (member.id.clone(), Member::reported(member)));
-            described.members = members.collect();
-        }
-        described.offsets = committed
-            .into_iter()
-            .map(|one| ((one.partition.topic.clone(), one.partition.partition), Committed::reported(one)))
-            .collect();
-        Ok(described)
+        let descriptions = cluster.describe_all(coordinator, groups).into_iter().map(|one| match one {
+            // The client can't describe all types of groups.
+            Err(error) if error.kind() == client::ErrorKind::Unsupported => Ok(None),
+            description => description.map(Some),
+        });
+        let described: Vec<_> = groups.iter().copied().zip(descriptions).collect();
+        let has_offsets = |group: &client::Group| GroupType::of(&group.kind) != Some(GroupType::Share);
+        let committing =
+            described.iter().filter(|(group, description)| description.is_ok() && has_offsets(group));
+        let committing: Vec<_> = committing.map(|(group, _)| *group).collect();
+        let names = committing.iter().map(|group| &group.name);
+        let mut committed: HashMap<_, _> =
+            names.zip(cluster.committed_of_all(coordinator, &committing)).collect();
+        let groups = described.into_iter().map(|(group, description)| {
+            let offsets = committed.remove(&group.name).transpose()?.unwrap_or_default();
+            Ok(reported_group(group, description?, offsets))
+        });
+        groups.collect()
     }
 
     /// Adds the offsets of share groups. `offsets` has them by the groups' names.
@@ -272,6 +272,31 @@ impl Reporters {
         });
         Ok(open.collect())
     }
+}
+
+/// Joins what a coordinator has said about a group.
+fn reported_group(
+    group: &client::Group,
+    description: Option<client::Description>,
+    committed: Vec<client::Committed>,
+) -> Group {
+    let kind = GroupType::of(&group.kind);
+    let state = if group.state.is_empty() { "Unknown" } else { &group.state };
+    let mut described = Group::without_records(group.name.clone(), kind.unwrap_or(GroupType::Classic));
+    described.has_unknown = kind.is_none();
+    described.has_members = description.is_some() || state == "Empty";
+    described.reported_state = Some(state.to_owned());
+    if let Some(client::Description { epoch, assignor, members }) = description {
+        described.epoch = epoch.map(i64::from);
+        described.assignor = assignor;
+        let members = members.into_iter().map(|member| (member.id.clone(), Member::reported(member)));
+        described.members = members.collect();
+    }
+    described.offsets = committed
+        .into_iter()
+        .map(|one| ((one.partition.topic.clone(), one.partition.partition), Committed::reported(one)))
+        .collect();
+    described
 }
 
 /// The largest timestamp of the first batch.

@@ -92,7 +92,7 @@ impl Spread {
 }
 
 /// Returns the partition of a name if there are `count` partitions.
-fn partition_of(name: &str, count: PartitionId) -> PartitionId {
+pub(super) fn partition_of(name: &str, count: PartitionId) -> PartitionId {
     let hash =
         name.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     // Kafka uses 0 for the only number that has no absolute value.
