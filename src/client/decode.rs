@@ -41,7 +41,8 @@ pub(super) fn decode<T: Decodable>(bytes: &mut Bytes, version: i16) -> Result<T,
     }
 }
 
-/// What happens to 32-bit integers. Variable-length numbers are always lowered: they are only lengths and tags.
+/// What happens to 32-bit integers. Variable-length numbers are always lowered: they are only lengths, and tags,
+/// of which the known ones are small.
 #[derive(PartialEq, Eq)]
 enum Integers {
     Lowered,

@@ -66,8 +66,8 @@ fn check_message<T: Decodable + Message + PartialEq + Debug>(version: u8, messag
     let version = i16::from(version) % (T::VERSIONS.max + 1);
     let mut bytes = Bytes::copy_from_slice(message);
     let Ok(decoded) = memory::bounded(MEMORY, || decode::decode::<T>(&mut bytes, version)) else { return };
-    // Brokers write 1 for true. The client may take a byte from 128 on for the start of a longer number.
-    if !message.is_ascii() && format!("{decoded:?}").contains("true") {
+    // No broker writes true as a byte from 128 on, or has a tag above the decoder's limit. The decoder changes both.
+    if !message.is_ascii() && ["true", "8192: b"].iter().any(|sign| format!("{decoded:?}").contains(sign)) {
         return;
     }
     let mut rest = message;
