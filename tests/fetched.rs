@@ -172,7 +172,7 @@ fn listings_fetch_nothing_and_the_first_lines_fetch_little() {
         assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(cluster.take_fetches(), 0, "{script}");
     }
-    let head = Command::new("head").args(["-n", "2"]).arg(mounted.path("t/0/log")).output().unwrap();
+    let head = Command::new("head").args(["-c", "4"]).arg(mounted.path("t/0/log")).output().unwrap();
     assert_eq!(head.stdout, b"0\n1\n");
     assert!(cluster.take_fetches() < 40, "the log has 500 segments");
     let file = std::fs::File::open(mounted.path("t/0/log")).unwrap();

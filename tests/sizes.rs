@@ -128,17 +128,17 @@ fn a_large_file_of_a_directory_has_an_estimate_until_it_is_measured() {
         assert_eq!(exact, fs::read(&path).unwrap().len() as u64, "{file}");
         assert!((exact..10 * exact).contains(&estimate), "{file}: {estimate} for {exact}");
     }
-    let sizes = output(&mounted, "wc -c t/0/log.tsv t/0/log.tsv | head -n 1; cat t/0/log.tsv | wc -c");
+    let sizes = output(&mounted, "wc -c t/0/log.tsv t/0/log.tsv | sed -n 1p; cat t/0/log.tsv | wc -c");
     let words: Vec<_> = sizes.split_whitespace().collect();
     assert_eq!(words[0], words[2], "with several files, wc relies on the size before it opens them");
 }
 
 #[test]
 fn listings_show_sizes_and_measure_nothing_even_while_a_file_is_open() {
-    let cluster = FakeCluster::start(&log(4000, 10, Compression::None));
+    let cluster = FakeCluster::start(&log(2000, 3999, Compression::None));
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     assert_eq!(output(&mounted, "find t/[0a]* t/all t/info topics.tsv -type f -empty"), "");
-    assert!(output(&mounted, "stat -c %s t/0/log").trim().parse::<u64>().unwrap() >= 44_000);
+    assert!(output(&mounted, "stat -c %s t/0/log").trim().parse::<u64>().unwrap() >= 8_000_000);
     let listed = run(&["ls", "-l", &cluster.spec(), "t/0/log"]).1;
     assert_eq!(listed.split_whitespace().nth(1), output(&mounted, "ls -l t/0/log").split_whitespace().nth(4));
     let overview = output(&mounted, "cat topics.tsv");
@@ -148,11 +148,23 @@ fn listings_show_sizes_and_measure_nothing_even_while_a_file_is_open() {
     let open = File::open(mounted.path("t/0/log")).unwrap();
     output(&mounted, "ls -l t/*/log; du t/0; find t/0 -size +1");
     assert_eq!(
-        output(&mounted, "head -n 1 t/0/log; grep -m 1 1 t/0/log; sed 1q < t/0/log"),
-        lines(0..2, 10) + &lines(0..1, 10)
+        output(&mounted, "head -n 1 t/0/log; grep -m 1 1 t/0/log; head -n 1 < t/0/log"),
+        lines(0..2, 3999) + &lines(0..1, 3999)
     );
-    assert!(output(&mounted, "stat -c %s t/0/log") != "44000\n", "nobody has read the whole log");
-    assert_eq!(open.metadata().unwrap().len(), 44_000);
+    assert!(output(&mounted, "stat -c %s t/0/log") != "8000000\n", "nobody has read the whole log");
+    assert_eq!(open.metadata().unwrap().len(), 8_000_000);
+}
+
+#[test]
+fn texts_that_are_made_at_each_open_are_archived_whole() {
+    let cluster = FakeCluster::start(&log(3, 1, Compression::None));
+    let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("busybox")) else { return };
+    for file in ["topics.tsv", "t/info", "t/0/info.json", ".topicfs/metrics"] {
+        for tar in ["tar", "busybox tar"] {
+            let copied = output(&mounted, &format!("{tar} cf - {file} | tar xOf -"));
+            assert!(copied.ends_with('\n'), "{tar} {file}: {copied}");
+        }
+    }
 }
 
 #[test]

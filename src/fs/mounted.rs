@@ -244,6 +244,9 @@ impl Fs {
     /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
     /// the tail between the look-up and this call, such a program gets the tail that it follows once more.
     pub(crate) fn open_for(&self, caller: u32, ino: u64) -> Result<(u64, ReadMode), FsError> {
+        if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
+            return Ok(self.add_handle(&self.request(), ino, self.names.inodes.get(ino)?, text));
+        }
         let opened = self.open_node(ino).or_else(|error| {
             let request = self.request();
             let followed = request.followed_tails(caller, ino).first().copied();

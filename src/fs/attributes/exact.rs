@@ -9,7 +9,7 @@ use crate::fs::attributes::sizes::PAGE;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::mounted::{Fs, IsWanted};
-use crate::fs::names::node::{AllItem, ControlFile, Item, Node};
+use crate::fs::names::node::{AllItem, Item, Node};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::measuring::Measurable;
 use crate::fs::request::Request;
@@ -149,15 +149,14 @@ impl Request<'_> {
                 }
                 attributes.set_size(self.exact_size(stat, &node)?);
                 attributes.lasting = Validity::Changing;
-                Ok(if attributes.is_sized { attributes } else { self.estimated(&node, attributes) })
+                Ok(attributes)
             }
         }
     }
 
-    /// Finds the size of a file, however long that takes. `None` for a closed text that differs at each `open`.
+    /// Finds the size of a file, however long that takes.
     fn exact_size(&self, stat: &Stat<'_>, node: &Node) -> Result<Option<u64>, FsError> {
         let content = match node {
-            Node::ControlFile(ControlFile::Metrics) => return Ok(None),
             _ if self.names.inodes.opens(stat.ino) == 0 => self.content(stat.ino, node)?,
             Node::Of(key, Item::Records(records)) => {
                 Content::RecordFile(self.record_file(key, records)?, Vec::new())
@@ -170,7 +169,9 @@ impl Request<'_> {
             },
         };
         match &content {
-            Content::Bytes(bytes) => return Ok(Some(bytes.len() as u64)),
+            Content::Bytes(text) => {
+                return Ok(Some(self.open_files.reported_sizes.promise(stat.caller, stat.ino, text)));
+            }
             Content::Manifest(_) => return self.manifest_size(stat, &content).map(Some),
             _ if self.source.live_cluster().is_none() => self.measure(stat, &content)?,
             // A download runs in the request's own thread, so that it ends with its caller.

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -55,6 +55,8 @@ struct KernelSize {
     answered: u64,
     /// Set from the first `open` to the last `release`.
     open: Option<Box<OpenFile>>,
+    /// A text whose size a thread got before opening the file.
+    promised: Option<(u32, Arc<Vec<u8>>)>,
 }
 
 #[derive(Debug)]
@@ -132,6 +134,21 @@ impl ReportedSizes {
         self.with_open(ino, |open| open.exact.get(&caller).copied())?
     }
 
+    /// Keeps `text` for the next `open` by `caller`, unless an earlier one is kept. Returns the size of the kept text.
+    /// Texts such as `metrics` would otherwise have another size by then.
+    pub(super) fn promise(&self, caller: u32, ino: u64, text: &Arc<Vec<u8>>) -> u64 {
+        let mut files = self.files.lock();
+        let promised = &mut files.entry(ino).or_default().promised;
+        promised.take_if(|(thread, _)| *thread != caller);
+        promised.get_or_insert_with(|| (caller, text.clone())).1.len() as u64
+    }
+
+    /// Returns the text that was kept for `caller`.
+    pub(in crate::fs) fn take_promised(&self, caller: u32, ino: u64) -> Option<Content> {
+        let promised = self.files.lock().get_mut(&ino)?.promised.take_if(|(thread, _)| *thread == caller);
+        promised.map(|(_, text)| Content::Bytes(text))
+    }
+
     /// Notes an answer. A guess in it is raised to the size before, unless it says that a closed file is empty.
     fn answer(&self, mut attributes: Attributes) -> Attributes {
         let mut files = self.files.lock();
@@ -156,7 +173,7 @@ impl ReportedSizes {
     /// size that the kernel had.
     fn reached(&self, ino: u64, size: u64, raise_at: Option<u64>) -> u64 {
         let mut files = self.files.lock();
-        let Some(KernelSize { answered, open: Some(open) }) = files.get_mut(&ino) else { return 0 };
+        let Some(KernelSize { answered, open: Some(open), .. }) = files.get_mut(&ino) else { return 0 };
         if open.raise_at.is_none() {
             return *answered;
         }
