@@ -72,7 +72,7 @@ pub(super) fn reply_seek(
     let Some(reply) = answer.take() else { return };
     match size.map(|size| size.and_then(|size| i64::try_from(size).ok())) {
         Ok(Some(size)) if (0..size).contains(&at) => {
-            reply.offset(if whence == libc::SEEK_HOLE { size } else { at })
+            reply.offset(if whence == libc::SEEK_HOLE { size } else { at });
         }
         Ok(Some(_)) => reply.error(Errno::ENXIO),
         Ok(None) => reply.error(Errno::EINVAL),

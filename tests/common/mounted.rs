@@ -231,7 +231,7 @@ pub fn read(path: &Path) -> Vec<u8> {
     file.read_to_end(&mut bytes).unwrap_or_else(|error| describe(error));
     let len = bytes.len() as u64;
     assert!(
-        before == len || before > 0 && before % 4096 == 0,
+        before == len || before > 0 && before.is_multiple_of(4096),
         "{}: stat {before}, {len} bytes",
         path.display()
     );
