@@ -1,5 +1,7 @@
 //! Transactions, and the producers that write to a partition (KIP-664, Kafka 3.0).
 
+use std::collections::{BTreeMap, HashSet};
+
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeTransactionsRequest, ListTransactionsRequest,
@@ -107,14 +109,39 @@ impl Cluster {
         })
     }
 
+    /// Returns those of the partitions whose leaders say that no transaction is open, with one request to each leader.
+    pub(crate) fn without_transactions(&self, partitions: &[&TopicPartition]) -> HashSet<TopicPartition> {
+        let answers = self.each_broker("DescribeProducers", |attempt, broker| {
+            let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+            for one in partitions.iter().filter(|one| attempt.leader(one).is_ok_and(|(_, id)| id == broker)) {
+                topics.entry(&one.topic).or_default().push(one.partition);
+            }
+            if topics.is_empty() {
+                return Ok(Vec::new());
+            }
+            let topics = topics.into_iter().map(|(name, numbers)| topic_request(name, numbers));
+            let request = DescribeProducersRequest::default().with_topics(topics.collect());
+            let mut decided = Vec::new();
+            for topic in self.ask(attempt, broker, &request)?.topics {
+                let numbers = topic.partitions.iter().filter_map(|one| {
+                    let is_open = one.active_producers.iter().any(|one| one.current_txn_start_offset >= 0);
+                    (one.error_code == 0 && !is_open).then_some(one.partition_index)
+                });
+                decided.extend(
+                    numbers.map(|partition| TopicPartition { topic: topic.name.to_string(), partition }),
+                );
+            }
+            Ok(decided)
+        });
+        answers.into_iter().flat_map(|answers| answers.found).collect()
+    }
+
     /// The producers whose state the leader of a partition remembers.
     ///
     /// # Errors
     /// Of the kind `Gone` if the partition doesn't exist, `Unsupported` before Kafka 2.8.
     pub fn producers(&self, partition: &TopicPartition) -> Result<Vec<ActiveProducer>, ClientError> {
-        let topic = TopicRequest::default()
-            .with_name(StrBytes::from_string(partition.topic.clone()).into())
-            .with_partition_indexes(vec![partition.partition]);
+        let topic = topic_request(&partition.topic, vec![partition.partition]);
         let request = DescribeProducersRequest::default().with_topics(vec![topic]);
         let producers = self.repeat(self.deadline(), |attempt| {
             let (_, leader) = attempt.leader(partition)?;
@@ -137,4 +164,9 @@ impl Cluster {
         });
         producers.map_err(|error| error.in_request("DescribeProducers", Some(partition)))
     }
+}
+
+fn topic_request(name: &str, partitions: Vec<i32>) -> TopicRequest {
+    let name = StrBytes::from_string(name.to_owned()).into();
+    TopicRequest::default().with_name(name).with_partition_indexes(partitions)
 }

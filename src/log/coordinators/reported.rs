@@ -233,13 +233,15 @@ impl Reporters {
 
     /// The open transactions of `partitions`, as their leaders report them.
     pub(super) fn open_transactions(&self, partitions: &[Arc<Partition>]) -> OpenTransactions {
+        let mut names: Vec<_> = partitions.iter().map(|partition| &partition.name).collect();
+        let decided = self.cluster.with_timeout(DESCRIBE_TIMEOUT).without_transactions(&names);
+        names.retain(|name| !decided.contains(name));
         let begun = Instant::now();
-        let ask = |partition: &Arc<Partition>| {
-            let found = (begun.elapsed() < SEARCH).then(|| self.producers(&partition.name));
-            (partition.name.clone(), found)
+        let ask = |name: &&TopicPartition| {
+            ((*name).clone(), (begun.elapsed() < SEARCH).then(|| self.producers(name)))
         };
         let mut open = OpenTransactions::default();
-        let outcome = Crew::of(SIDE_BY_SIDE).each(partitions, ask, |(name, found)| {
+        let outcome = Crew::of(SIDE_BY_SIDE).each(&names, ask, |(name, found)| {
             match found {
                 Some(Ok(found)) => open.found.extend(found.into_iter().map(|txn| (name.clone(), txn))),
                 Some(Err(error)) => {
