@@ -94,4 +94,5 @@ mod upkeep_mount;
 mod verify;
 mod verify_sources;
 mod whole_copies;
+mod wide;
 mod xattrs;

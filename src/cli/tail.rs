@@ -17,6 +17,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
+use crate::fs::open_files::watches::Watches;
 use crate::units::printable::Printable;
 use crate::view::record_file::Effort;
 
@@ -94,11 +95,11 @@ fn follow(
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let mut last = files.last().map(|(file, ..)| file.path.clone());
-    let views = files.iter().filter_map(|(file, ..)| fs.view(file.node.partition()?).ok());
-    let watched: Vec<_> = views.map(|view| view.partition.watch(&fs.watch)).collect();
-    let limit = if watched.len() == files.len() { FALLBACK_INTERVAL } else { POLL_INTERVAL };
+    let watches: Vec<_> = files.iter().filter_map(|(file, ..)| Watches::of(fs, &file.node)).collect();
+    let limit = if watches.len() == files.len() { FALLBACK_INTERVAL } else { POLL_INTERVAL };
     while !files.is_empty() {
         let count = fs.signal.count();
+        watches.iter().for_each(|watches| watches.watch_new_partitions(fs));
         let mut write_error = None;
         files.retain_mut(|(file, content, end)| {
             if write_error.is_some() {

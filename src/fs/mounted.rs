@@ -345,10 +345,7 @@ impl Fs {
         match node {
             Node::Topic(topic) => self.source.data_directory_of(topic, None),
             // Readers of a dead topic must not take the threads that serve the root.
-            Node::All(key) | Node::OfAll(key, _) => {
-                let of = |number: usize| self.source.data_directory_of(&key.topic, Some(&number.to_string()));
-                of(0).filter(|first| (1..).map_while(of).all(|other| other == *first))
-            }
+            Node::All(key) | Node::OfAll(key, _) => self.source.data_directory_of_all(&key.topic),
             node => {
                 let key = node.partition()?;
                 self.source.data_directory_of(&key.topic, Some(&key.label))

@@ -4,6 +4,7 @@
 //! needed.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,10 +13,12 @@ use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::PartitionKey;
 use crate::log::catalog::Tree;
+use crate::log::partition::{Partition, look_at_all};
 use crate::view::partition_view::PartitionView;
 use crate::view::snapshot::{Isolation, Snapshot};
 
-/// How many snapshots a request keeps. Searching more would take longer than making a new one.
+/// How many snapshots a request keeps, unless they are of the topic that it reads as a whole. Each one keeps the segments
+/// of its partition in memory.
 const MOST_SNAPSHOTS: usize = 64;
 
 /// A request. It sees the source as it was when each part was first needed.
@@ -23,7 +26,9 @@ const MOST_SNAPSHOTS: usize = 64;
 pub struct Request<'a> {
     fs: &'a Fs,
     tree: RefCell<Option<Arc<Tree>>>,
-    snapshots: RefCell<Vec<(PartitionKey, Rc<Snapshot>)>>,
+    snapshots: RefCell<HashMap<PartitionKey, Rc<Snapshot>>>,
+    /// The topic of which the request needs all partitions.
+    whole_topic: RefCell<Option<Arc<str>>>,
 }
 
 impl Deref for Request<'_> {
@@ -37,7 +42,12 @@ impl Deref for Request<'_> {
 impl Fs {
     /// Begins a request, which lists the source again.
     pub fn request(&self) -> Request<'_> {
-        Request { fs: self, tree: RefCell::default(), snapshots: RefCell::default() }
+        Request {
+            fs: self,
+            tree: RefCell::default(),
+            snapshots: RefCell::default(),
+            whole_topic: RefCell::default(),
+        }
     }
 }
 
@@ -53,6 +63,19 @@ impl Request<'_> {
     /// [`FsError::NotFound`] when the partition is gone.
     pub(super) fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
         self.views.get(&self.options, &self.tree(), key)
+    }
+
+    /// Like [`Self::view`], for a partition of [`Self::tree`].
+    pub(super) fn view_of(&self, partition: &Partition) -> Result<Arc<PartitionView>, FsError> {
+        let (topic, label) = (partition.name.topic.as_str().into(), partition.label.as_str().into());
+        self.view(&PartitionKey { topic, label, isolation: Isolation::default() })
+    }
+
+    /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.
+    pub(super) fn look_at_topic(&self, topic: &Arc<str>) {
+        if self.whole_topic.replace(Some(topic.clone())).as_ref() != Some(topic) {
+            look_at_all(self.tree().numbered(topic).map(|partition| &**partition));
+        }
     }
 
     /// Returns a partition with the records that `key` shows. Under `read_committed` the first request scans the log
@@ -84,16 +107,14 @@ impl Request<'_> {
     }
 
     fn known(&self, key: &PartitionKey, isolation: Isolation) -> Option<Rc<Snapshot>> {
-        let is_match = |(known, snapshot): &&(PartitionKey, Rc<Snapshot>)| {
-            snapshot.isolation() == isolation && known.label == key.label && known.topic == key.topic
-        };
-        self.snapshots.borrow().iter().find(is_match).map(|(_, snapshot)| snapshot.clone())
+        self.snapshots.borrow().get(&PartitionKey { isolation, ..key.clone() }).cloned()
     }
 
     fn keep(&self, key: &PartitionKey, snapshot: Snapshot) -> Rc<Snapshot> {
         let (snapshot, mut snapshots) = (Rc::new(snapshot), self.snapshots.borrow_mut());
-        if snapshots.len() < MOST_SNAPSHOTS {
-            snapshots.push((key.clone(), snapshot.clone()));
+        if snapshots.len() < MOST_SNAPSHOTS || self.whole_topic.borrow().as_ref() == Some(&key.topic) {
+            snapshots
+                .insert(PartitionKey { isolation: snapshot.isolation(), ..key.clone() }, snapshot.clone());
         }
         snapshot
     }
@@ -102,6 +123,7 @@ impl Request<'_> {
     pub(super) fn look_again(&self) {
         self.tree.take();
         self.snapshots.take();
+        self.whole_topic.take();
     }
 
     /// Calls `work`, and again with new snapshots if transactions have ended or segments were replaced meanwhile.
@@ -114,7 +136,7 @@ impl Request<'_> {
         let failed = |error| {
             // A search that a broker's cleaner has overtaken doesn't prove that a record is absent.
             let is_doubtful = matches!(error, FsError::NotFound)
-                && self.snapshots.borrow().iter().any(|(_, snapshot)| snapshot.has_lost_segments());
+                && self.snapshots.borrow().values().any(|snapshot| snapshot.has_lost_segments());
             self.look_again();
             if is_doubtful { FsError::UnknownHandle } else { error }
         };

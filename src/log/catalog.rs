@@ -72,6 +72,8 @@ pub struct Tree {
     pub unlisted: Vec<(PathBuf, io::ErrorKind)>,
     /// Devices of the paths that may stop answering.
     remote: HashMap<PathBuf, u64>,
+    /// For each topic whose partitions are all in one source, the name of that source.
+    common_sources: HashMap<String, Arc<Path>>,
 }
 
 impl Tree {
@@ -82,6 +84,28 @@ impl Tree {
         let from = partitions.partition_point(|partition| partition.name.partition < number);
         let same = partitions.get(from..)?.iter().take_while(|partition| partition.name.partition == number);
         same.into_iter().find(|partition| partition.label == label)
+    }
+
+    /// The partitions of `topic` in the order of their numbers, without leftovers such as `0.delete`.
+    pub(crate) fn numbered(&self, topic: &str) -> impl Iterator<Item = &Arc<Partition>> {
+        let partitions = self.topics.get(topic).into_iter().flatten();
+        partitions.filter(|partition| partition.label.parse::<PartitionId>().is_ok())
+    }
+
+    /// Names the source that holds a partition. A partition on a remote file system of its own counts as a source.
+    fn source_of(&self, partition: &Partition) -> Arc<Path> {
+        let (path, source) = (partition.origin.path(), partition.source_name());
+        let own_device = self.remote.get(path).filter(|own| self.remote.get(&**source) != Some(own));
+        own_device.map_or_else(|| source.clone(), |_| path.into())
+    }
+
+    fn find_common_sources(&self) -> HashMap<String, Arc<Path>> {
+        let common = |topic: &String| {
+            let mut sources = self.numbered(topic).map(|partition| self.source_of(partition));
+            let first = sources.next()?;
+            sources.all(|other| other == first).then(|| (topic.clone(), first))
+        };
+        self.topics.keys().filter_map(common).collect()
     }
 
     /// The device of a partition's path, or of one that SOURCE named, if it may stop answering, as network file systems do.
@@ -229,9 +253,12 @@ impl Catalog {
             Some(label) => tree.partition(topic, label)?,
             None => tree.topics.get(topic)?.first()?,
         };
-        let (path, source) = (partition.origin.path(), partition.source_name());
-        let own_device = tree.remote.get(path).filter(|own| tree.remote.get(&**source) != Some(own));
-        Some(own_device.map_or_else(|| source.clone(), |_| path.into()))
+        Some(tree.source_of(partition))
+    }
+
+    /// Like [`Self::data_directory_of`], for all partitions of a topic. `None` if they are in several sources.
+    pub(crate) fn data_directory_of_all(&self, topic: &str) -> Option<Arc<Path>> {
+        self.last_tree()?.common_sources.get(topic).cloned()
     }
 
     /// The live cluster that SOURCE names, with its name for people.
@@ -323,6 +350,7 @@ impl Catalog {
         for partitions in tree.topics.values_mut() {
             partitions.sort_by(|a, b| (a.name.partition, &a.label).cmp(&(b.name.partition, &b.label)));
         }
+        tree.common_sources = tree.find_common_sources();
         tree
     }
 

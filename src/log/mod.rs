@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
 //! | [`catalog`] | the topics and partitions of all sources that the user named |
+//! | `known_partitions` | finds the partitions that were added to a topic while it is read |
 //! | [`cluster`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
 //! | [`listed`] | caches a partition's segments in bounded memory |
@@ -46,6 +47,7 @@ pub mod diff;
 pub mod error;
 pub mod files;
 pub mod keys;
+pub(crate) mod known_partitions;
 pub mod listed;
 pub mod manifest;
 pub mod partition;

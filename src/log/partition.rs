@@ -491,6 +491,12 @@ impl Partition {
     }
 }
 
+/// Requests the offsets of these partitions in one round trip.
+pub(crate) fn look_at_all<'a>(_partitions: impl IntoIterator<Item = &'a Partition>) {}
+
+/// Says that these offsets will be read side by side.
+pub(crate) fn announce<'a>(_wants: impl IntoIterator<Item = (&'a Partition, Range<Offset>)>) {}
+
 fn find_in_segment(segment: &Arc<Segment>, target: Offset) -> Result<Option<LocatedBatch>, LogError> {
     let mut scanner = segment.scan_near(target)?;
     loop {

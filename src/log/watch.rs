@@ -5,7 +5,7 @@
 //! counts as changed every [`POLL_INTERVAL`]. On others it does so every [`FALLBACK_INTERVAL`], in case a hint gets lost. Nothing runs while no
 //! directory is watched.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -58,8 +58,9 @@ struct WatchState {
     kernel: Option<Arc<EventSource>>,
     has_thread: bool,
     closed: bool,
-    /// By path: the watched directory and its inotify watch descriptor.
-    by_path: HashMap<PathBuf, (Weak<Watched>, Option<i32>)>,
+    by_path: HashMap<PathBuf, Weak<Watched>>,
+    /// The paths that inotify doesn't watch.
+    polled: HashSet<PathBuf>,
     /// By inotify watch descriptor. One directory may be watched under several paths.
     by_number: HashMap<i32, Vec<Weak<Watched>>>,
     has_logged_failure: bool,
@@ -101,8 +102,9 @@ impl Drop for Watched {
         let Some(shared) = self.shared.upgrade() else { return };
         let mut state = shared.state.lock();
         // The path may already be watched again.
-        if state.by_path.get(&self.path).is_some_and(|(watched, _)| watched.strong_count() == 0) {
+        if state.by_path.get(&self.path).is_some_and(|watched| watched.strong_count() == 0) {
             state.by_path.remove(&self.path);
+            state.polled.remove(&self.path);
         }
         let Some(number) = self.number else { return };
         let Some(same) = state.by_number.get_mut(&number) else { return };
@@ -167,11 +169,17 @@ impl Watch {
             number,
             shared: Arc::downgrade(shared),
         });
-        state.by_path.insert(path.to_owned(), (Arc::downgrade(&watched), number));
+        state.by_path.insert(path.to_owned(), Arc::downgrade(&watched));
         if let Some(number) = number {
             state.by_number.entry(number).or_default().push(Arc::downgrade(&watched));
+            state.polled.remove(path);
+        } else {
+            state.polled.insert(path.to_owned());
         }
-        state.wake();
+        // The thread's time limit depends on whether anything is watched, and on whether anything is polled.
+        if state.by_path.len() == 1 || number.is_none() && state.polled.len() == 1 {
+            state.wake();
+        }
         watched
     }
 
@@ -209,7 +217,7 @@ impl WatchState {
 
     /// Returns the watched directory at `path`, which may have been removed. Don't drop the result while holding the lock.
     fn existing(&self, path: &Path) -> Option<Arc<Watched>> {
-        self.by_path.get(path).and_then(|(watched, _)| watched.upgrade())
+        self.by_path.get(path).and_then(Weak::upgrade)
     }
 
     /// Adds an inotify watch for `path`, and returns its descriptor. `None` if that fails.
@@ -245,7 +253,7 @@ impl WatchState {
 
     /// All watched directories. Don't drop the result while holding the lock, since dropping the last reference takes it.
     fn all(&self) -> Vec<Arc<Watched>> {
-        self.by_path.values().filter_map(|(watched, _)| watched.upgrade()).collect()
+        self.by_path.values().filter_map(Weak::upgrade).collect()
     }
 }
 
@@ -278,7 +286,7 @@ impl Shared {
         if state.closed {
             return None;
         }
-        let unreliable = state.by_path.values().any(|(_, number)| number.is_none());
+        let unreliable = !state.polled.is_empty();
         let any = !state.by_path.is_empty();
         let left = |every: Duration, last: Instant| every.saturating_sub(last.elapsed());
         Some(match (unreliable, any) {

@@ -105,6 +105,12 @@ impl Filtered {
         self.passing.end()
     }
 
+    /// Returns the offset at which the search for records begins; `None` if there is no record.
+    #[expect(clippy::unnecessary_wraps, reason = "temporary")]
+    pub(super) const fn first_offset(&self) -> Result<Option<Offset>, LogError> {
+        Ok(Some(self.passing.range.start))
+    }
+
     /// Returns the size in bytes; `None` if measuring it needs more than `effort`.
     ///
     /// # Errors
@@ -190,23 +196,39 @@ impl Filtered {
         Ok((first, last))
     }
 
-    /// Renders the passing records of the next block that has any; `None` at the end.
+    /// Says which records the file has.
+    pub(super) const fn passing(&self) -> &Passing {
+        &self.passing
+    }
+
+    /// Renders the next passing records below the offset `end`; `None` if there are no more. They are from one block,
+    /// and weigh about `max_weight` at most, unless the first one is larger.
     ///
     /// # Errors
     /// If the log can't be read. [`ViewError::Damaged`] at damage, if the mount is configured to report it.
-    pub(super) fn next_rendered(&self, walk: &mut Walk) -> Result<Option<Rendered>, ViewError> {
+    pub(super) fn next_rendered(
+        &self,
+        RecordWalk { walk, block }: &mut RecordWalk,
+        end: Offset,
+        max_weight: usize,
+    ) -> Result<Option<Rendered>, ViewError> {
         let snapshot = &self.passing.snapshot()?;
         loop {
+            if let Some(rest) = block.as_mut().filter(|rest| rest.from < end.min(rest.block.last().next())) {
+                let rendered;
+                (rendered, rest.from) = self.render_part(snapshot, rest, end, max_weight)?;
+                if !rendered.is_empty() {
+                    return Ok(Some(rendered));
+                }
+            }
+            if walk.finished_to() >= end {
+                return Ok(None);
+            }
             match self.passing.step(snapshot, walk, &mut u64::MAX.clone())? {
                 Step::On | Step::TooExpensive => {}
                 Step::Done => return Ok(None),
                 Step::Damage(map, offset) => return Err(damaged(&map.segment, offset)),
-                Step::Block(candidate) => {
-                    let rendered = self.render(snapshot, &candidate)?;
-                    if !rendered.is_empty() {
-                        return Ok(Some(rendered));
-                    }
-                }
+                Step::Block(candidate) => *block = Some(candidate),
             }
         }
     }
@@ -297,22 +319,39 @@ impl Filtered {
 
     /// Renders the records of a block that pass. For a format of whole batches, renders the batches with such records.
     fn render(&self, snapshot: &Snapshot, candidate: &Candidate) -> Result<Rendered, LogError> {
+        Ok(self.render_part(snapshot, candidate, self.passing.range.end, usize::MAX)?.0)
+    }
+
+    /// Like [`Self::render`], but stops at the offset `end`, and before a record that would exceed `max_weight`. Also
+    /// returns the offset at which the rest of the block begins. Formats of whole batches are always rendered completely.
+    fn render_part(
+        &self,
+        snapshot: &Snapshot,
+        candidate: &Candidate,
+        end: Offset,
+        max_weight: usize,
+    ) -> Result<(Rendered, Offset), LogError> {
         let Candidate { map, block, from, .. } = candidate;
-        let mut rendered = snapshot.shared.queue();
+        let (mut rendered, mut rest) = (snapshot.shared.queue(), block.last().next());
         if self.format.is_of_batches() {
             self.render_batches(snapshot, candidate, &mut rendered)?;
         } else {
             let mut pushed = Ok(());
-            map.for_each_record(snapshot, block, |record, _| {
+            map.for_each_record_from(snapshot, block, *from, |record, _| {
+                let weight = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+                if record.offset >= end || !rendered.is_empty() && rendered.weight() + weight > max_weight {
+                    rest = record.offset;
+                    return false;
+                }
                 if self.passing.wants(record, *from) {
                     pushed = rendered.push_record(&snapshot.renderer, self.format, record);
                 }
-                pushed.is_ok() && record.offset < self.passing.range.end
+                pushed.is_ok()
             })?;
             pushed.map_err(|error| map.segment.error(error))?;
         }
         snapshot.shared.counts.rendered_bytes.add(rendered.len() as u64);
-        Ok(rendered)
+        Ok((rendered, rest))
     }
 
     fn render_batches(
@@ -422,6 +461,28 @@ impl Filtered {
         }
         found.pieces.push(Piece { map: map.clone(), source: PieceSource::Block(*block, *from), end });
         Ok(())
+    }
+}
+
+/// A position between the records of a partition, for [`Filtered::next_rendered`].
+#[derive(Debug)]
+pub(super) struct RecordWalk {
+    walk: Walk,
+    /// The block that was found last. Its field `from` says how far it is rendered.
+    block: Option<Candidate>,
+}
+
+impl RecordWalk {
+    /// Begins at an offset.
+    pub(super) const fn from(offset: Offset) -> Self {
+        Self { walk: Walk::from(offset), block: None }
+    }
+
+    /// Goes back to one of the records that were rendered last.
+    pub(super) const fn go_back_to(&mut self, offset: Offset) {
+        if let Some(block) = &mut self.block {
+            block.from = offset;
+        }
     }
 }
 

@@ -1,11 +1,18 @@
 //! The content of `follow`: new records of one partition, or of several, merged by time as far as they have arrived.
+//!
+//! A read looks only at partitions that have changed, so idle ones cost almost nothing.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::log::LogError;
 use crate::log::files::memory;
-use crate::units::Offset;
+use crate::log::watch::Watched;
+use crate::units::{Offset, Timestamp};
 use crate::view::follower::{Follower, NewRecords};
 use crate::view::format::Format;
 use crate::view::partition_view::{PartitionView, ViewError};
@@ -27,6 +34,10 @@ struct Streams {
     sources: Vec<Source>,
     /// The rest of a record that didn't fit into the last read.
     left: Vec<u8>,
+    /// The timestamp of the next record of each source that has found some, and the source's index.
+    heads: BinaryHeap<Reverse<(Timestamp, usize)>>,
+    /// A time-out that the reader gets after the records that were found before it. No source is asked until then.
+    timeout: Option<ViewError>,
 }
 
 /// A partition that is followed.
@@ -35,6 +46,10 @@ struct Source {
     follower: Follower,
     /// Records that were found but not returned yet.
     found: Option<Rendered>,
+    /// Count the changes of the partition. If there are none, each read looks at it.
+    watched: Vec<Arc<Watched>>,
+    /// The number of changes before the last look, if that found nothing.
+    idle_since: Option<u64>,
 }
 
 /// The result of a read.
@@ -56,8 +71,13 @@ impl Following {
 
     /// Adds a partition. Its records are returned from the offset `next` on.
     pub fn add(&self, view: Arc<PartitionView>, next: Offset) {
+        self.add_watched(view, next, Vec::new());
+    }
+
+    /// Like [`Self::add`], for a partition that has new records only if `watched` counts a change.
+    pub(crate) fn add_watched(&self, view: Arc<PartitionView>, next: Offset, watched: Vec<Arc<Watched>>) {
         let follower = Follower::new(view, self.isolation, self.format, self.filter.clone(), next);
-        self.streams.lock().sources.push(Source { follower, found: None });
+        self.streams.lock().sources.push(Source { follower, found: None, watched, idle_since: None });
     }
 
     /// Appends up to `len` bytes to `out`. A record is divided only if it is longer than that.
@@ -73,19 +93,25 @@ impl Following {
         if streams.left.is_empty() {
             streams.left = Vec::new();
         }
-        while streams.left.is_empty() && out.len() < goal {
+        if streams.left.is_empty() && out.len() < goal {
             match streams.find() {
                 Ok(FollowResult::Some) => {}
-                _ if out.len() > begun => break,
+                _ if out.len() > begun => return Ok(FollowResult::Some),
+                Ok(FollowResult::NotYet) => {
+                    return streams.timeout.take().map_or(Ok(FollowResult::NotYet), Err);
+                }
                 other => return other,
             }
+        }
+        while streams.left.is_empty() && out.len() < goal {
             match streams.push_earliest(goal, out, begun) {
                 Ok(true) => {}
                 Err(error) if out.len() == begun => return Err(error),
                 Ok(false) | Err(_) => break,
             }
         }
-        Ok(FollowResult::Some)
+        // A template may render records as nothing, and a read without bytes would end the file.
+        Ok(if out.len() == begun && len > 0 { FollowResult::NotYet } else { FollowResult::Some })
     }
 
     /// Whether a read would return records or an error at once.
@@ -96,40 +122,57 @@ impl Following {
 }
 
 impl Streams {
-    /// Looks for new records in each partition that has none waiting.
+    /// Looks for new records in each partition that may have some, and has none waiting. After a time-out, the search
+    /// counts as not finished.
     fn find(&mut self) -> Result<FollowResult, ViewError> {
         let (mut found, mut failed) = (FollowResult::Nothing, None);
-        for source in &mut self.sources {
-            if source.found.as_ref().is_some_and(|found| found.head().is_some()) {
-                found = FollowResult::Some;
-                continue;
-            }
-            match source.follower.find_next() {
-                Ok(NewRecords::Records(records)) => {
-                    source.found = Some(records);
-                    found = FollowResult::Some;
-                }
-                Ok(NewRecords::NotYet) if found == FollowResult::Nothing => found = FollowResult::NotYet,
-                Ok(NewRecords::NotYet | NewRecords::Nothing) => source.found = None,
+        for index in 0..self.sources.len() {
+            match self.look(index) {
+                Ok(FollowResult::NotYet) => found = FollowResult::NotYet,
+                Ok(FollowResult::Some | FollowResult::Nothing) => {}
                 Err(error) => failed = Some(error),
             }
         }
         // Records that were found are returned before an error is.
-        match (found, failed) {
-            (FollowResult::Some, _) => Ok(FollowResult::Some),
-            (_, Some(error)) => Err(error),
-            (found, None) => Ok(found),
+        if self.heads.is_empty() { failed.map_or(Ok(found), Err) } else { Ok(FollowResult::Some) }
+    }
+
+    /// Looks for new records in one partition, unless that is needless.
+    fn look(&mut self, index: usize) -> Result<FollowResult, ViewError> {
+        if self.timeout.is_some() {
+            return Ok(FollowResult::NotYet);
+        }
+        let source = &mut self.sources[index];
+        if source.found.is_some() {
+            return Ok(FollowResult::Some);
+        }
+        let changes = (!source.watched.is_empty()).then(|| Watched::changes_of(&source.watched));
+        if changes.is_some() && source.idle_since == changes {
+            return Ok(FollowResult::Nothing);
+        }
+        match source.follower.find_next() {
+            Ok(NewRecords::Records(records)) => {
+                self.heads.extend(records.head().map(|head| Reverse((head.timestamp, index))));
+                source.found = Some(records);
+                Ok(FollowResult::Some)
+            }
+            Ok(NewRecords::NotYet) => Ok(FollowResult::NotYet),
+            Ok(NewRecords::Nothing) => {
+                source.idle_since = changes;
+                Ok(FollowResult::Nothing)
+            }
+            Err(error) if is_timeout(&error) => {
+                self.timeout = Some(error);
+                Ok(FollowResult::NotYet)
+            }
+            Err(error) => Err(error),
         }
     }
 
     /// Returns the earliest of the waiting records, if it fits or is the first one. Returns whether it did.
     fn push_earliest(&mut self, goal: usize, out: &mut Vec<u8>, begun: usize) -> Result<bool, ViewError> {
-        let head =
-            |source: &Source| source.found.as_ref().and_then(Rendered::head).map(|head| head.timestamp);
-        let heads = self.sources.iter().enumerate();
-        let earliest = heads.filter_map(|(number, source)| Some((head(source)?, number))).min();
-        let source = earliest.and_then(|(_, number)| self.sources.get_mut(number));
-        let Some(Source { follower, found: Some(found) }) = source else { return Ok(false) };
+        let Some(&Reverse((_, index))) = self.heads.peek() else { return Ok(false) };
+        let Source { follower, found: Some(found), .. } = &mut self.sources[index] else { return Ok(false) };
         let room = goal.saturating_sub(out.len());
         if found.head_len() > room && out.len() > begun {
             return Ok(false);
@@ -140,6 +183,20 @@ impl Streams {
         let (now, later) = bytes.split_at(bytes.len().min(room));
         out.extend_from_slice(now);
         self.left.extend_from_slice(later);
+        self.heads.pop();
+        if let Some(head) = found.head() {
+            self.heads.push(Reverse((head.timestamp, index)));
+            return Ok(true);
+        }
+        self.sources[index].found = None;
+        // This partition may have more records that are earlier than those of the others. The next read repeats an error.
+        if out.len() < goal {
+            let _ = self.look(index);
+        }
         Ok(true)
     }
+}
+
+fn is_timeout(error: &ViewError) -> bool {
+    matches!(error, ViewError::Log(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::TimedOut)
 }

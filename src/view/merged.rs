@@ -5,42 +5,41 @@
 //! even if its timestamps are not in order.
 //!
 //! If the log grows, the merge continues in rounds. A round covers the records that exist when it begins. So
-//! the bytes of the file never change, even if a record with an older timestamp is appended later.
+//! the bytes of the file never change, even if a record with an older timestamp is appended later. A partition that is
+//! added to the topic joins the next round, and counts as the highest one.
 //!
-//! Checkpoints make seeks cheap. They say for some positions of the file how far each partition was read. The
-//! number of checkpoints and the memory for rendered blocks are limited.
+//! | module | content |
+//! |---|---|
+//! | `reader` | merges the records of one round, in limited memory |
+//! | `positions` | the places from which a read can continue |
 
-use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+mod positions;
+mod reader;
+
+use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::{Buf, Bytes};
+use bytes::Buf;
 use parking_lot::Mutex;
 
 use crate::log::LogError;
+use crate::log::catalog::Tree;
 use crate::log::files::memory;
-use crate::units::{Offset, Timestamp};
+use crate::log::known_partitions::KnownPartitions;
+use crate::log::partition::{Partition, announce, look_at_all};
+use crate::units::Offset;
 use crate::view::filtered::Filtered;
 use crate::view::format::Format;
 use crate::view::layout::to_index;
-use crate::view::partition_view::ViewError;
-use crate::view::passing::Walk;
+use crate::view::merged::positions::Positions;
+use crate::view::merged::reader::{Reader, Round};
+use crate::view::partition_view::{PartitionView, ViewError};
+use crate::view::passing::{Filter, Passing};
 use crate::view::record_file::{Effort, RecordFile};
-use crate::view::rendered::Rendered;
 
-/// The initial distance between checkpoints, in bytes of output.
-const CHECKPOINT_BYTES: u64 = 256 * 1024;
-/// The largest number of checkpoints. If there are more, every other one is removed, and the distance between
-/// new ones doubles.
-const MAX_CHECKPOINTS: usize = 2048;
-/// The largest total size of rendered blocks that a reader keeps, in bytes.
-const MAX_BLOCK_BYTES: usize = 64 * 1024 * 1024;
-/// The number of readers whose state is kept. They may read different parts of the file.
-const KEPT_READERS: usize = 4;
-/// The number of rounds whose beginnings are kept.
-const KEPT_ROUND_STARTS: usize = 32;
 /// After the first [`UNLIMITED_ROUNDS`] rounds of a file, at most one round begins in this time.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const UNLIMITED_ROUNDS: usize = 1000;
@@ -57,68 +56,85 @@ pub struct Share {
 /// A file with the merged records of several partitions.
 #[derive(Debug)]
 pub struct Merged {
-    shares: Vec<Share>,
-    state: Mutex<MergeState>,
+    format: Format,
+    /// New shares are added at the end, so an index always means the same partition.
+    shares: Mutex<Arc<Vec<Arc<Share>>>>,
+    /// The partitions of the shares, if the file grows.
+    known: Option<KnownPartitions>,
+    rounds: Mutex<Rounds>,
+    positions: Mutex<Positions>,
 }
 
-/// The part of the merge that readers share.
+/// The rounds that have begun. All readers go through the same ones.
 #[derive(Debug, Default)]
-struct MergeState {
-    /// Sorted by position. The first one is at 0.
-    checkpoints: Vec<Checkpoint>,
-    spacing: u64,
-    /// For each round, the end offsets of the partitions when it began. The round covers the records below
-    /// them.
-    rounds: Vec<Arc<[Offset]>>,
-    /// Where the latest rounds begin. Followers go on from there, even if retention has deleted the records before.
-    round_starts: VecDeque<Checkpoint>,
-    last_round: Option<Instant>,
-    readers: Vec<Reader>,
+struct Rounds {
+    all: Vec<Round>,
+    /// For each share, the offset up to which the rounds cover it.
+    ends: Vec<Offset>,
+    last_added: Option<Instant>,
 }
 
-/// A position in the file, and the offset in each partition at which the merge continues there.
-#[derive(Debug, Clone)]
-struct Checkpoint {
-    at: u64,
-    offsets: Arc<[Offset]>,
-    round: usize,
-}
+impl Share {
+    /// Creates a share. It grows with the log if its range ends at `i64::MAX`.
+    pub(crate) fn new(passing: Passing, format: Format) -> Self {
+        let Passing { view, isolation, range, .. } = &passing;
+        let whole = || Arc::new(RecordFile::new(view.clone(), *isolation, format, range.start, None));
+        let growing = (range.end == Offset(i64::MAX)).then(whole);
+        Self { records: Filtered::new(passing, format), growing }
+    }
 
-/// The state of a merge at one position of the file.
-#[derive(Debug)]
-struct Reader {
-    /// The position in the file at which the next record begins.
-    at: u64,
-    /// The end of the previous record, if the last read stopped within it.
-    left: Bytes,
-    /// The position from which on a new checkpoint may be needed.
-    next_checkpoint: u64,
-    round: usize,
-    /// The end offsets of the partitions in this round. `None` before the round has begun.
-    ends: Option<Arc<[Offset]>>,
-    cursors: Vec<Cursor>,
-    /// The timestamp of the next record of each partition, and the partition's index. Has only partitions
-    /// with more records in this round.
-    heads: BinaryHeap<Reverse<(Timestamp, usize)>>,
-    block_bytes: usize,
-}
+    fn partition(&self) -> &Arc<Partition> {
+        &self.records.passing().view.partition
+    }
 
-/// The position in one partition.
-#[derive(Debug)]
-struct Cursor {
-    /// The next offset. All records below it are merged.
-    next: Offset,
-    walk: Walk,
-    block: Option<Rendered>,
+    const fn range(&self) -> &Range<Offset> {
+        &self.records.passing().range
+    }
 }
 
 impl Merged {
     /// Creates the file. `shares` must be sorted by partition, and `starts` are their first offsets.
     pub fn new(shares: Vec<Share>, starts: Arc<[Offset]>) -> Self {
-        let first = Checkpoint { at: 0, offsets: starts, round: 0 };
-        let state =
-            MergeState { checkpoints: vec![first], spacing: CHECKPOINT_BYTES, ..MergeState::default() };
-        Self { shares, state: Mutex::new(state) }
+        let known = |first: &Share| {
+            KnownPartitions::new(&first.partition().name.topic, shares.iter().map(Share::partition))
+        };
+        Self {
+            format: shares.first().map_or(Format::Text, |share| share.records.format()),
+            known: shares.first().filter(|first| first.growing.is_some()).map(known),
+            shares: Mutex::new(Arc::new(shares.into_iter().map(Arc::new).collect())),
+            rounds: Mutex::new(Rounds { ends: starts.to_vec(), ..Rounds::default() }),
+            positions: Mutex::new(Positions::new(starts)),
+        }
+    }
+
+    /// If the file grows, adds the partitions that are new in `tree`, from their first records on.
+    ///
+    /// # Errors
+    /// If a new partition can't be listed, or any error of `view_of`.
+    pub(crate) fn add_new_partitions<E: From<LogError>>(
+        &self,
+        tree: impl FnOnce() -> Arc<Tree>,
+        view_of: impl Fn(&Partition) -> Result<Arc<PartitionView>, E>,
+    ) -> Result<(), E> {
+        let (Some(known), Some(first)) = (&self.known, self.shares().first().cloned()) else { return Ok(()) };
+        let Passing { isolation, filter, .. } = first.records.passing();
+        known.add_new(&tree(), |partition| {
+            let view = view_of(partition)?;
+            let range = view.snapshot(*isolation)?.start()?..Offset(i64::MAX);
+            let passing = Passing { view, isolation: *isolation, filter: filter.clone(), range };
+            let share = Arc::new(Share::new(passing, self.format));
+            Arc::make_mut(&mut self.shares.lock()).push(share);
+            Ok(())
+        })
+    }
+
+    /// Returns the partitions in the order in which they were added.
+    pub(crate) fn partitions(&self) -> Vec<Arc<Partition>> {
+        self.shares().iter().map(|share| share.partition().clone()).collect()
+    }
+
+    fn shares(&self) -> Arc<Vec<Arc<Share>>> {
+        self.shares.lock().clone()
     }
 
     /// Returns the size in bytes. `None` if measuring it needs more than `effort`.
@@ -126,15 +142,19 @@ impl Merged {
     /// # Errors
     /// If a partition can't be read.
     pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
+        let shares = self.shares();
+        look_at_all(shares.iter().map(|share| &**share.partition()));
         // It is unknown how much of the effort each partition needs, so all get an equal part.
-        let effort = match effort {
-            Effort::Bytes(bytes) => Effort::Bytes(bytes / self.shares.len().max(1) as u64),
-            all => all,
+        let effort = if let Effort::Bytes(bytes) = effort {
+            Effort::Bytes(bytes / shares.len().max(1) as u64)
+        } else {
+            announce_shares(shares.iter().map(|share| (&**share, share.range().start)))?;
+            effort
         };
         // The size of each share includes the header, but the file has only one.
-        let header = self.format().header().len() as u64;
+        let header = self.format.header().len() as u64;
         let mut size = header;
-        for share in &self.shares {
+        for share in shares.iter() {
             let part = match &share.growing {
                 Some(record_file) => record_file.size(effort)?,
                 None => share.records.size(effort)?,
@@ -150,7 +170,8 @@ impl Merged {
     /// # Errors
     /// If a partition can't be listed.
     pub fn segments_to_fetch(&self) -> Result<usize, LogError> {
-        let files = self.shares.iter().filter_map(|share| share.growing.as_ref());
+        let shares = self.shares();
+        let files = shares.iter().filter_map(|share| share.growing.as_ref());
         files.map(|file| Ok(file.segments_to_fetch()?.saturating_sub(1))).sum()
     }
 
@@ -161,11 +182,10 @@ impl Merged {
     /// If a partition can't be read. [`ViewError::Damaged`] at damaged records, if the mount is configured to
     /// report them.
     pub fn read(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
-        let (at, len) = self.format().read_header(at, len, out);
+        let (at, len) = self.format.read_header(at, len, out);
         let begun = out.len();
         let goal = begun.saturating_add(len);
         let mut reader = self.reader_at(at);
-        let from = reader.offsets();
         let mut skip = at - reader.position();
         let rest_len = copy_part(&reader.left, &mut skip, goal, out).len();
         reader.left.advance(reader.left.len() - rest_len);
@@ -177,35 +197,21 @@ impl Merged {
                 Ok(Some(_)) => reader.left = rest.into(),
                 Ok(None) => break,
                 // Return the bytes before the damage first. The next read will fail.
-                Err(ViewError::Damaged { .. }) if out.len() > begun => return self.check_from(&from),
-                Err(error) => return Err(error),
+                Err(ViewError::Damaged { .. }) if out.len() > begun => return Ok(()),
+                Err(error) => {
+                    out.truncate(begun);
+                    return Err(error);
+                }
             }
         }
-        if let Err(error) = self.check_from(&from) {
-            out.truncate(begun);
-            return Err(error);
-        }
-        self.keep(reader);
+        self.positions.lock().keep(reader);
         Ok(())
-    }
-
-    fn format(&self) -> Format {
-        self.shares.first().map_or(Format::Text, |share| share.records.format())
     }
 
     /// Whether position `at` is at most `distance` bytes behind the part that is already merged. The distance
     /// between checkpoints is always allowed.
     pub fn is_near(&self, at: u64, distance: u64) -> bool {
-        let state = self.state.lock();
-        let merged = state.checkpoints.last().map_or(0, |last| last.at);
-        let read = state.readers.iter().map(|reader| reader.at).max().unwrap_or(0);
-        at <= merged.max(read).saturating_add(distance.max(state.spacing))
-    }
-
-    /// Fails if a partition has changed from its offset on. Then the bytes that were just read may be wrong.
-    fn check_from(&self, offsets: &[Offset]) -> Result<(), ViewError> {
-        let mut shares = self.shares.iter().zip(offsets);
-        Ok(shares.try_for_each(|(share, offset)| share.records.check_from(*offset))?)
+        self.positions.lock().is_near(at, distance)
     }
 
     /// Returns the offset in each partition that follows the first `count` records of the file.
@@ -217,7 +223,7 @@ impl Merged {
         while left > 0 && self.next(&mut reader, |_| Ok(()))?.is_some() {
             left -= 1;
         }
-        Ok(reader.cursors.iter().map(|cursor| cursor.next).collect())
+        Ok(reader.offsets().collect())
     }
 
     /// Returns the offset in each partition at which the last `count` records of the file begin.
@@ -233,13 +239,17 @@ impl Merged {
                 last.pop_front();
             }
         }
-        let mut offsets: Vec<Offset> = reader.cursors.iter().map(|cursor| cursor.next).collect();
-        for (number, offset) in last.into_iter().rev() {
-            if let Some(first) = offsets.get_mut(number) {
+        let mut offsets: Vec<Offset> = reader.offsets().collect();
+        for (index, offset) in last.into_iter().rev() {
+            if let Some(first) = offsets.get_mut(index) {
                 *first = offset;
             }
         }
         Ok(offsets.into())
+    }
+
+    fn reader_at(&self, at: u64) -> Reader {
+        self.positions.lock().reader_at(at, || self.shares())
     }
 
     /// Passes the bytes of the next record to `put`. Returns the index of its partition and its offset, or
@@ -249,173 +259,73 @@ impl Merged {
         reader: &mut Reader,
         put: impl FnOnce(&[u8]) -> io::Result<()>,
     ) -> Result<Option<(usize, Offset)>, ViewError> {
-        while reader.heads.is_empty() {
-            if !self.begin_round(reader)? {
-                return Ok(None);
-            }
+        while reader.is_between_rounds() {
+            let Some(round) = self.round(reader.next_round)? else { return Ok(None) };
+            self.positions.lock().note_round_start(reader);
+            reader.begin_round(&round, &self.shares())?;
         }
-        let Some(Reverse((_, number))) = reader.heads.peek().copied() else { return Ok(None) };
-        self.load(reader, number)?;
-        let Some((share, cursor)) = self.shares.get(number).zip(reader.cursors.get_mut(number)) else {
-            return Ok(None);
-        };
-        let failed = |error| share.records.error(error);
-        let taken = cursor.block.as_mut().map_or(Ok(None), Rendered::take).map_err(failed)?;
-        let Some((timed, bytes)) = taken else { return Ok(None) };
-        put(bytes).map_err(failed)?;
-        reader.at += bytes.len() as u64;
-        cursor.next = timed.offset.next();
-        reader.heads.pop();
-        let is_through = cursor.block.as_ref().is_none_or(|block| block.head().is_none());
-        if is_through {
-            let block = cursor.block.take();
-            reader.block_bytes = reader.block_bytes.saturating_sub(block.map_or(0, |block| block.len()));
+        let taken = reader.take(put)?;
+        if reader.at >= reader.next_checkpoint {
+            self.positions.lock().add_checkpoint(reader);
         }
-        self.push_head(reader, number)?;
-        self.add_checkpoint(reader);
-        Ok(Some((number, timed.offset)))
+        Ok(Some(taken))
     }
 
-    /// Begins the next round of a reader. A new reader begins the round of its checkpoint. Returns whether
-    /// there is such a round.
-    fn begin_round(&self, reader: &mut Reader) -> Result<bool, ViewError> {
-        let round = if reader.ends.is_some() { reader.round + 1 } else { reader.round };
-        let ends = {
-            let mut state = self.state.lock();
-            if round >= state.rounds.len() && !self.add_round(&mut state)? {
-                return Ok(false);
-            }
-            if let Some(offsets) = reader.ends.clone()
-                && state.round_starts.back().is_none_or(|last| last.round < round)
-            {
-                if state.round_starts.len() == KEPT_ROUND_STARTS {
-                    state.round_starts.pop_front();
-                }
-                state.round_starts.push_back(Checkpoint { at: reader.at, offsets, round });
-            }
-            state.rounds.get(round).cloned()
-        };
-        (reader.round, reader.ends) = (round, ends);
-        for number in 0..self.shares.len() {
-            if let Some(cursor) = reader.cursors.get_mut(number).filter(|cursor| cursor.block.is_none()) {
-                cursor.walk = Walk::from(cursor.next);
-            }
-            self.push_head(reader, number)?;
+    /// Returns the round with this index. Begins it if it is the next one. `None` if there are no new records, or if
+    /// the last round is too recent.
+    fn round(&self, index: usize) -> Result<Option<Round>, LogError> {
+        let mut rounds = self.rounds.lock();
+        let is_too_soon = rounds.all.len() > UNLIMITED_ROUNDS
+            && rounds.last_added.is_some_and(|last| last.elapsed() < MIN_ROUND_INTERVAL);
+        if index >= rounds.all.len() && !is_too_soon {
+            rounds.add(&self.shares())?;
         }
-        Ok(true)
+        Ok(rounds.all.get(index).cloned())
     }
+}
 
-    /// Adds a round that covers all records up to now. Returns whether there are any new ones. Also returns
-    /// `false` if the last round is too recent.
-    fn add_round(&self, state: &mut MergeState) -> Result<bool, ViewError> {
-        let too_soon = state.rounds.len() > UNLIMITED_ROUNDS
-            && state.last_round.is_some_and(|last| last.elapsed() < MIN_ROUND_INTERVAL);
-        if too_soon {
-            return Ok(false);
+impl Rounds {
+    /// Adds a round that covers all records up to now, if there are new ones.
+    fn add(&mut self, shares: &[Arc<Share>]) -> Result<(), LogError> {
+        let joined = shares.iter().skip(self.ends.len());
+        self.ends.extend(joined.map(|share| share.range().start));
+        let all = shares.iter().zip(&self.ends).enumerate();
+        let unfinished = all.filter(|(_, (share, covered))| **covered < share.range().end);
+        look_at_all(unfinished.clone().map(|(_, (share, _))| &**share.partition()));
+        let mut grown = Vec::new();
+        for (index, (share, covered)) in unfinished {
+            match share.records.end()? {
+                end if end > *covered => grown.push((index, end)),
+                // A log that was cut must not look like one without new records.
+                _ => share.records.check_from(*covered)?,
+            }
         }
-        let ends =
-            self.shares.iter().map(|share| share.records.end()).collect::<Result<Arc<[Offset]>, _>>()?;
-        if state.rounds.last() == Some(&ends) {
-            return Ok(false);
-        }
-        state.rounds.push(ends);
-        state.last_round = Some(Instant::now());
-        Ok(true)
-    }
-
-    /// Adds the next record of a partition to the heap, if it belongs to this round.
-    fn push_head(&self, reader: &mut Reader, number: usize) -> Result<(), ViewError> {
-        self.load(reader, number)?;
-        let end = reader.ends.as_ref().and_then(|ends| ends.get(number).copied());
-        let cursor = reader.cursors.get(number);
-        let head = cursor.and_then(|cursor| cursor.block.as_ref()).and_then(Rendered::head);
-        if let Some(head) = head.filter(|head| end.is_some_and(|end| head.offset < end)) {
-            reader.heads.push(Reverse((head.timestamp, number)));
-        }
-        Ok(())
-    }
-
-    /// Renders the next block of a partition, if the reader has none.
-    fn load(&self, reader: &mut Reader, number: usize) -> Result<(), ViewError> {
-        let (Some(share), Some(cursor)) = (self.shares.get(number), reader.cursors.get_mut(number)) else {
-            return Ok(());
-        };
-        if cursor.block.is_some() {
+        if grown.is_empty() {
             return Ok(());
         }
-        let rendered = share.records.next_rendered(&mut cursor.walk)?;
-        reader.block_bytes += rendered.as_ref().map_or(0, Rendered::len);
-        cursor.block = rendered;
-        if reader.block_bytes > MAX_BLOCK_BYTES {
-            reader.forget_others(number);
+        for (index, end) in &grown {
+            if let Some(covered) = self.ends.get_mut(*index) {
+                *covered = *end;
+            }
         }
+        self.all.push(grown.into());
+        self.last_added = Some(Instant::now());
         Ok(())
     }
+}
 
-    /// Adds a checkpoint if the reader is far enough behind the last one.
-    fn add_checkpoint(&self, reader: &mut Reader) {
-        if reader.at < reader.next_checkpoint {
-            return;
-        }
-        let mut state = self.state.lock();
-        let last = state.checkpoints.last().map_or(0, |last| last.at);
-        reader.next_checkpoint = last.saturating_add(state.spacing);
-        if reader.at < reader.next_checkpoint {
-            return;
-        }
-        reader.next_checkpoint = reader.at.saturating_add(state.spacing);
-        state.checkpoints.push(Checkpoint { at: reader.at, offsets: reader.offsets(), round: reader.round });
-        if state.checkpoints.len() > MAX_CHECKPOINTS {
-            let mut index = 0;
-            state.checkpoints.retain(|_| {
-                index += 1;
-                index % 2 == 1
-            });
-            state.spacing = state.spacing.saturating_mul(2);
-        }
+/// Tells the source that these shares will be read side by side, each from its offset on.
+fn announce_shares<'a>(shares: impl Iterator<Item = (&'a Share, Offset)>) -> Result<(), LogError> {
+    let mut wants = Vec::new();
+    for (share, from) in shares.filter(|(share, from)| *from < share.range().end) {
+        let first = match share.records.passing().filter {
+            Filter::Period(_) => share.records.first_offset()?,
+            Filter::Everything | Filter::Key(_) => Some(from),
+        };
+        wants.extend(first.map(|first| (&**share.partition(), first.max(from)..share.range().end)));
     }
-
-    /// Returns a reader at or before position `at`, as close as possible. It continues either a kept reader
-    /// or a checkpoint.
-    fn reader_at(&self, at: u64) -> Reader {
-        let mut state = self.state.lock();
-        let index = state.checkpoints.partition_point(|checkpoint| checkpoint.at <= at).saturating_sub(1);
-        let round_start = state.round_starts.iter().rfind(|start| start.at <= at);
-        let checkpoint =
-            state.checkpoints.get(index).into_iter().chain(round_start).max_by_key(|one| one.at).cloned();
-        let behind = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.at);
-        let readers = state.readers.iter().enumerate();
-        let near = readers
-            .filter(|(_, reader)| (behind..=at).contains(&reader.position()))
-            .max_by_key(|(_, reader)| reader.at);
-        if let Some((index, _)) = near {
-            return state.readers.remove(index);
-        }
-        let (offsets, round) = checkpoint.map_or_else(
-            || (vec![Offset(0); self.shares.len()].into(), 0),
-            |checkpoint| (checkpoint.offsets, checkpoint.round),
-        );
-        let cursor = |next: &Offset| Cursor { next: *next, walk: Walk::from(*next), block: None };
-        let cursors = offsets.iter().map(cursor).collect();
-        Reader {
-            at: behind,
-            left: Bytes::new(),
-            next_checkpoint: 0,
-            round,
-            ends: None,
-            cursors,
-            heads: BinaryHeap::new(),
-            block_bytes: 0,
-        }
-    }
-
-    fn keep(&self, reader: Reader) {
-        let mut state = self.state.lock();
-        state.readers.push(reader);
-        if state.readers.len() > KEPT_READERS {
-            state.readers.remove(0);
-        }
-    }
+    announce(wants.into_iter().filter(|(_, offsets)| !offsets.is_empty()));
+    Ok(())
 }
 
 /// Appends `bytes` to `out`, without the first `skip` bytes, until `out` has the length `goal`. Returns the
@@ -427,27 +337,4 @@ fn copy_part<'a>(bytes: &'a [u8], skip: &mut u64, goal: usize, out: &mut Vec<u8>
     let (now, rest) = bytes.split_at(bytes.len().min(goal.saturating_sub(out.len())));
     out.extend_from_slice(now);
     rest
-}
-
-impl Reader {
-    /// The position of the next byte to return.
-    fn position(&self) -> u64 {
-        self.at - self.left.len() as u64
-    }
-
-    fn offsets(&self) -> Arc<[Offset]> {
-        self.cursors.iter().map(|cursor| cursor.next).collect()
-    }
-
-    /// Drops the blocks of all partitions but one, to free memory. They are rendered again when they are
-    /// needed.
-    fn forget_others(&mut self, kept: usize) {
-        for (number, cursor) in self.cursors.iter_mut().enumerate() {
-            if number != kept && cursor.block.take().is_some() {
-                cursor.walk = Walk::from(cursor.next);
-            }
-        }
-        let block = self.cursors.get(kept).and_then(|cursor| cursor.block.as_ref());
-        self.block_bytes = block.map_or(0, Rendered::len);
-    }
 }

@@ -182,11 +182,22 @@ impl SegmentMap {
         &self,
         snapshot: &Snapshot,
         block: &Block,
+        visit: impl FnMut(&Record<'_>, &Batch<'_>) -> bool,
+    ) -> Result<(), LogError> {
+        self.for_each_record_from(snapshot, block, Offset(i64::MIN), visit)
+    }
+
+    /// Like [`Self::for_each_record`], but doesn't decode batches that end before the offset `from`.
+    pub(super) fn for_each_record_from(
+        &self,
+        snapshot: &Snapshot,
+        block: &Block,
+        from: Offset,
         mut visit: impl FnMut(&Record<'_>, &Batch<'_>) -> bool,
     ) -> Result<(), LogError> {
         let visibility = snapshot.visibility(&self.segment)?;
         self.for_each_batch(snapshot, block, |batch, _, decoder| {
-            if !visibility.shows(batch) {
+            if batch.header.last_offset < from || !visibility.shows(batch) {
                 return Ok(true);
             }
             for record in batch.readable_records(decoder, &self.segment.limits()).map_err(|_| self.stale())? {

@@ -71,6 +71,11 @@ impl Rendered {
         self.bytes.len()
     }
 
+    /// The size of the records and of their list, in bytes.
+    pub(super) const fn weight(&self) -> usize {
+        self.len() + self.records.len() * size_of::<(TimeMatch, usize)>()
+    }
+
     /// The bytes of all records.
     pub(super) fn into_bytes(self) -> Spool {
         self.bytes

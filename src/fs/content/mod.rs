@@ -340,7 +340,10 @@ impl Fs {
         match content {
             Content::RecordFile(record_file, _) => record_file.read(at, len, out)?,
             Content::Filtered(filtered) => filtered.read(at, len, out)?,
-            Content::Merged(merged) => merged.read(at, len, out.own())?,
+            Content::Merged(merged) => {
+                self.request().add_new_partitions(merged)?;
+                merged.read(at, len, out.own())?;
+            }
             Content::Follow(file) => out.own().append(&mut self.wait_for(file, len)?),
             Content::Dump(dump) => dump.read(at, len, out.own())?,
             Content::KeyHistory(history) => history.read(at, len, out.own())?,

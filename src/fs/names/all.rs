@@ -17,13 +17,12 @@ use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::open_files::handles::Content;
 use crate::fs::request::Request;
 use crate::log::catalog::Tree;
-use crate::units::{Offset, PartitionId, Period};
-use crate::view::filtered::Filtered;
+use crate::log::partition::announce;
+use crate::units::{Offset, Period};
 use crate::view::format::Format;
 use crate::view::keys::{KeyRange, SearchedKey};
 use crate::view::merged::{Merged, Share};
 use crate::view::passing::{Filter, Passing};
-use crate::view::record_file::RecordFile;
 use crate::view::snapshot::{Isolation, Snapshot};
 
 /// A directory in `by-time`: its period, the unit of its entries, and the offset from UTC in its name.
@@ -51,6 +50,7 @@ impl Request<'_> {
         if labels.is_empty() {
             return Err(FsError::NotFound);
         }
+        self.look_at_topic(&key.topic);
         Ok(labels.iter().map(|label| key.partition(label)).collect())
     }
 
@@ -124,8 +124,11 @@ impl Request<'_> {
         for stem in ["log", "tail"] {
             for format in of_topic.formats_listed.iter().filter(|format| !format.is_of_batches()) {
                 let name = grammar::listed_name(stem, *format, self.formats());
-                if let Ok(node) = self.all_child(key, &name) {
-                    names.push((name.into(), node));
+                match self.all_child(key, &name) {
+                    Ok(node) => names.push((name.into(), node)),
+                    // Each of the other names would wait as long.
+                    Err(error) if error.errno() == libc::ETIMEDOUT => return Err(error),
+                    Err(_) => {}
                 }
             }
         }
@@ -258,6 +261,17 @@ impl Request<'_> {
     /// # Errors
     /// [`FsError::UnknownHandle`] if the partitions have changed.
     pub fn merged(&self, key: &AllKey, records: &AllRecords) -> Result<Arc<Merged>, FsError> {
+        let merged = self.shared_merge(key, records)?;
+        self.add_new_partitions(&merged)?;
+        Ok(merged)
+    }
+
+    /// Adds the partitions that were created after a growing file was.
+    pub(in crate::fs) fn add_new_partitions(&self, merged: &Merged) -> Result<(), FsError> {
+        merged.add_new_partitions(|| self.tree(), |partition| self.view_of(partition))
+    }
+
+    fn shared_merge(&self, key: &AllKey, records: &AllRecords) -> Result<Arc<Merged>, FsError> {
         let node = Node::OfAll(key.clone(), AllItem::Records(records.clone()));
         if let Some(merged) = self.contents.get(&node) {
             return Ok(merged);
@@ -300,6 +314,7 @@ impl Request<'_> {
     /// Returns when the last of the records was written, but no later than the end of the period.
     pub(in crate::fs) fn all_time(&self, key: &AllKey, records: &AllRecords) -> Result<SystemTime, FsError> {
         let mut latest = SystemTime::UNIX_EPOCH;
+        self.look_at_topic(&key.topic);
         for label in self.partitions_of(&key.topic) {
             latest = latest.max(self.written_below(&key.partition(&label), Offset(i64::MAX))?);
         }
@@ -332,11 +347,7 @@ impl Request<'_> {
 
 /// Returns the numbers of a topic's partitions in order, without leftovers such as `0.delete`.
 pub(in crate::fs) fn numbers_of(tree: &Tree, topic: &str) -> Vec<Arc<str>> {
-    let labels = tree.topics.get(topic).into_iter().flatten().map(|partition| &partition.label);
-    let mut numbers: Vec<(PartitionId, Arc<str>)> =
-        labels.filter_map(|label| Some((label.parse().ok()?, label.as_str().into()))).collect();
-    numbers.sort_unstable();
-    numbers.into_iter().map(|(_, label)| label).collect()
+    tree.numbered(topic).map(|partition| partition.label.as_str().into()).collect()
 }
 
 /// Returns the first offset of each partition.
@@ -358,6 +369,11 @@ fn last_of(
     count: u64,
 ) -> Result<Arc<[Offset]>, FsError> {
     // Even if all of them are in one partition, it has no more than `count`.
+    let back = -i64::try_from(count).unwrap_or(i64::MAX);
+    let firsts = starts_of(snapshots)?;
+    let lasts = firsts.iter().zip(ends.iter()).map(|(first, end)| end.plus(back).max(*first)..*end);
+    let wants = snapshots.iter().map(|snapshot| &*snapshot.partition).zip(lasts);
+    announce(wants.filter(|(_, offsets)| !offsets.is_empty()));
     let start = |snapshot: &Rc<Snapshot>| match snapshot.nth_from_end(count)? {
         Some(start) => Ok(start),
         None => snapshot.start(),
@@ -377,9 +393,7 @@ fn merge(partitions: &[Rc<Snapshot>], isolation: Isolation, records: &AllRecords
     let share = |(number, (partition, start)): (usize, (&Rc<Snapshot>, &Offset))| {
         let end = ends.as_ref().and_then(|ends| ends.get(number).copied());
         let (view, range) = (partition.view(), *start..end.unwrap_or(Offset(i64::MAX)));
-        let growing = || Arc::new(RecordFile::new(view.clone(), isolation, format, *start, None));
-        let passing = Passing { view: view.clone(), isolation, filter: filter.clone(), range };
-        Share { records: Filtered::new(passing, format), growing: ends.is_none().then(growing) }
+        Share::new(Passing { view: view.clone(), isolation, filter: filter.clone(), range }, format)
     };
     Merged::new(partitions.iter().zip(starts.iter()).enumerate().map(share).collect(), starts.clone())
 }

@@ -1,12 +1,12 @@
 //! Remembers where each `tail` begins, for single partitions and for the merged ones of a topic.
 //!
 //! While a tail is open, its first record stays the same. Otherwise it moves up when the tail has become too long. Then
-//! it is another file, with another inode. After a truncation or compaction, or when a partition is added, a new
-//! look-up gets a new tail, and programs that have the old one open keep it.
+//! it is another file, with another inode. After a truncation or compaction, a new look-up gets a new tail, and
+//! programs that have the old one open keep it.
 //!
-//! The same happens when retention deletes the first records of an open tail, unless the handle keeps their segments.
-//! `tail -F` would print the new file from its start. So a program that can read on in the old tail sees the new one under
-//! the old inode number, and stays with the one that it has open.
+//! The same happens when a partition is added, and when retention deletes the first records of an open tail, unless the
+//! handle keeps their segments. `tail -F` would print the new file from its start. So a program that can read on in the old
+//! tail sees the new one under the old inode number, and stays with the one that it has open.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -166,9 +166,10 @@ impl Request<'_> {
     /// The first one was opened first.
     pub(in crate::fs) fn followed_tails(&self, caller: u32, ino: u64) -> Vec<u64> {
         let Ok(node) = self.names.inodes.get(ino) else { return Vec::new() };
-        let Some((of, _)) = tail_of_node(&node).filter(|_| !begins_at_opening(&node)) else {
-            return Vec::new();
-        };
+        // Retention doesn't replace a tail that begins when it is opened, but a new partition does.
+        let may_be_replaced =
+            |(of, _): &(TailOf, _)| matches!(of, TailOf::All(_)) || !begins_at_opening(&node);
+        let Some((of, _)) = tail_of_node(&node).filter(may_be_replaced) else { return Vec::new() };
         let openers = self.names.tails.openers.lock().get(&of).cloned().unwrap_or_default();
         let is_caller =
             |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
@@ -178,13 +179,20 @@ impl Request<'_> {
         followed.map(|handle| handle.ino).collect()
     }
 
-    /// Whether no more than retention has happened to an open tail, and has deleted only records that the tail knows.
+    /// Whether an open tail can be read on. At most, partitions were added, and retention has deleted records that the tail
+    /// knows.
     fn goes_on(&self, handle: &Handle) -> bool {
         let Some((of, begin)) = tail_of_node(&handle.node) else { return false };
         let check = || {
-            let now = match &of {
-                TailOf::Partition(key) => self.partition(key)?.generation()?,
-                TailOf::All(key) => stamp(&self.partitions(key)?)?,
+            let now = match (&of, &handle.content) {
+                (TailOf::Partition(key), _) => self.partition(key)?.generation()?,
+                (TailOf::All(key), Content::Merged(merged)) => {
+                    self.look_at_topic(&key.topic);
+                    let first = merged.partitions().into_iter().take(begin.starts.len());
+                    let first = first.map(|one| self.partition(&key.partition(&one.label.as_str().into())));
+                    stamp(&first.collect::<Result<Vec<_>, _>>()?)?
+                }
+                (TailOf::All(_), _) => return Ok(false),
             };
             Ok(now == begin.stamp && handle.content.size(Effort::Bytes(CHEAP_BYTES)).map(|_| true)?)
         };

@@ -1,21 +1,17 @@
 //! `follow`: a file that never ends. Its readers wait for new records.
 
-use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
-
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::TopicCounts;
 use crate::fs::mounted::Fs;
-use crate::fs::names::all::numbers_of;
 use crate::fs::names::grammar;
 use crate::fs::names::node::{AllKey, Follow, FollowStart, PartitionKey};
-use crate::fs::options::UpTo;
+use crate::fs::open_files::watches::Watches;
 use crate::log::LogError;
-use crate::log::watch::Watched;
+use crate::log::partition::announce;
 use crate::units::{Offset, Period};
 use crate::view::following::{FollowResult, Following};
 use crate::view::format::Format;
@@ -25,6 +21,8 @@ use crate::view::snapshot::{Isolation, Snapshot};
 /// Reads of at least this length leave the last byte free. If a read were filled completely, the kernel could ask for
 /// more on behalf of the same program, and hold back the records until more arrive.
 const NEVER_FILLED: usize = 64 * 1024;
+/// Where a partition is followed from if it was added after the file was opened.
+const FROM_FIRST_RECORD: FollowStart = FollowStart::Offset(Offset(0));
 
 /// Whether a path is that of a file that never ends.
 pub fn is_follow(path: &Path) -> bool {
@@ -36,10 +34,8 @@ pub fn is_follow(path: &Path) -> bool {
 #[derive(Debug)]
 pub struct FollowFile {
     following: Following,
-    watched: Mutex<Vec<Arc<Watched>>>,
-    /// For a merged file: the topic, and the partitions that are followed already. Partitions that are added later are
-    /// followed, too.
-    topic: Option<(AllKey, Mutex<HashSet<Arc<str>>>)>,
+    isolation: Isolation,
+    watches: Watches,
     is_over: Arc<AtomicBool>,
     counts: Arc<TopicCounts>,
 }
@@ -58,9 +54,9 @@ pub enum FollowRead {
 pub struct SourceChanges(Option<u64>);
 
 impl FollowFile {
-    fn read(&self, len: usize) -> Result<FollowRead, FsError> {
+    /// `changes` is the state of the counter before anything was looked at.
+    fn read(&self, len: usize, changes: SourceChanges) -> Result<FollowRead, FsError> {
         let len = if len >= NEVER_FILLED { len - 1 } else { len };
-        let changes = self.changes();
         let mut out = Vec::new();
         if self.is_over() {
             return Ok(FollowRead::Bytes(out));
@@ -77,7 +73,7 @@ impl FollowFile {
 
     /// Returns the current state of the counter.
     pub fn changes(&self) -> SourceChanges {
-        SourceChanges(Some(Watched::changes_of(&self.watched.lock())))
+        SourceChanges(Some(self.watches.changes()))
     }
 
     /// Whether new records may have arrived since then.
@@ -103,20 +99,19 @@ impl Fs {
 
     /// Opens a partition's `follow`.
     pub(in crate::fs) fn follow(&self, key: &PartitionKey, follow: Follow) -> Result<FollowFile, FsError> {
-        let file = self.follow_nothing(key.isolation, follow, &key.topic, None);
-        self.add_partition(&file, key, follow.since)?;
+        let view = self.view(key)?;
+        // The watch begins before the end is looked up, so that no record in between is missed.
+        let file = self.follow_nothing(key.isolation, follow, &key.topic, Watches::of_partition(self, &view));
+        let start = first_offset(&view.snapshot(key.isolation)?, follow.since)?;
+        file.following.add(view, start);
         Ok(file)
     }
 
     /// Opens `follow` for all partitions of a topic.
     pub(in crate::fs) fn follow_topic(&self, key: &AllKey, follow: Follow) -> Result<FollowFile, FsError> {
-        let labels = numbers_of(&self.source.tree(), &key.topic);
-        let known = Mutex::new(labels.iter().cloned().collect());
-        let file = self.follow_nothing(key.isolation, follow, &key.topic, Some((key.clone(), known)));
-        file.watched.lock().extend(self.source.watch_data_directories(&self.watch));
-        for label in labels {
-            self.add_partition(&file, &key.partition(&label), follow.since)?;
-        }
+        let file =
+            self.follow_nothing(key.isolation, follow, &key.topic, Watches::of_topic(self, &key.topic));
+        self.follow_new_partitions(&file, follow.since)?;
         Ok(file)
     }
 
@@ -124,39 +119,39 @@ impl Fs {
         &self,
         isolation: Isolation,
         Follow { format, since }: Follow,
-        name: &Arc<str>,
-        topic: Option<(AllKey, Mutex<HashSet<Arc<str>>>)>,
+        topic: &Arc<str>,
+        watches: Watches,
     ) -> FollowFile {
         let filter = match since {
             FollowStart::Time(from) => Filter::Period(Period { from, ..Period::ALL }),
             FollowStart::Now | FollowStart::Offset(_) => Filter::Everything,
         };
         let following = Following::new(isolation, format, filter);
-        let counts = self.topic_counts.of(Some(name));
-        FollowFile {
-            following,
-            watched: Mutex::default(),
-            topic,
-            is_over: self.open_files.is_ending.clone(),
-            counts,
-        }
+        let counts = self.topic_counts.of(Some(topic));
+        FollowFile { following, isolation, watches, is_over: self.open_files.is_ending.clone(), counts }
     }
 
-    fn add_partition(
-        &self,
-        file: &FollowFile,
-        key: &PartitionKey,
-        since: FollowStart,
-    ) -> Result<(), FsError> {
-        let view = self.view(key)?;
-        // The watch begins before the end is looked up, so that no record in between is missed.
-        file.watched.lock().push(view.partition.watch(&self.watch));
-        if self.of_topic(&key.topic).options.up_to == UpTo::HighWatermark {
-            file.watched.lock().extend(view.partition.watch_high_watermark(&self.watch));
+    /// If `file` shows a whole topic, adds the partitions that it doesn't follow yet.
+    fn follow_new_partitions(&self, file: &FollowFile, since: FollowStart) -> Result<(), FsError> {
+        let mut behind = Vec::new();
+        file.watches.for_each_new_partition(self, |view, watched| {
+            let snapshot = view.snapshot(file.isolation)?;
+            let start = first_offset(&snapshot, since)?;
+            if since != FollowStart::Now {
+                behind.push((view.partition.clone(), start));
+            }
+            file.following.add_watched(view, start, watched);
+            Ok(())
+        })?;
+        if !behind.is_empty() {
+            announce(behind.iter().map(|(partition, start)| (&**partition, *start..Offset(i64::MAX))));
         }
-        let start = first_offset(&view.snapshot(key.isolation)?, since)?;
-        file.following.add(view, start);
         Ok(())
+    }
+
+    /// Like [`FollowFile::is_ready`], and also notices partitions that were added.
+    pub(crate) fn is_follow_ready(&self, file: &FollowFile) -> bool {
+        self.follow_new_partitions(file, FROM_FIRST_RECORD).is_err() || file.is_ready()
     }
 
     /// Reads up to `len` bytes without waiting.
@@ -165,15 +160,9 @@ impl Fs {
     /// If the source can't be read. `ESTALE` if the log was cut or its front deleted, so that the records after the
     /// last read are missing.
     pub fn read_follow(&self, file: &FollowFile, len: usize) -> Result<FollowRead, FsError> {
-        if let Some((key, known)) = &file.topic {
-            let mut known = known.lock();
-            for label in numbers_of(&self.source.tree(), &key.topic) {
-                if known.insert(label.clone()) {
-                    self.add_partition(file, &key.partition(&label), FollowStart::Offset(Offset(0)))?;
-                }
-            }
-        }
-        file.read(len)
+        let changes = file.changes();
+        self.follow_new_partitions(file, FROM_FIRST_RECORD)?;
+        file.read(len, changes)
     }
 
     /// Reads up to `len` bytes, and waits until there are some.

@@ -10,15 +10,18 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::fs::mounted::Fs;
 use crate::fs::names::grammar;
 use crate::fs::names::lookup::COMMITTED;
 use crate::fs::names::node::{AllItem, AllKey, AllKind, Item, Node, PartitionKey, RecordsKind};
+use crate::fs::open_files::watches::Watches;
 use crate::fs::request::Request;
-use crate::log::watch::Watched;
 use crate::view::snapshot::Isolation;
 
 /// The shortest time between two touches of a file.
 const AT_MOST_EVERY: Duration = Duration::from_millis(200);
+/// A touch of a merged file looks at each of its partitions. So its touches are at least this far apart for each watch.
+const PAUSE_PER_WATCH: Duration = Duration::from_micros(500);
 
 /// Open files that grow, by inode number.
 #[derive(Debug, Default)]
@@ -32,17 +35,11 @@ pub struct Growing {
 #[derive(Debug)]
 struct GrowingFile {
     path: Arc<str>,
-    watched: Vec<Arc<Watched>>,
+    watches: Arc<Watches>,
     /// The number of changes when the file was last touched.
     changes_at_touch: u64,
     touched: Option<Instant>,
     opens: u64,
-}
-
-impl GrowingFile {
-    fn changes(&self) -> u64 {
-        Watched::changes_of(&self.watched)
-    }
 }
 
 impl Growing {
@@ -51,19 +48,28 @@ impl Growing {
         self.is_enabled.store(true, Ordering::Release);
     }
 
+    /// Watches the partitions that were added to the topics of merged files.
+    pub(crate) fn watch_new_partitions(&self, fs: &Fs) {
+        // Watching may block, so it happens without the lock.
+        let all: Vec<_> = self.files.lock().values().map(|open| open.watches.clone()).collect();
+        all.iter().for_each(|watches| watches.watch_new_partitions(fs));
+    }
+
     /// Returns the paths of files that may have grown since they were last touched. Files that were touched just now
     /// come later: the second value says how long to wait for the next one.
     pub(super) fn take_grown(&self, must_wait: impl Fn(u64) -> bool) -> (Vec<Arc<str>>, Option<Duration>) {
         let (mut grown, mut wait) = (Vec::new(), None);
         for (ino, open) in self.files.lock().iter_mut() {
-            let changes = open.changes();
+            let changes = open.watches.changes();
             if changes == open.changes_at_touch {
                 continue;
             }
-            let since = open.touched.map_or(AT_MOST_EVERY, |touched| touched.elapsed());
+            let watches = u32::try_from(open.watches.count()).unwrap_or(u32::MAX);
+            let pause = AT_MOST_EVERY.max(PAUSE_PER_WATCH * watches);
+            let since = open.touched.map_or(pause, |touched| touched.elapsed());
             let since = if must_wait(*ino) { Duration::ZERO } else { since };
-            if since < AT_MOST_EVERY {
-                let left = AT_MOST_EVERY - since;
+            if since < pause {
+                let left = pause - since;
                 wait = Some(wait.map_or(left, |wait: Duration| wait.min(left)));
                 continue;
             }
@@ -91,25 +97,18 @@ impl Request<'_> {
         if !self.open_files.growing.is_enabled.load(Ordering::Acquire) {
             return;
         }
-        let Some((path, partitions)) = self.growing_path(node) else { return };
-        let mut watched = Vec::new();
-        for key in partitions {
-            if let Ok(view) = self.view(&key) {
-                watched.push(view.partition.watch(&self.watch));
-            }
-        }
+        let Some(path) = self.growing_path(node) else { return };
+        let Some(watches) = Watches::of(self, node).map(Arc::new) else { return };
         let mut files = self.open_files.growing.files.lock();
         let open = files.entry(ino).or_insert_with(|| {
-            let mut open =
-                GrowingFile { path: path.into(), watched, changes_at_touch: 0, touched: None, opens: 0 };
-            open.changes_at_touch = open.changes();
-            open
+            let changes_at_touch = watches.changes();
+            GrowingFile { path: path.into(), watches, changes_at_touch, touched: None, opens: 0 }
         });
         open.opens += 1;
     }
 
-    /// Returns the path of a growing file, and the partitions that it shows.
-    fn growing_path(&self, node: &Node) -> Option<(String, Vec<PartitionKey>)> {
+    /// Returns the path of a growing file.
+    fn growing_path(&self, node: &Node) -> Option<String> {
         let suffix = |isolation: Isolation, topic: &str| {
             if isolation == self.isolation_of(topic) { "" } else { COMMITTED }
         };
@@ -124,15 +123,13 @@ impl Request<'_> {
                 };
                 let name = grammar::listed_name(&stem, records.format, self.formats());
                 let suffix = suffix(*isolation, topic);
-                Some((format!("{topic}/{label}{suffix}/{name}"), vec![key.clone()]))
+                Some(format!("{topic}/{label}{suffix}/{name}"))
             }
             Node::OfAll(key, AllItem::Records(records)) if records.ends.is_none() => {
                 let AllKey { topic, isolation } = key;
                 let stem = if records.kind == AllKind::Tail { "tail" } else { "log" };
                 let name = grammar::listed_name(stem, records.format, self.formats());
-                let partitions = self.partitions_of(topic);
-                let keys = partitions.iter().map(|label| key.partition(label)).collect();
-                Some((format!("{topic}/all{}/{name}", suffix(*isolation, topic)), keys))
+                Some(format!("{topic}/all{}/{name}", suffix(*isolation, topic)))
             }
             _ => None,
         }

@@ -6,12 +6,14 @@
 //! | [`waiting`], [`measuring`] | requests that wait for sizes and indexes; finding these in the background |
 //! | [`follow`] | files whose readers wait for new records |
 //! | [`growing`] | tells programs that watch a file of its growth |
+//! | `watches` | counts the changes of the partitions that a file shows |
 
 pub mod follow;
 pub mod growing;
 pub mod handles;
 pub mod measuring;
 pub mod waiting;
+pub(crate) mod watches;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
