@@ -5,11 +5,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
-use kafka_protocol::messages::{FetchRequest, FetchResponse, TopicName};
+use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::api::Api;
 use super::cluster::{Attempt, Cluster};
-use super::error::{ClientError, ErrorCode, ErrorKind};
+use super::error::{ClientError, ErrorKind};
+use super::groups::check;
+use super::metadata::BrokerId;
+use super::session::FetchSession;
+use super::targets::{Parts, Target, by_topic, check_part};
 use crate::units::{Offset, ProducerId, TopicPartition};
 
 /// How much to fetch, and how long to wait for it.
@@ -58,6 +63,24 @@ pub struct Fetched {
     pub aborted: Vec<(ProducerId, Offset)>,
 }
 
+/// Where to fetch in one partition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FetchPosition<'a> {
+    pub(crate) target: Target<'a>,
+    pub(crate) from: Offset,
+    /// Only the first batch of the whole answer may be larger.
+    pub(crate) max_bytes: i32,
+}
+
+/// The answer to a fetch of several partitions.
+#[derive(Debug)]
+pub(crate) struct FetchAnswer {
+    /// In the order of the positions. `None` if the broker has left the partition out: the session has nothing new, a
+    /// quota is exceeded, or another replica has to be asked.
+    pub(crate) partitions: Vec<Result<Option<Fetched>, ClientError>>,
+    pub(crate) is_throttled: bool,
+}
+
 impl Cluster {
     /// Reads batches from the one that contains `from`, or the next one if a compaction has removed it.
     ///
@@ -82,58 +105,132 @@ impl Cluster {
         from: Offset,
         options: FetchOptions,
     ) -> Result<Fetched, ClientError> {
-        let (broker, epoch) = self.broker_to_read(attempt, partition)?;
+        let (leader, target) = self.target(attempt, partition)?;
+        let position = [FetchPosition { target, from, max_bytes: options.max_bytes }];
+        // A near replica may fail, and the leader may then name another one.
+        for _ in 0..3 {
+            let broker = self.near_replica(partition).unwrap_or(leader);
+            let answer = self.fetch_in(attempt, broker, &position, options, None);
+            match answer.and_then(|mut answer| answer.partitions.pop().unwrap_or(Ok(None))) {
+                Ok(Some(fetched)) => return Ok(fetched),
+                Err(error) if broker == leader => return Err(error),
+                _ if self.near_replica(partition).unwrap_or(leader) == broker => break,
+                _ => {}
+            }
+        }
+        // The broker sends an empty answer to a client that exceeds its quota.
+        Err(ClientError::new(ErrorKind::TimedOut, "the answer has no partition"))
+    }
+
+    /// Returns the broker that sends a partition's records: a near replica, if the leader has named one.
+    pub(crate) fn broker_to_fetch(&self, partition: &TopicPartition) -> Option<BrokerId> {
+        self.settings()
+            .rack
+            .as_ref()
+            .and_then(|_| self.near_replica(partition))
+            .or_else(|| self.broker_of(partition))
+    }
+
+    /// Sends one fetch to a broker. Each partition may occur once.
+    pub(crate) fn fetch_from(
+        &self,
+        broker: BrokerId,
+        positions: &[FetchPosition<'_>],
+        options: FetchOptions,
+        session: Option<&mut FetchSession>,
+    ) -> Result<FetchAnswer, ClientError> {
+        self.once(None, |attempt| self.fetch_in(attempt, broker, positions, options, session))
+    }
+
+    pub(super) fn fetch_in(
+        &self,
+        attempt: &Attempt,
+        broker: BrokerId,
+        positions: &[FetchPosition<'_>],
+        options: FetchOptions,
+        mut session: Option<&mut FetchSession>,
+    ) -> Result<FetchAnswer, ClientError> {
+        let mut request = self.fetch_request(attempt, options);
+        let named = match &mut session {
+            Some(session) => session.begin(&mut request, positions),
+            None => positions.iter().collect(),
+        };
+        request.topics = topics(&named);
+        let answer = self.ask(attempt, broker, &request).and_then(|answer| {
+            check(answer.error_code).map_err(|error| error.in_request(FetchRequest::NAME, None))?;
+            Ok(answer)
+        });
+        if let Some(session) = session {
+            session.end(answer.as_ref().ok().map(|answer| answer.session_id));
+        }
+        let answer = answer.inspect_err(|_| {
+            for position in positions {
+                self.leave_near_replica(position.target.partition, broker);
+            }
+        })?;
+        Ok(self.read_answer(&answer, positions, (attempt, broker)))
+    }
+
+    fn fetch_request(&self, attempt: &Attempt, options: FetchOptions) -> FetchRequest {
         let rack = self.settings().rack.clone().filter(|_| self.settings().replica.is_none());
         // The broker must answer before this attempt is over.
         let wait = options.wait.min(attempt.deadline.saturating_duration_since(Instant::now()) / 2);
-        let wanted = FetchPartition::default()
-            .with_partition(partition.partition)
-            .with_current_leader_epoch(epoch)
-            .with_fetch_offset(from.0)
-            .with_partition_max_bytes(options.max_bytes);
-        let topic = FetchTopic::default()
-            .with_topic(TopicName(StrBytes::from_string(partition.topic.clone())))
-            .with_partitions(vec![wanted]);
-        let request = FetchRequest::default()
+        FetchRequest::default()
             .with_replica_id(self.replica_id().into())
             .with_max_wait_ms(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX))
             .with_min_bytes(options.min_bytes)
             .with_max_bytes(options.max_bytes)
             .with_isolation_level(i8::from(options.isolation == Isolation::ReadCommitted))
-            .with_topics(vec![topic])
-            .with_rack_id(StrBytes::from_string(rack.unwrap_or_default()));
-        let ask = |broker| self.ask(attempt, broker, &request).and_then(partition_data);
-        if let Some(near) = self.near_replica(partition) {
-            match ask(near) {
-                Ok(data) => return Ok(of_partition(data)),
-                // The replica may have stopped, or be behind. The leader knows better.
-                Err(_) => self.set_near_replica(partition, None),
+            .with_rack_id(StrBytes::from_string(rack.unwrap_or_default()))
+    }
+
+    fn read_answer(
+        &self,
+        answer: &FetchResponse,
+        positions: &[FetchPosition<'_>],
+        sender: (&Attempt, BrokerId),
+    ) -> FetchAnswer {
+        let topics = answer.responses.iter().map(|topic| (&topic.topic, &topic.partitions));
+        let parts = Parts::new(topics, |part| part.partition_index);
+        let read = |position: &FetchPosition<'_>| {
+            let partition = position.target.partition;
+            let Some(data) = parts.get(partition) else { return Ok(None) };
+            if let Err(error) = check_part(data.error_code, FetchRequest::NAME, partition, sender) {
+                return if self.leave_near_replica(partition, sender.1) { Ok(None) } else { Err(error) };
             }
+            if data.preferred_read_replica.0 >= 0 {
+                self.set_near_replica(partition, Some(data.preferred_read_replica.0));
+                return Ok(None);
+            }
+            Ok(Some(of_partition(data.clone())))
+        };
+        FetchAnswer {
+            partitions: positions.iter().map(read).collect(),
+            is_throttled: answer.throttle_time_ms > 0,
         }
-        let data = ask(broker)?;
-        let preferred = data.preferred_read_replica.0;
-        if preferred < 0 {
-            return Ok(of_partition(data));
+    }
+
+    /// Goes back to the leader if `broker` is the partition's near replica, which may have stopped or be behind.
+    fn leave_near_replica(&self, partition: &TopicPartition, broker: BrokerId) -> bool {
+        let is_near = self.near_replica(partition) == Some(broker);
+        if is_near {
+            self.set_near_replica(partition, None);
         }
-        // The leader has sent no records.
-        self.set_near_replica(partition, Some(preferred));
-        ask(preferred).map(of_partition)
+        is_near
     }
 }
 
-/// The only partition of the answer.
-fn partition_data(answer: FetchResponse) -> Result<PartitionData, ClientError> {
-    let fail = |code| ErrorCode::of(code).map_or(Ok(()), |code| Err(ClientError::of_code(code)));
-    fail(answer.error_code)?;
-    let is_throttled = answer.throttle_time_ms > 0;
-    let data = answer.responses.into_iter().flat_map(|topic| topic.partitions).next();
-    let Some(data) = data else {
-        // The broker sends an empty answer to a client that exceeds its quota.
-        let kind = if is_throttled { ErrorKind::TimedOut } else { ErrorKind::Other };
-        return Err(ClientError::new(kind, "the answer has no partition"));
-    };
-    fail(data.error_code)?;
-    Ok(data)
+fn topics(positions: &[&FetchPosition<'_>]) -> Vec<FetchTopic> {
+    let parts = positions.iter().map(|FetchPosition { target, from, max_bytes }| {
+        let part = FetchPartition::default()
+            .with_partition(target.partition.partition)
+            .with_current_leader_epoch(target.epoch_number())
+            .with_fetch_offset(from.0)
+            .with_partition_max_bytes(*max_bytes);
+        (target.partition, part)
+    });
+    let topic = |(name, parts)| FetchTopic::default().with_topic(name).with_partitions(parts);
+    by_topic(parts).into_iter().map(topic).collect()
 }
 
 fn of_partition(data: PartitionData) -> Fetched {

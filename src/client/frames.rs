@@ -10,6 +10,7 @@ use kafka_protocol::messages::{RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, StrBytes};
 
 use super::api::Api;
+use super::buffers::{share_buffer, take_buffer};
 use super::decode::decode;
 use super::error::{ClientError, ErrorKind};
 use super::stream::Stream;
@@ -106,19 +107,20 @@ impl Frames {
                 format!("this is no Kafka broker, or its answer has {len} bytes ({MAX_FRAME} at most)");
             ClientError::new(ErrorKind::Other, reason)
         })?;
-        let mut frame = Vec::new();
-        while frame.len() < len {
-            if frame.len() == frame.capacity() {
-                frame.reserve_exact((len - frame.len()).min(RESERVED.max(frame.len())));
+        let (mut frame, mut received) = (take_buffer(), 0);
+        while received < len {
+            if received == frame.len() {
+                frame.resize(len.min(received + RESERVED.max(received)), 0);
             }
-            match self.stream.read_more(&mut frame) {
+            let end = frame.len().min(len);
+            match self.stream.read(&mut frame[received..end]) {
                 Ok(0) => return Err(ClientError::of_io(&std::io::ErrorKind::UnexpectedEof.into())),
-                Ok(_) => heard(),
+                Ok(read) => received += read,
                 Err(error) => return Err(ClientError::of_io(&error)),
             }
+            heard();
         }
-        frame.truncate(len);
-        Ok(frame.into())
+        Ok(share_buffer(frame, len))
     }
 }
 

@@ -4,7 +4,7 @@
 //! are not supported.
 
 use std::fmt;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -59,10 +59,11 @@ impl Endpoint {
         );
         let sent = stream.write_all(request.as_bytes()).and_then(|()| stream.flush());
         sent.map_err(|error| ClientError::of_io(&error))?;
-        let mut bytes = Vec::with_capacity(MAX_ANSWER_BYTES);
-        while bytes.len() < MAX_ANSWER_BYTES {
-            let read = stream.read_more(&mut bytes).map_err(|error| ClientError::of_io(&error))?;
-            match parse(&bytes)? {
+        let (mut bytes, mut len) = (vec![0; MAX_ANSWER_BYTES], 0);
+        while len < MAX_ANSWER_BYTES {
+            let read = stream.read(&mut bytes[len..]).map_err(|error| ClientError::of_io(&error))?;
+            len += read;
+            match parse(&bytes[..len])? {
                 Some(Answer { status, body, is_whole: true }) => return Ok((status, body)),
                 // An answer without a length ends with the connection.
                 Some(Answer { status, body, .. }) if read == 0 => return Ok((status, body)),

@@ -77,7 +77,8 @@ impl Metadata {
 
     /// The partition, if its topic has it.
     pub fn partition(&self, partition: &TopicPartition) -> Option<&Partition> {
-        self.topic(&partition.topic)?.partitions.iter().find(|found| found.id == partition.partition)
+        let partitions = &self.topic(&partition.topic)?.partitions;
+        partitions.get(partitions.binary_search_by_key(&partition.partition, |found| found.id).ok()?)
     }
 
     /// The running broker with this number.

@@ -22,7 +22,8 @@
 //! | `cluster` | [`Cluster`]: which broker gets a request, and when it is repeated |
 //! | `metadata` | brokers, topics and partitions |
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
-//! | `fetch` | record batches |
+//! | `fetch`, `session` | record batches, and fetch sessions |
+//! | `targets` | requests about many partitions of one broker |
 //! | `admin` | configurations of topics, sizes of replicas, new topics |
 //! | `groups`, `descriptions`, `transactions` | what the coordinators know |
 //! | `produce` | writes batches |
@@ -33,6 +34,7 @@
 //! | `context`, `traffic` | what all connections share: the cluster's id, and counters |
 //! | `node`, `pool` | one broker: its throttling, and its few connections |
 //! | `connection` | one connection: versions, logins, its check, and requests that follow each other |
+//! | `buffers` | reuses the memory of large answers |
 //! | `frames`, `decode` | requests and answers as bytes; bounds on the lengths in answers |
 //! | `stream` | TCP with or without TLS |
 //! | `socket` | reads and writes that end in time |
@@ -40,6 +42,7 @@
 mod admin;
 mod any_broker;
 mod api;
+mod buffers;
 mod cluster;
 mod connection;
 mod context;
@@ -63,9 +66,11 @@ mod produce;
 mod properties;
 mod sasl;
 mod security;
+mod session;
 mod settings;
 mod socket;
 mod stream;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod time_limit;
@@ -87,3 +92,9 @@ pub use settings::{Settings, SettingsError};
 pub(crate) use time_limit::Pauses;
 pub use traffic::Traffic;
 pub use transactions::{ActiveProducer, Transaction};
+
+pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
+pub(crate) use epochs::EpochEnd;
+pub(crate) use fetch::FetchPosition;
+pub(crate) use session::FetchSession;
+pub(crate) use targets::Target;

@@ -1,17 +1,16 @@
 //! The start and the end of partitions, and offsets by time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse;
-use kafka_protocol::messages::{ListOffsetsRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 
-use super::api::MAX_TIMESTAMP;
+use super::api::{Api, MAX_TIMESTAMP};
 use super::cluster::{Attempt, Cluster};
-use super::error::{ClientError, ErrorCode, ErrorKind};
-use super::fetch::{FetchOptions, Isolation};
+use super::error::{ClientError, ErrorKind};
+use super::fetch::{FetchOptions, FetchPosition, Isolation};
 use super::metadata::BrokerId;
+use super::targets::{Parts, Target, by_topic, check_part, missing_part};
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// A place in a partition whose offset the leader knows.
@@ -44,7 +43,7 @@ impl Cluster {
         at: At,
     ) -> Result<Option<(Offset, Timestamp)>, ClientError> {
         let found = self.offsets(std::slice::from_ref(partition), at).pop();
-        found.unwrap_or_else(|| Err(unanswered()))
+        found.unwrap_or_else(|| Err(missing_part()))
     }
 
     /// Returns the offsets of many partitions, with one request to each broker. The results have the order of the
@@ -75,25 +74,23 @@ impl Cluster {
             passing.map_or(Ok(()), Err)
         });
         // Without metadata no partition was asked about.
-        let unknown = finished.err().unwrap_or_else(unanswered);
+        let unknown = finished.err().unwrap_or_else(missing_part);
         let named = results.into_iter().zip(partitions).map(|(result, partition)| {
             let result = result.unwrap_or_else(|| Err(unknown.clone()));
-            let found = result.map_err(|error| error.in_request("ListOffsets", Some(partition)))?;
-            found.map(|(offset, time)| Ok((self.readable(partition, at, offset)?, time))).transpose()
+            result.map_err(|error| error.in_request(ListOffsetsRequest::NAME, Some(partition)))
         });
         named.collect()
     }
 
-    /// Corrects the end that a single replica reports. It is the end of the log, but the replica only sends records below its
-    /// high watermark.
-    fn readable(&self, partition: &TopicPartition, at: At, offset: Offset) -> Result<Offset, ClientError> {
-        if self.settings().replica.is_none() || !matches!(at, At::End | At::Committed) {
-            return Ok(offset);
-        }
-        let options =
-            FetchOptions { max_bytes: 1, isolation: Isolation::ReadCommitted, ..FetchOptions::default() };
-        let fetched = self.fetch(partition, offset, options)?;
-        Ok(if at == At::End { fetched.high_watermark } else { fetched.last_stable })
+    /// Asks one broker for any places in its partitions, in one round trip. The results have the order of `wanted`.
+    ///
+    /// The broker looks up the ends first and the starts last.
+    pub(crate) fn offsets_from(
+        &self,
+        broker: BrokerId,
+        wanted: &[(Target<'_>, At)],
+    ) -> Result<Vec<Result<OffsetAnswer, ClientError>>, ClientError> {
+        self.once(None, |attempt| self.offsets_in(attempt, broker, wanted))
     }
 
     /// Asks the leaders of the partitions with these indexes, all at the same time.
@@ -105,23 +102,24 @@ impl Cluster {
         at: At,
     ) -> Vec<(usize, Result<OffsetAnswer, ClientError>)> {
         let mut results = Vec::with_capacity(indexes.len());
-        let mut by_leader: BTreeMap<BrokerId, Vec<(usize, &TopicPartition, i32)>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<BrokerId, Vec<(usize, Target<'_>)>> = BTreeMap::new();
         for index in indexes {
             let Some(partition) = partitions.get(*index) else { continue };
-            match self.broker_to_read(attempt, partition) {
-                Ok((leader, epoch)) => {
-                    by_leader.entry(leader).or_default().push((*index, partition, epoch));
-                }
+            match self.target(attempt, partition) {
+                Ok((leader, target)) => by_leader.entry(leader).or_default().push((*index, target)),
                 Err(error) => results.push((*index, Err(error))),
             }
         }
+        let ask = |leader, requested: &[(usize, Target<'_>)]| {
+            let wanted: Vec<_> = requested.iter().map(|(_, target)| (*target, at)).collect();
+            let answers = self.offsets_in(attempt, leader, &wanted);
+            let answers = answers.unwrap_or_else(|error| vec![Err(error); wanted.len()]);
+            requested.iter().map(|(index, _)| *index).zip(answers).collect::<Vec<_>>()
+        };
         std::thread::scope(|scope| {
             let last = by_leader.pop_last();
-            let ask = |leader, requested: &[_]| self.ask_leader(attempt, leader, requested, at);
-            let others: Vec<_> = by_leader
-                .iter()
-                .map(|(leader, requested)| scope.spawn(move || ask(*leader, requested)))
-                .collect();
+            let others: Vec<_> =
+                by_leader.iter().map(|(leader, requested)| scope.spawn(|| ask(*leader, requested))).collect();
             if let Some((leader, requested)) = &last {
                 results.extend(ask(*leader, requested));
             }
@@ -132,59 +130,138 @@ impl Cluster {
         results
     }
 
-    fn ask_leader(
+    fn offsets_in(
         &self,
         attempt: &Attempt,
-        leader: BrokerId,
-        requested: &[(usize, &TopicPartition, i32)],
-        at: At,
-    ) -> Vec<(usize, Result<OffsetAnswer, ClientError>)> {
-        let timestamp = match at {
-            At::Start => -2,
-            At::End | At::Committed => -1,
-            At::MaxTimestamp => MAX_TIMESTAMP,
-            // Negative numbers have other meanings, and no record has a negative timestamp.
-            At::Time(time) => time.0.max(0),
+        broker: BrokerId,
+        wanted: &[(Target<'_>, At)],
+    ) -> Result<Vec<Result<OffsetAnswer, ClientError>>, ClientError> {
+        let mut results = vec![Err(missing_part()); wanted.len()];
+        let mut rounds = rounds(wanted);
+        let ask = |rounds: &[Vec<usize>]| {
+            let requests: Vec<_> = rounds.iter().map(|round| self.offsets_request(wanted, round)).collect();
+            self.ask_all(attempt, broker, &requests)
         };
-        let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-        for (_, partition, epoch) in requested {
-            let one = ListOffsetsPartition::default()
-                .with_partition_index(partition.partition)
-                .with_current_leader_epoch(*epoch)
-                .with_timestamp(timestamp);
-            topics.entry(&partition.topic).or_default().push(one);
-        }
-        let topics = topics.into_iter().map(|(name, partitions)| {
-            let name = TopicName(StrBytes::from_string(name.to_owned()));
-            ListOffsetsTopic::default().with_name(name).with_partitions(partitions)
-        });
-        let request = ListOffsetsRequest::default()
-            .with_replica_id(self.replica_id().into())
-            .with_isolation_level(i8::from(at == At::Committed))
-            .with_topics(topics.collect());
-        let answer = match self.ask(attempt, leader, &request) {
-            Ok(answer) => answer,
-            Err(error) => return requested.iter().map(|(index, ..)| (*index, Err(error.clone()))).collect(),
-        };
-        let answers: BTreeMap<(&str, i32), &ListOffsetsPartitionResponse> = answer
-            .topics
-            .iter()
-            .flat_map(|topic| {
-                topic.partitions.iter().map(|one| ((topic.name.as_str(), one.partition_index), one))
-            })
-            .collect();
-        let address = attempt.metadata.broker(leader).map(super::Broker::address).unwrap_or_default();
-        let result = |partition: &TopicPartition| {
-            let one = answers.get(&(partition.topic.as_str(), partition.partition)).ok_or_else(unanswered)?;
-            match ErrorCode::of(one.error_code) {
-                Some(code) => Err(ClientError::of_code(code).at_broker(&address)),
-                None => Ok((one.offset >= 0).then_some((Offset(one.offset), Timestamp(one.timestamp)))),
+        let answers = match ask(&rounds) {
+            // An old broker can't tell the largest timestamp, but the other places.
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
+                results.fill(Err(error));
+                rounds.retain(|round| round.iter().all(|index| wanted[*index].1 != At::MaxTimestamp));
+                ask(&rounds)?
             }
+            answers => answers?,
         };
-        requested.iter().map(|(index, partition, _)| (*index, result(partition))).collect()
+        for (round, answer) in rounds.iter().zip(&answers) {
+            let partitions = round.iter().map(|index| wanted[*index].0.partition);
+            for (index, result) in round.iter().zip(read_offsets(answer, partitions, (attempt, broker))) {
+                results[*index] = result;
+            }
+        }
+        if self.settings().replica.is_some() {
+            for at in [At::End, At::Committed] {
+                self.make_readable(attempt, broker, at, wanted, &mut results)?;
+            }
+        }
+        Ok(results)
+    }
+
+    fn offsets_request(&self, wanted: &[(Target<'_>, At)], round: &[usize]) -> ListOffsetsRequest {
+        let round = round.iter().map(|index| wanted[*index]);
+        let is_committed = round.clone().any(|(_, at)| at == At::Committed);
+        let parts = round.map(|(target, at)| {
+            let part = ListOffsetsPartition::default()
+                .with_partition_index(target.partition.partition)
+                .with_current_leader_epoch(target.epoch_number())
+                .with_timestamp(at.timestamp());
+            (target.partition, part)
+        });
+        let topic = |(name, parts)| ListOffsetsTopic::default().with_name(name).with_partitions(parts);
+        ListOffsetsRequest::default()
+            .with_replica_id(self.replica_id().into())
+            .with_isolation_level(i8::from(is_committed))
+            .with_topics(by_topic(parts).into_iter().map(topic).collect())
+    }
+
+    /// Corrects the ends that a single replica reports. They are the ends of its logs, but the replica only sends records
+    /// below its high watermark.
+    fn make_readable(
+        &self,
+        attempt: &Attempt,
+        broker: BrokerId,
+        at: At,
+        wanted: &[(Target<'_>, At)],
+        results: &mut [Result<OffsetAnswer, ClientError>],
+    ) -> Result<(), ClientError> {
+        let ends = wanted.iter().zip(results).filter(|((_, place), _)| *place == at);
+        let ends = ends.filter_map(|((target, _), result)| {
+            let (from, _) = (*result.as_ref().ok()?)?;
+            Some((FetchPosition { target: *target, from, max_bytes: 1 }, result))
+        });
+        let (positions, results): (Vec<_>, Vec<_>) = ends.unzip();
+        if positions.is_empty() {
+            return Ok(());
+        }
+        let options =
+            FetchOptions { max_bytes: 1, isolation: Isolation::ReadCommitted, ..FetchOptions::default() };
+        let answer = self.fetch_in(attempt, broker, &positions, options, None)?;
+        for (result, fetched) in results.into_iter().zip(answer.partitions) {
+            *result = fetched.and_then(|fetched| {
+                let throttled = || ClientError::new(ErrorKind::TimedOut, "the broker throttles this client");
+                let fetched = fetched.ok_or_else(throttled)?;
+                let end = if at == At::End { fetched.high_watermark } else { fetched.last_stable };
+                Ok(Some((end, Timestamp::NONE)))
+            });
+        }
+        Ok(())
     }
 }
 
-fn unanswered() -> ClientError {
-    ClientError::new(ErrorKind::Other, "the answer doesn't contain the partition")
+impl At {
+    fn timestamp(self) -> i64 {
+        match self {
+            Self::Start => -2,
+            Self::End | Self::Committed => -1,
+            Self::MaxTimestamp => MAX_TIMESTAMP,
+            // Negative numbers have other meanings, and no record has a negative timestamp.
+            Self::Time(time) => time.0.max(0),
+        }
+    }
+
+    /// Places of one rank can share a request. Lower ranks are requested first.
+    const fn rank(self) -> u8 {
+        match self {
+            Self::End => 0,
+            Self::Committed => 1,
+            Self::MaxTimestamp => 2,
+            Self::Time(_) => 3,
+            Self::Start => 4,
+        }
+    }
+}
+
+/// Divides the indexes of `wanted` among requests, since a request may name a partition only once.
+fn rounds(wanted: &[(Target<'_>, At)]) -> Vec<Vec<usize>> {
+    let mut counts: HashMap<(&TopicPartition, u8), usize> = HashMap::new();
+    let mut rounds: BTreeMap<(u8, usize), Vec<usize>> = BTreeMap::new();
+    for (index, (target, at)) in wanted.iter().enumerate() {
+        let count = counts.entry((target.partition, at.rank())).or_default();
+        rounds.entry((at.rank(), *count)).or_default().push(index);
+        *count += 1;
+    }
+    rounds.into_values().collect()
+}
+
+fn read_offsets<'a>(
+    answer: &ListOffsetsResponse,
+    partitions: impl Iterator<Item = &'a TopicPartition>,
+    sender: (&Attempt, BrokerId),
+) -> Vec<Result<OffsetAnswer, ClientError>> {
+    let topics = answer.topics.iter().map(|topic| (&topic.name, &topic.partitions));
+    let parts = Parts::new(topics, |part| part.partition_index);
+    let read = |partition| {
+        let part = parts.get(partition).ok_or_else(missing_part)?;
+        check_part(part.error_code, ListOffsetsRequest::NAME, partition, sender)?;
+        Ok((part.offset >= 0).then_some((Offset(part.offset), Timestamp(part.timestamp))))
+    };
+    partitions.map(read).collect()
 }

@@ -4,8 +4,6 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use rustix::buffer::spare_capacity;
-
 use super::time_limit::uptime;
 
 /// A socket's timeout doesn't count the time that the machine sleeps, so a long wait looks at the clock this often.
@@ -46,11 +44,6 @@ impl Socket {
             }
         }
         Err(failure)
-    }
-
-    /// Reads into the free space of `buffer`, which is not zeroed before. Returns 0 at the end.
-    pub(super) fn read_more(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
-        self.wait(TcpStream::set_read_timeout, |stream| Ok(rustix::io::read(stream, spare_capacity(buffer))?))
     }
 
     /// Replaces the deadline: from now on, each read or write may wait so long.

@@ -39,22 +39,6 @@ impl Stream {
         Ok(Self::Tls(Box::new(StreamOwned::new(session, socket))))
     }
 
-    /// Reads into the free space of `buffer`. Returns 0 at the end.
-    pub(super) fn read_more(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
-        match self {
-            Self::Plain(socket) => socket.read_more(buffer),
-            Self::Tls(stream) => {
-                /// A read returns about one TLS record, so clearing more of the buffer would be wasted.
-                const RECORD_BYTES: usize = 16 * 1024;
-                let len = buffer.len();
-                buffer.resize(buffer.capacity().min(len + RECORD_BYTES), 0);
-                let read = stream.read(buffer.get_mut(len..).unwrap_or_default());
-                buffer.truncate(len + read.as_ref().map_or(0, |read| *read));
-                read
-            }
-        }
-    }
-
     /// Replaces the deadline: from now on, each read or write may wait so long.
     pub(super) fn set_patience(&mut self, patience: Duration) {
         match self {

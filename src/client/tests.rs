@@ -33,8 +33,11 @@ fn cluster(broker: &FakeBroker, timeout: Duration) -> Cluster {
 fn fetched(error: i16, records: &'static [u8]) -> FetchResponse {
     let data =
         PartitionData::default().with_error_code(error).with_records(Some(Bytes::from_static(records)));
-    FetchResponse::default()
-        .with_responses(vec![FetchableTopicResponse::default().with_partitions(vec![data])])
+    FetchResponse::default().with_responses(vec![
+        FetchableTopicResponse::default()
+            .with_topic(kafka_protocol::messages::TopicName("orders".into()))
+            .with_partitions(vec![data]),
+    ])
 }
 
 /// A broker that leads `orders-0` and answers `Fetch` as `answer` says.
