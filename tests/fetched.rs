@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::records::Compression;
 use topicfs::fs::error::FsError;
@@ -10,7 +10,7 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 
 use crate::common::batches::{self, Plan};
-use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SEGMENT_OFFSETS, SILENT_BROKER, TOPIC_ID};
+use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SILENT_BROKER, TOPIC_ID};
 use crate::common::model::{Model, Segment};
 use crate::common::mounted::{Mounted, Volume, has, is_root, run, topicfs, wait_until};
 use crate::common::shown::{self, ShownRecord};
@@ -49,8 +49,18 @@ fn text(fs: &Fs, path: &str) -> String {
     String::from_utf8(shown::read(fs, path)).unwrap()
 }
 
-fn cached_segment(cache: &Path, base: i64) -> PathBuf {
-    cache.join(format!("clusters/fake/{TOPIC_ID}/{SEGMENT_OFFSETS}/t-0/{base:020}.log"))
+/// Returns the files that the cache has of the topic, in the order of their names.
+fn cached_runs(cache: &Path) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(cache.join(format!("clusters/fake/{TOPIC_ID}"))).unwrap();
+    let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    paths.sort();
+    paths
+}
+
+/// Adds a header of 4 kB to each record, so that few records make a log that is larger than a fetch.
+fn heavy(mut plan: Plan) -> Plan {
+    plan.records.iter_mut().for_each(|record| record.headers.push(("pad".into(), Some(vec![0; 4096]))));
+    plan
 }
 
 #[test]
@@ -91,19 +101,55 @@ fn damaged_segments_in_the_cache_are_fetched_again() {
     let (cluster, cache) = (FakeCluster::start(&model), tempfile::tempdir().unwrap());
     assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/log"), lines(0..100));
     let batch_len = model.segments[0].entries[16].bytes.len();
-    let path = cached_segment(cache.path(), 16);
-    let sound = std::fs::read(&path).unwrap();
-    let (mut zeroed, mut flipped) = (sound.clone(), sound.clone());
+    let path = || {
+        let is_third = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with("0_16_24_");
+        cached_runs(cache.path()).into_iter().find(is_third).unwrap()
+    };
+    let sound = std::fs::read(path()).unwrap();
+    let (mut zeroed, mut flipped, mut moved) = (sound.clone(), sound.clone(), sound.clone());
+    // The checksum doesn't cover the base offset.
+    moved[7 * batch_len + 7] += 1;
     zeroed[batch_len..].fill(0);
     flipped[2 * batch_len - 2] ^= 1;
-    let damaged = [&[], &sound[..3 * batch_len], &sound[..3 * batch_len + 20], &zeroed, &flipped];
+    let damaged = [&[], &sound[..3 * batch_len], &sound[..3 * batch_len + 20], &zeroed, &flipped, &moved];
     for (number, bytes) in damaged.iter().enumerate() {
-        std::fs::write(&path, bytes).unwrap();
+        std::fs::write(path(), bytes).unwrap();
         assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/log"), lines(0..100), "damage {number}");
     }
-    cluster.take_fetches();
-    assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/by-offset/0..50.txt"), lines(0..50));
-    assert_eq!(cluster.take_fetches(), 1, "only the last cached batch is compared with the cluster");
+    cluster.take_bytes();
+    assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/by-offset/0..48.txt"), lines(0..48));
+    assert!(cluster.take_bytes() <= 6 * batch_len, "without epochs, the last batch of each run is compared");
+}
+
+#[test]
+fn the_cache_of_an_earlier_release_is_deleted_and_other_files_stay() {
+    let (cluster, cache) = (FakeCluster::start(&log(0..20)), tempfile::tempdir().unwrap());
+    let (old, own) =
+        (cache.path().join("clusters/other/id/8192/t-0"), cache.path().join("clusters/mine/t-0"));
+    for directory in [&old, &own] {
+        std::fs::create_dir_all(directory).unwrap();
+        std::fs::write(directory.join("00000000000000000000.log"), "records").unwrap();
+    }
+    std::fs::write(old.join("fetched"), "").unwrap();
+    assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/log"), lines(0..20));
+    assert!(!cache.path().join("clusters/other").exists() && own.join("00000000000000000000.log").exists());
+}
+
+#[test]
+fn a_reader_fetches_evicted_records_again_and_fails_if_they_have_changed() {
+    let cluster = FakeCluster::start(&log(0..400));
+    let cache = tempfile::tempdir().unwrap();
+    let options =
+        Options { cache_dir: Some(cache.path().to_owned()), unpack_limit: 4096, ..Options::default() };
+    let fs = shown::open(&cluster.spec(), options);
+    let open = |path| fs.content(0, &fs.resolve(path).unwrap()).unwrap();
+    assert_eq!(text(&fs, "t/0/log"), lines(0..400));
+    assert_eq!(text(&fs, "t/0/by-offset/3..20.txt"), lines(3..20));
+    let content = open("t/0/by-offset/100..120.tsv");
+    cluster.serve(&log((0..400).filter(|offset| *offset != 103)));
+    let error = fs.read_content(&content, 0, 1 << 20, &mut Vec::new()).unwrap_err();
+    assert_eq!(error.errno(), libc::ESTALE, "{error}");
+    assert_eq!(text(&fs, "t/0/by-offset/100..105.txt"), lines([100, 101, 102, 104]));
 }
 
 #[test]
@@ -115,34 +161,63 @@ fn the_cache_keeps_to_its_limit_in_short_runs() {
         let output = topicfs().args(["cat", "-o", &options, &cluster.spec(), &path]).output().unwrap();
         assert_eq!(output.stdout, lines([offset]).as_bytes());
     }
-    let files = std::fs::read_dir(cached_segment(cache.path(), 0).parent().unwrap()).unwrap();
-    let bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
+    let bytes: u64 = cached_runs(cache.path()).iter().map(|path| path.metadata().unwrap().len()).sum();
     assert!((2048..5000).contains(&bytes), "{bytes}");
 }
 
 #[test]
-fn segments_that_compaction_has_emptied_are_not_fetched() {
+fn gaps_in_the_offsets_cost_no_fetches() {
     let offsets = || (900..910).chain(5000..5003).chain(9000..9020);
     let cluster = FakeCluster::start(&log(0..9020));
     let fs = open(&cluster, None);
     assert_eq!(text(&fs, "t/0/offsets/latest"), "9020\n");
     cluster.serve(&log(offsets()));
     assert_eq!(text(&fs, "t/0/log"), lines(offsets()));
-    assert!(cluster.take_fetches() < 40, "the log has 1128 segments");
+    assert!(cluster.take_fetches() < 10, "33 batches fill five answers");
 }
 
 #[test]
 fn a_period_has_its_late_records() {
-    // Offset 5 comes from a clock that is a day ahead. Offsets 63 and 70 are late.
+    // Offset 5 comes from a clock that is a day ahead. Offsets 63, 70 and 3000 are late.
     let second = |offset| match offset {
         5 => 86_400,
-        63 | 70 => 55,
+        63 | 70 | 3000 => 55,
         _ => offset,
     };
-    let cluster = FakeCluster::start(&log_of((0..4000).map(|offset| timed(offset, second(offset)))));
-    let period = text(&open(&cluster, None), "t/0/by-time/1700000050..1700000060.txt");
-    assert_eq!(period, lines((50..60).chain([63, 70])));
-    assert!(cluster.take_fetches() < 30, "the log has 500 segments");
+    let model = log_of((0..4000).map(|offset| heavy(timed(offset, second(offset)))));
+    let (cluster, path) =
+        (FakeCluster::start(&model).with_full_answers(), "t/0/by-time/1700000050..1700000060.txt");
+    let fs = open(&cluster, None);
+    assert_eq!(text(&fs, path), lines((50..60).chain([63, 70])));
+    assert!(cluster.take_bytes() < 2 << 20, "the log has 16 MB");
+    assert!(text(&fs, "t/0/problems").contains("offsets 134 to 3999 were not searched"));
+    let exact = run(&["cat", "-o", "by_time=exact", &cluster.spec(), path]);
+    assert_eq!(exact, (0, lines((50..60).chain([63, 70, 3000]))));
+}
+
+#[test]
+fn a_period_does_not_depend_on_the_fetches_before() {
+    // The search ends after 63 later batches, so it just finds the late record at 122, and just misses the one at 186.
+    let second = |offset| if offset == 122 || offset == 186 { 55 } else { offset };
+    let model = log_of((0..400).map(|offset| heavy(timed(offset, second(offset)))));
+    let (short, full) = (FakeCluster::start(&model), FakeCluster::start(&model).with_full_answers());
+    for (cluster, before) in
+        [(&short, "by-offset/0"), (&full, "by-offset/0"), (&full, "log"), (&full, "by-offset/183")]
+    {
+        let fs = open(cluster, None);
+        text(&fs, &format!("t/0/{before}"));
+        let expected = || (50..60).chain([122]);
+        assert_eq!(text(&fs, "t/0/by-time/1700000050..1700000060.txt"), lines(expected()), "{before}");
+        let mut merged: Vec<i64> = text(&fs, "t/all/by-time/1700000050..1700000060.txt")
+            .lines()
+            .map(|line| line.parse().unwrap())
+            .collect();
+        merged.sort_unstable();
+        assert!(
+            merged.into_iter().eq(expected().flat_map(|offset| [offset; PARTITIONS as usize])),
+            "{before}"
+        );
+    }
 }
 
 #[test]
@@ -150,15 +225,15 @@ fn read_committed_fetches_only_the_transactions_that_it_shows() {
     // Each transaction has 19 records and a marker, so it crosses segments. Every second one is aborted.
     let plans = (0..4010).map(|offset| match offset % 20 {
         19 => Plan::marker(offset, 7, offset % 40 == 19),
-        _ => Plan { producer: 7, is_transactional: true, ..timed(offset, offset) },
+        _ => Plan { producer: 7, is_transactional: true, ..heavy(timed(offset, offset)) },
     });
-    let cluster = FakeCluster::start(&log_of(plans));
+    let cluster = FakeCluster::start(&log_of(plans)).with_full_answers();
     let fs = open(&cluster, None);
     assert_eq!(text(&fs, "t/0/offsets/last-stable"), "4000\n");
     assert_eq!(cluster.take_fetches(), 0);
     assert_eq!(text(&fs, "t/0@committed/tail-3.txt"), lines(3976..3979));
     assert_eq!(text(&fs, "t/0@committed/by-offset/2017..2042.txt"), lines([2017, 2018, 2040, 2041]));
-    assert!(cluster.take_fetches() < 40, "the log has 500 segments");
+    assert!(cluster.take_bytes() < 2 << 20, "the log has 16 MB");
 }
 
 #[test]
@@ -225,15 +300,31 @@ fn verify_fetches_each_segment_once_and_finds_damage() {
     let cluster = FakeCluster::start(&model);
     let (_, summary) = run(&["verify", &cluster.spec()]);
     assert!(summary.contains("3176 records") && summary.ends_with("0 problems, 0 notes\n"), "{summary}");
-    assert!(cluster.take_fetches() < 600, "there are 400 segments");
+    assert!(cluster.take_fetches() < 600, "the logs fill 400 answers");
     *model.segments[0].entries[77].bytes.last_mut().unwrap() ^= 1;
     cluster.serve(&model);
     let (code, report) = run(&["verify", &cluster.spec()]);
     assert!(
-        report.contains("t-0/00000000000000000072.log") && report.contains("offset 77\tdamaged"),
+        report.contains("t-0/00000000000000000077.log") && report.contains("offset 77\tdamaged"),
         "{report}"
     );
     assert_eq!(code, 1);
+}
+
+#[test]
+fn damage_that_the_broker_no_longer_sends_is_gone_for_later_readers() {
+    let cluster = FakeCluster::start(&log(0..30));
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    // One batch has a wrong checksum. The last one of another answer claims an offset beyond the log.
+    for (partition, damaged, position) in [(0, 13, 61), (1, 7, 2)] {
+        let mut model = log(0..30);
+        model.segments[0].entries[damaged].bytes[position] ^= 1;
+        cluster.serve(&model);
+        let read = || std::fs::read_to_string(mounted.path(&format!("t/{partition}/log"))).unwrap();
+        assert_eq!(read(), lines((0..30).filter(|offset| *offset != damaged as i64)));
+        cluster.serve(&log(0..30));
+        wait_until("the batch is fetched again", || read() == lines(0..30));
+    }
 }
 
 #[test]
@@ -256,15 +347,17 @@ fn the_time_limit_is_an_option() {
 }
 
 #[test]
-fn processes_that_cut_a_partition_differently_do_not_mix_their_segments() {
+fn processes_that_begin_at_different_offsets_share_their_runs() {
     let (cluster, cache) = (FakeCluster::start(&log(0..100)), tempfile::tempdir().unwrap());
     let running = open(&cluster, Some(cache.path()));
-    assert_eq!(text(&running, "t/0/offsets/latest"), lines([100]));
+    assert_eq!(text(&running, "t/0/by-offset/53..70.txt"), lines(53..70));
     std::fs::remove_dir_all(cache.path().join("clusters")).unwrap();
-    // A process that finds the partition empty chooses longer segments.
-    assert_eq!(text(&open(&FakeCluster::start(&log(0..0)), Some(cache.path())), "t/0/log"), "");
-    assert_eq!(text(&running, "t/0/by-offset/50..60.txt"), lines(50..60));
-    assert_eq!(text(&open(&cluster, Some(cache.path())), "t/0/log"), lines(0..100));
+    for first in [50, 3, 97, 0, 21] {
+        let other = open(&cluster, Some(cache.path()));
+        assert_eq!(text(&other, "t/0/by-offset/60.txt"), lines([60]));
+        assert_eq!(text(&other, &format!("t/0/by-offset/{first}...txt")), lines(first..100));
+    }
+    assert_eq!(text(&running, "t/0/log"), lines(0..100));
 }
 
 #[test]
@@ -361,12 +454,8 @@ fn merged_partitions_share_requests_for_offsets_and_still_see_changes() {
     let cluster = FakeCluster::start(&log(0..5));
     let fs = open(&cluster, None);
     let merged = |end| lines((0..end).flat_map(|offset| [offset; PARTITIONS as usize]));
-    let begun = Instant::now();
-    // Listings alone share three requests each second.
-    wait_until("readers share requests", || {
-        assert_eq!(text(&fs, "t/all/log"), merged(5));
-        cluster.shared_requests() as u64 > 3 * (begun.elapsed().as_secs() + 2)
-    });
+    assert_eq!(text(&fs, "t/all/log"), merged(5));
+    assert!(cluster.shared_requests() >= 2 && cluster.take_fetches() <= 2);
     // The log grows, and then loses records, while the walk goes on.
     for end in [7, 3] {
         cluster.serve(&log(0..end));

@@ -142,7 +142,7 @@ fn listings_show_sizes_and_measure_nothing_even_while_a_file_is_open() {
     let listed = run(&["ls", "-l", &cluster.spec(), "t/0/log"]).1;
     assert_eq!(listed.split_whitespace().nth(1), output(&mounted, "ls -l t/0/log").split_whitespace().nth(4));
     let overview = output(&mounted, "cat topics.tsv");
-    let stored = overview.split('\t').nth(4).unwrap();
+    let stored = overview.split('\t').nth(4).unwrap().parse::<u64>().unwrap().next_multiple_of(512);
     assert_eq!(output(&mounted, "du -s -B1 t/0"), format!("{stored}\tt/0\n"));
     assert_eq!(cluster.take_fetches(), 0);
     let open = File::open(mounted.path("t/0/log")).unwrap();

@@ -9,7 +9,8 @@ use super::Config;
 use super::kind::Kind;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
 use crate::fs::options::{
-    CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Passthrough, TimestampType, UpTo,
+    ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Passthrough, TimestampType,
+    UpTo,
 };
 use crate::view::encoding::Encoding;
 
@@ -78,6 +79,11 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         name: "on_damage",
         about: "skip a damaged batch, or fail there",
         kind: choice!(OnDamage, on_damage),
+    },
+    Key {
+        name: "by_time",
+        about: "exact reads the rest of a cluster's log for late records",
+        kind: choice!(ByTime, by_time),
     },
     Key { name: "tail_records", about: "records in `tail`", kind: of_topic!(Count, tail_records) },
     Key {
@@ -396,6 +402,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "up_to",
             "from",
             "on_damage",
+            "by_time",
             "listing",
             "by_key.listed",
             "csv_formulas_as_text",

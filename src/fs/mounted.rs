@@ -247,6 +247,7 @@ impl Fs {
         if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
             return Ok(self.add_handle(&self.request(), ino, self.names.inodes.get(ino)?, text));
         }
+        self.names.inodes.get(ino).iter().for_each(|node| self.request().forget_outdated(node));
         let opened = self.open_node(ino).or_else(|error| {
             let request = self.request();
             let followed = request.followed_tails(caller, ino).first().copied();

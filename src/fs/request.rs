@@ -14,6 +14,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::PartitionKey;
 use crate::log::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
+use crate::log::source::on_demand::Detail;
 use crate::view::partition_view::PartitionView;
 use crate::view::snapshot::{Isolation, Snapshot};
 
@@ -74,7 +75,7 @@ impl Request<'_> {
     /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.
     pub(super) fn look_at_topic(&self, topic: &Arc<str>) {
         if self.whole_topic.replace(Some(topic.clone())).as_ref() != Some(topic) {
-            look_at_all(self.tree().numbered(topic).map(|partition| &**partition));
+            look_at_all(self.tree().numbered(topic).map(|partition| &**partition), Detail::Offsets);
         }
     }
 

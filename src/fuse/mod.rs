@@ -40,6 +40,7 @@ use crate::fs::attributes::caching::ReadMode;
 use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::{Fs, Read};
 use crate::fs::open_files::handles::Entry;
+use crate::log::source::on_demand::set_caller;
 use backing::Backing;
 use calls::{call, count_error, count_request, guard};
 use followers::Followers;
@@ -113,6 +114,7 @@ impl Adapter {
     ) {
         count_request(operation);
         let work = move |fs: &Arc<Fs>, answer: Answer<R>| match call(operation.name(), ino.0, || {
+            set_caller(caller);
             fs.finish_lookup(caller, ino.0, &|| answer.is_wanted())
         }) {
             Ok(()) => work(fs, answer),

@@ -23,6 +23,7 @@ use crate::log::segment::beside::real;
 use crate::log::source::cluster::{ClusterSource, settings_of};
 use crate::log::source::local::LocalSource;
 use crate::log::source::local::roots::{Root, expand, not_a_source, split_spec};
+use crate::log::source::on_demand::OnDemand;
 use crate::log::source::{PartitionInfo, PartitionList, SharedSource, Source};
 use crate::log::touches::Touches;
 use crate::log::watch::{Watch, Watched};
@@ -264,6 +265,11 @@ impl Catalog {
     /// The live cluster that SOURCE names, with its name for people.
     pub fn live_cluster(&self) -> Option<(&Cluster, &Arc<Path>)> {
         self.sources.iter().find_map(|shared| Some((shared.source.live_cluster()?, &shared.name)))
+    }
+
+    /// The source that fetches records when they are needed, if there is one.
+    pub(crate) fn on_demand(&self) -> Option<&dyn OnDemand> {
+        self.sources.iter().find_map(|shared| shared.source.on_demand())
     }
 
     /// How much memory one batch may cost.

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use crate::log::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
+use crate::log::source::on_demand::Detail;
 use crate::units::PartitionId;
 
 /// The partitions of a topic that one reader has.
@@ -51,7 +52,7 @@ impl KnownPartitions {
         if state.first.as_ref().is_none_or(is_listed) {
             let is_new = |partition: &&Arc<Partition>| !state.numbers.contains(&partition.name.partition);
             let new: Vec<_> = tree.numbered(&self.topic).filter(is_new).collect();
-            look_at_all(new.iter().map(|partition| &***partition));
+            look_at_all(new.iter().map(|partition| &***partition), Detail::Offsets);
             for partition in new {
                 add(partition)?;
                 state.insert(partition);

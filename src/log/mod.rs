@@ -26,6 +26,7 @@
 //! | [`side_threads`] | runs work that may hang on other threads than requests |
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
+//! | `cache` | keeps fetched bytes on disk, within a limit |
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`manifest`] | lists files with checksums, times and the contents of segments |
@@ -38,6 +39,7 @@
 pub mod append;
 pub mod batches;
 pub mod bounded;
+mod cache;
 pub mod catalog;
 pub mod cluster;
 pub mod coordinators;

@@ -1,10 +1,14 @@
 //! One replica of a partition: its segments now, its first and last offsets, and the batch that holds an offset.
 
+mod fetching;
+
+pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, look_at_all};
+
 use std::collections::HashSet;
 use std::ops::{Deref, Range};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -35,6 +39,8 @@ pub struct Partition {
     touched: Mutex<Vec<(u64, Offset)>>,
     /// Which logs of a local directory with many segments were written to since all of them were checked.
     write_watch: Mutex<Option<Arc<Touches>>>,
+    /// The number of truncations that a live cluster had reported at the last listing.
+    truncations: AtomicUsize,
 }
 
 /// Gives access to `name`, `label` and `origin`.
@@ -70,6 +76,7 @@ impl Partition {
             generation: AtomicU64::new(0),
             touched: Mutex::default(),
             write_watch: Mutex::default(),
+            truncations: AtomicUsize::new(0),
         }
     }
 
@@ -188,7 +195,7 @@ impl Partition {
         let listed = self.last_listed()?;
         let (version, old) = (version?, listed.version?);
         let is_fresh = !old.is_young || listed.at.elapsed() < TIME_GRAIN;
-        let is_whole = || listed.segments.last().is_none_or(|active| active.is_unchanged());
+        let is_whole = || self.is_live() || listed.segments.last().is_none_or(|active| active.is_unchanged());
         let is_current = version.number == old.number
             && is_fresh
             && is_whole()
@@ -223,7 +230,7 @@ impl Partition {
         }
         let present: HashSet<SegmentId> = files.iter().map(|file| file.id).collect();
         let kept: HashSet<SegmentUid> = segments.iter().map(|segment| segment.uid).collect();
-        for gone in old.iter().filter(|old| !present.contains(&old.id)) {
+        for gone in old.iter().filter(|old| !present.contains(&old.id) && !old.is_missing()) {
             // Retention may close the active segment and delete it at once, together with later ones. Its bound must
             // not cover those, or its readers would skip them without an error.
             if gone.is_active()
@@ -241,8 +248,10 @@ impl Partition {
         let dropped = old.iter().map(|old| old.uid).filter(|uid| !kept.contains(uid));
         self.shared.listings.drop_segments(dropped);
         let first = segments.first().map_or(Offset(i64::MAX), |segment| segment.base);
-        let gone = old.iter().filter(|old| old.base >= first && !kept.contains(&old.uid));
-        if let Some(below) = gone.map(|old| old.next_segment_offset()).max() {
+        let gone =
+            old.iter().filter(|old| old.base >= first && !kept.contains(&old.uid) && !old.is_missing());
+        let truncated = self.has_new_truncation().then_some(Offset(i64::MAX));
+        if let Some(below) = truncated.or_else(|| gone.map(|old| old.next_segment_offset()).max()) {
             self.touch(below);
         }
         Ok(segments.into())
@@ -477,7 +486,7 @@ impl Partition {
     /// # Errors
     /// If the log can't be read.
     pub fn find(&self, target: Offset) -> Result<Option<LocatedBatch>, LogError> {
-        Self::find_in(&self.segments()?, target)
+        self.find_among(&self.segments()?, target)
     }
 
     /// Like [`Self::find`], for a caller that has listed the segments.
@@ -490,12 +499,6 @@ impl Partition {
         Ok(None)
     }
 }
-
-/// Requests the offsets of these partitions in one round trip.
-pub(crate) fn look_at_all<'a>(_partitions: impl IntoIterator<Item = &'a Partition>) {}
-
-/// Says that these offsets will be read side by side.
-pub(crate) fn announce<'a>(_wants: impl IntoIterator<Item = (&'a Partition, Range<Offset>)>) {}
 
 fn find_in_segment(segment: &Arc<Segment>, target: Offset) -> Result<Option<LocatedBatch>, LogError> {
     let mut scanner = segment.scan_near(target)?;

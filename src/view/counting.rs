@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use crate::log::LogError;
-use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::units::{Offset, Position};
 use crate::view::partition_view::CHEAP_BYTES;
@@ -32,21 +31,40 @@ impl Snapshot {
         if count == 0 {
             return Ok(None);
         }
-        let (start, end) = (self.start()?, self.end()?.min(offset));
-        let mut left = count;
-        for segment in self.segments()?.iter().rev() {
-            if segment.min_offset() >= end {
-                continue;
-            }
-            match self.nth_before_in(segment, (start, end), left)? {
+        let (start, mut end) = (self.start()?, self.end()?.min(offset));
+        let (mut left, mut distance) = (count, self.partition.first_distance_back(count));
+        while start < end {
+            let from = end.plus(-distance).max(start);
+            match self.nth_before_between((from, end), left)? {
                 Ok(found) => return Ok(Some(found)),
+                Err(counted) => left -= counted,
+            }
+            (end, distance) = (from, distance.saturating_mul(8));
+        }
+        Ok(None)
+    }
+
+    /// Counts records backwards between two offsets. If there are too few, `Err` is their number.
+    fn nth_before_between(
+        &self,
+        (start, end): (Offset, Offset),
+        count: u64,
+    ) -> Result<Result<Offset, u64>, LogError> {
+        let segments = match self.partition.is_live() {
+            true => self.segments_in(start..end)?.collect::<Result<_, _>>()?,
+            false => self.segments()?.clone(),
+        };
+        let mut left = count;
+        for segment in segments.iter().rev().filter(|segment| segment.min_offset() < end) {
+            match self.nth_before_in(segment, (start, end), left)? {
+                Ok(found) => return Ok(Ok(found)),
                 Err(counted) => left -= counted,
             }
             if segment.min_offset() <= start {
                 break;
             }
         }
-        Ok(None)
+        Ok(Err(count - left))
     }
 
     /// Counts records backwards within one segment. If it has too few records, `Err` is their number.
@@ -101,12 +119,9 @@ impl Snapshot {
     /// If the log can't be read.
     pub fn nth_at(&self, from: Offset, count: u64) -> Result<Option<Offset>, LogError> {
         let (from, end) = (from.max(self.start()?), self.end()?);
-        let segments = self.segments()?;
         let mut left = count;
-        for segment in segments.iter().skip(Partition::first_to_read(segments, from)?) {
-            if segment.min_offset() >= end {
-                break;
-            }
+        for segment in self.segments_in(from..end)? {
+            let segment = &segment?;
             if let Some(shown) = shown::known(self, segment).filter(|_| from <= segment.min_offset())
                 && shown.count <= left
             {

@@ -5,6 +5,7 @@ use crate::format::names;
 use crate::log::LogError;
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::files;
+use crate::log::partition::ALL_OFFSETS;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::partition_view::CHEAP_BYTES;
 use crate::view::snapshot::Snapshot;
@@ -59,8 +60,8 @@ impl Snapshot {
 
     fn epochs_of_batches(&self) -> Result<Epochs, LogError> {
         let mut recovery = EpochRecovery::new(Epochs::default());
-        for segment in self.segments()?.iter() {
-            for (epoch, offset) in self.times(segment)?.epochs() {
+        for segment in self.segments_in(ALL_OFFSETS)? {
+            for (epoch, offset) in self.times(&*segment?)?.epochs() {
                 recovery.append(epoch, offset);
             }
         }

@@ -61,9 +61,8 @@ struct Piece {
 enum PieceSource {
     /// The output of the segment map from this position on.
     Output(u64),
-    /// The records in a block that pass, from this offset on. Those before it were read when the block was still
-    /// shorter.
-    Block(Block, Offset),
+    /// The records in a block that pass, between these offsets. Those before were read when the block was still shorter.
+    Block(Block, Offset, Offset),
 }
 
 impl Filtered {
@@ -105,10 +104,9 @@ impl Filtered {
         self.passing.end()
     }
 
-    /// Returns the offset at which the search for records begins; `None` if there is no record.
-    #[expect(clippy::unnecessary_wraps, reason = "temporary")]
-    pub(super) const fn first_offset(&self) -> Result<Option<Offset>, LogError> {
-        Ok(Some(self.passing.range.start))
+    /// Returns the first offset that the file may have; `None` if a live cluster knows that it has no record.
+    pub(super) fn first_offset(&self) -> Result<Option<Offset>, LogError> {
+        self.passing.first_offset()
     }
 
     /// Returns the size in bytes; `None` if measuring it needs more than `effort`.
@@ -240,21 +238,21 @@ impl Filtered {
         len: u64,
         mut visit: impl FnMut(Offset),
     ) -> Result<(), LogError> {
-        let mut visit_block = |block: &Block, from: Offset| {
+        let mut visit_block = |block: &Block, offsets: Range<Offset>| {
             piece.map.for_each_record(snapshot, block, |record, _| {
-                if self.passing.wants(record, from) {
+                if self.passing.wants(record, offsets.clone()) {
                     visit(record.offset);
                 }
                 record.offset < self.passing.range.end
             })
         };
         match piece.source {
-            PieceSource::Block(block, from) => visit_block(&block, from),
+            PieceSource::Block(block, from, until) => visit_block(&block, from..until),
             PieceSource::Output(from) => {
                 let mut at = from;
                 while at < from + len {
                     let Some(in_file) = piece.map.at_output(self.format, at) else { break };
-                    visit_block(&in_file.block, self.passing.range.start)?;
+                    visit_block(&in_file.block, self.passing.range.clone())?;
                     at = in_file.end.max(at + 1);
                 }
                 Ok(())
@@ -294,12 +292,12 @@ impl Filtered {
                     ..to_index((from + wanted.end).min(in_file.end) - in_file.start);
                 piece.map.share(snapshot, self.format, &in_file, part, out)
             }
-            PieceSource::Block(block, from) => {
+            PieceSource::Block(block, from, until) => {
                 let kept = self.rendered.lock().clone().filter(|(number, _)| *number == index);
                 let bytes = match kept {
                     Some((_, bytes)) => bytes,
                     None => {
-                        let candidate = Candidate { map: piece.map.clone(), block, from, all: false };
+                        let candidate = Candidate { map: piece.map.clone(), block, from, until, all: false };
                         let bytes = Arc::new(self.render(snapshot, &candidate)?.into_bytes());
                         *self.rendered.lock() = Some((index, bytes.clone()));
                         bytes
@@ -331,7 +329,7 @@ impl Filtered {
         end: Offset,
         max_weight: usize,
     ) -> Result<(Rendered, Offset), LogError> {
-        let Candidate { map, block, from, .. } = candidate;
+        let Candidate { map, block, from, until, .. } = candidate;
         let (mut rendered, mut rest) = (snapshot.shared.queue(), block.last().next());
         if self.format.is_of_batches() {
             self.render_batches(snapshot, candidate, &mut rendered)?;
@@ -343,7 +341,7 @@ impl Filtered {
                     rest = record.offset;
                     return false;
                 }
-                if self.passing.wants(record, *from) {
+                if self.passing.wants(record, *from..*until) {
                     pushed = rendered.push_record(&snapshot.renderer, self.format, record);
                 }
                 pushed.is_ok()
@@ -357,7 +355,7 @@ impl Filtered {
     fn render_batches(
         &self,
         snapshot: &Snapshot,
-        Candidate { map, block, from, .. }: &Candidate,
+        Candidate { map, block, from, until, .. }: &Candidate,
         rendered: &mut Rendered,
     ) -> Result<(), LogError> {
         let mut scratch = Vec::new();
@@ -366,7 +364,7 @@ impl Filtered {
             let mut holds_some = false;
             if visibility.shows(batch) {
                 for record in batch.readable_records(decoder, &limits).map_err(|_| map.stale())? {
-                    holds_some |= self.passing.wants(&record.map_err(|_| map.stale())?, *from);
+                    holds_some |= self.passing.wants(&record.map_err(|_| map.stale())?, *from..*until);
                 }
             }
             if holds_some {
@@ -437,7 +435,7 @@ impl Filtered {
         found: &mut KnownPieces,
         candidate: &Candidate,
     ) -> Result<(), LogError> {
-        let Candidate { map, block, from, .. } = candidate;
+        let Candidate { map, block, from, until, .. } = candidate;
         // A segment map that is measured up to this block can continue cheaply, and needs no memory here.
         if self.is_whole(candidate) {
             let known = map.at_offset(self.format, block.base()).is_ok();
@@ -459,7 +457,7 @@ impl Filtered {
         if bytes.len() <= KEPT_BYTES {
             *self.rendered.lock() = Some((found.pieces.len(), Arc::new(bytes)));
         }
-        found.pieces.push(Piece { map: map.clone(), source: PieceSource::Block(*block, *from), end });
+        found.pieces.push(Piece { map: map.clone(), source: PieceSource::Block(*block, *from, *until), end });
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use crate::format::batch::{Batch, BatchError, Header};
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::files::memory;
-use crate::log::partition::{LocatedBatch, Partition};
+use crate::log::partition::{Continuity, LocatedBatch, Partition};
 use crate::log::segment::Segment;
 use crate::log::segment::times::TimeMatch;
 use crate::units::{LeaderEpoch, Offset, Position};
@@ -40,6 +40,7 @@ pub(super) struct Follower {
     next: Offset,
     at: Option<NextBatch>,
     last: Option<LastBatch>,
+    continuity: Continuity,
 }
 
 /// The position at which the next batch begins.
@@ -79,7 +80,8 @@ impl Follower {
         filter: Filter,
         next: Offset,
     ) -> Self {
-        Self { view, isolation, format, filter, next, at: None, last: None }
+        let continuity = Continuity::new(&view.partition);
+        Self { view, isolation, format, filter, next, at: None, last: None, continuity }
     }
 
     /// Looks for the next records.
@@ -122,6 +124,11 @@ impl Follower {
                 self.at = None;
                 Ok(Stop::NextSegment)
             }
+            // This fails if the cluster refuses to send new records.
+            Stop::End if self.view.partition.is_live() => {
+                self.view.partition.fetch_segment(self.next..Offset(i64::MAX))?;
+                Ok(Stop::End)
+            }
             reached => Ok(reached),
         }
     }
@@ -137,17 +144,23 @@ impl Follower {
             let was_replaced = known.is_some();
             self.at = self.find(segments, was_replaced)?;
         }
+        self.continuity.check(&self.view.partition, self.next)?;
         Ok(self.at.as_ref().map(|place| place.segment.clone()))
     }
 
     /// Finds the position of the next offset.
     fn find(&self, segments: &[Arc<Segment>], was_replaced: bool) -> Result<Option<NextBatch>, ViewError> {
         let Some(first) = segments.first() else { return Ok(None) };
-        if first.min_offset() > self.next || was_replaced && !self.goes_on()? {
-            return Err(LogError::Stale { path: first.path.clone() }.into());
-        }
-        let Some(segment) = segments.get(Partition::holder(segments, self.next)?) else { return Ok(None) };
-        Ok(Some(NextBatch { segment: segment.clone(), start: segment.start_near(self.next)? }))
+        let segment = match self.view.partition.is_live() {
+            // A cluster reports its truncations, so the last batch needn't be compared.
+            true => self.view.partition.fetch_segment(self.next..Offset(i64::MAX))?,
+            false if first.min_offset() > self.next || was_replaced && !self.goes_on()? => {
+                return Err(LogError::Stale { path: first.path.clone() }.into());
+            }
+            false => segments.get(Partition::holder(segments, self.next)?).cloned(),
+        };
+        let Some(segment) = segment else { return Ok(None) };
+        Ok(Some(NextBatch { start: segment.start_near(self.next)?, segment }))
     }
 
     /// Whether the log still continues from the last record that was returned.
@@ -178,7 +191,6 @@ impl Follower {
         // Checked before the length, for the same reason.
         let start = Start { next_segment_offset: segment.next_segment_offset(), ..place.start };
         let (file, len) = segment.open()?;
-        segment.check_whole_from(self.next)?;
         if start.position.0 >= len {
             return Ok(Stop::End);
         }

@@ -30,6 +30,7 @@ use crate::log::catalog::Tree;
 use crate::log::files::memory;
 use crate::log::known_partitions::KnownPartitions;
 use crate::log::partition::{Partition, announce, look_at_all};
+use crate::log::source::on_demand::Detail;
 use crate::units::Offset;
 use crate::view::filtered::Filtered;
 use crate::view::format::Format;
@@ -143,7 +144,7 @@ impl Merged {
     /// If a partition can't be read.
     pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
         let shares = self.shares();
-        look_at_all(shares.iter().map(|share| &**share.partition()));
+        look_at_all(shares.iter().map(|share| &**share.partition()), Detail::Offsets);
         // It is unknown how much of the effort each partition needs, so all get an equal part.
         let effort = if let Effort::Bytes(bytes) = effort {
             Effort::Bytes(bytes / shares.len().max(1) as u64)
@@ -291,7 +292,7 @@ impl Rounds {
         self.ends.extend(joined.map(|share| share.range().start));
         let all = shares.iter().zip(&self.ends).enumerate();
         let unfinished = all.filter(|(_, (share, covered))| **covered < share.range().end);
-        look_at_all(unfinished.clone().map(|(_, (share, _))| &**share.partition()));
+        look_at_all(unfinished.clone().map(|(_, (share, _))| &**share.partition()), Detail::Offsets);
         let mut grown = Vec::new();
         for (index, (share, covered)) in unfinished {
             match share.records.end()? {

@@ -21,6 +21,7 @@
 //! | [`ahead`], `early_output` | renders blocks ahead of sequential readers: in other threads, or while measuring |
 //! | [`record_file`] | the records between two offsets as one file |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
+//! | `period_end` | decides where to stop reading a live cluster for a period |
 //! | [`following`], `follower` | new records for readers that wait |
 //! | [`merged`], `rendered` | records of several partitions, merged by time |
 //! | [`times`], `epochs` | finds records by time, and the ends of leader epochs, like a broker |
@@ -63,6 +64,7 @@ pub mod merged;
 pub mod overview;
 pub mod partition_view;
 pub mod passing;
+mod period_end;
 pub mod permits;
 pub mod problems;
 pub mod record_file;

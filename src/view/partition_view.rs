@@ -34,6 +34,8 @@ pub struct Scope {
     pub from_first_segment: bool,
     /// Reads fail at damage instead of skipping it.
     pub fail_on_damage: bool,
+    /// A live cluster is read to its end for the late records of a period.
+    pub exact_periods: bool,
 }
 
 impl Scope {

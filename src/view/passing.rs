@@ -13,6 +13,7 @@ use crate::log::source::TimeQuery;
 use crate::units::{Offset, Period};
 use crate::view::layout::Block;
 use crate::view::partition_view::{FETCH_COST, PartitionView};
+use crate::view::period_end::PeriodEnd;
 use crate::view::segment_map::{Goal, SegmentMap};
 use crate::view::snapshot::{Isolation, Snapshot};
 
@@ -65,9 +66,9 @@ pub struct Passing {
 }
 
 impl Passing {
-    /// Whether a record is selected and not before the offset `from`.
-    pub(super) fn wants(&self, record: &Record<'_>, from: Offset) -> bool {
-        from <= record.offset && record.offset < self.range.end && self.filter.passes(record)
+    /// Whether a record is selected and has one of these offsets.
+    pub(super) fn wants(&self, record: &Record<'_>, offsets: Range<Offset>) -> bool {
+        offsets.contains(&record.offset) && self.filter.passes(record)
     }
 
     /// Returns the current state of the partition.
@@ -101,25 +102,15 @@ impl Passing {
 
     /// Finds the next segment that may have records to select, or makes a step towards it.
     fn next_segment(&self, snapshot: &Snapshot, walk: &mut Walk, left: &mut u64) -> Result<Step, LogError> {
-        if let Filter::Period(period) = self.filter
-            && walk.search == TimeSearch::InSegments
-            && let Some(answer) = snapshot.partition.find_time(TimeQuery::AtOrAfter(period.from))?
-        {
-            // Without any record yet, the source is asked again at the next step.
-            let Some((first, _)) = answer else { return Ok(Step::Done) };
-            (walk.finished_to, walk.search) = (walk.finished_to.max(first), TimeSearch::FromFirstRecord);
+        if snapshot.partition.is_live() {
+            return self.next_fetched_segment(snapshot, walk, left);
         }
         let (from, end) = (walk.finished_to, self.range.end.min(snapshot.limit()));
-        if from >= end || walk.search == TimeSearch::AfterPeriod {
+        if from >= end {
             return Ok(Step::Done);
         }
         // The segments are listed again, because another reader with a newer snapshot may have continued this walk.
         let segments = self.view.partition.segments()?;
-        // Finding the segment that holds `from` may fetch it.
-        let is_remote = |segment: &Arc<Segment>| snapshot.partition.is_live() && !segment.is_local();
-        if *left < FETCH_COST && segments.get(Partition::floor(&segments, from)).is_some_and(is_remote) {
-            return Ok(Step::TooExpensive);
-        }
         let before = *left;
         for segment in segments.iter().skip(Partition::holder(&segments, from)?) {
             // Segments that cost nothing are skipped at once. After any other one the step ends, so that readers get a
@@ -131,9 +122,7 @@ impl Passing {
                 return Ok(Step::On);
             }
             let offsets = match self.filter {
-                Filter::Period(period) if walk.search == TimeSearch::InSegments => {
-                    snapshot.offsets_of(segment, period, left)?
-                }
+                Filter::Period(period) => snapshot.offsets_of(segment, period, left)?,
                 _ => Some((segment.min_offset(), segment.next_segment_offset())),
             };
             let Some((first, stop)) = offsets else {
@@ -151,6 +140,61 @@ impl Passing {
         }
         // If the last segment was sealed meanwhile, another one follows that is not in this list.
         Ok(if walk.finished_to > from { Step::On } else { Step::Done })
+    }
+
+    /// Returns the first offset that may pass. A live cluster finds the first record of a period; `None` if it has none.
+    pub(super) fn first_offset(&self) -> Result<Option<Offset>, LogError> {
+        let Filter::Period(period) = self.filter else { return Ok(Some(self.range.start)) };
+        Ok(match self.view.partition.find_time(TimeQuery::AtOrAfter(period.from))? {
+            Some(found) => found.map(|(first, _)| first.max(self.range.start)),
+            None => Some(self.range.start),
+        })
+    }
+
+    /// Like [`Self::next_segment`], for a live cluster. Its segments have no indexes, and are fetched one after the other.
+    fn next_fetched_segment(
+        &self,
+        snapshot: &Snapshot,
+        walk: &mut Walk,
+        left: &mut u64,
+    ) -> Result<Step, LogError> {
+        let partition = &snapshot.partition;
+        if let (Filter::Period(period), None) = (&self.filter, &walk.period_end) {
+            let Some(first) = self.first_offset()? else { return Ok(Step::Done) };
+            // A walk begins after the first record only if it continues behind a record of the period.
+            walk.period_end = Some(if first < walk.finished_to {
+                PeriodEnd::after_record(*period)
+            } else {
+                PeriodEnd::new(*period)
+            });
+            walk.finished_to = walk.finished_to.max(first);
+        }
+        let (from, log_end) = (walk.finished_to, self.range.end.min(snapshot.limit()));
+        let end = walk.period_end.and_then(|search| search.found()).unwrap_or(log_end);
+        if from >= end {
+            return Ok(Step::Done);
+        }
+        if *left < FETCH_COST && partition.must_fetch(from)? {
+            return Ok(Step::TooExpensive);
+        }
+        let Some(segment) = partition.fetch_segment(from..end)? else { return Ok(Step::Done) };
+        let mut stop = end.min(segment.next_segment_offset());
+        if let Some(search) = walk
+            .period_end
+            .as_mut()
+            .filter(|search| !self.view.scope.exact_periods && search.period.to < Period::ALL.to)
+        {
+            let Some(rest) = left.checked_sub(segment.estimated_len()?) else {
+                return Ok(Step::TooExpensive);
+            };
+            *left = rest;
+            if let Some(found) = search.scan(snapshot, &segment, from..end)? {
+                stop = found;
+                self.view.problems.note_unsearched(partition, search.period, found..end);
+            }
+        }
+        walk.map = Some((self.map_from(snapshot, &segment, from)?, stop));
+        Ok(Step::On)
     }
 
     /// Returns the segment map with the blocks of a segment from the offset `first` on.
@@ -191,7 +235,6 @@ impl Passing {
         }
         *left -= cost;
         map.measure_until(snapshot, None, Goal::Offset(next))?;
-        map.segment.check_whole_from(next)?;
         let is_judged =
             |block: &Block| block.base() >= stop || block.is_after_damage() || self.filter.judge(block).0;
         let (next, block) = map.first_block(next, is_judged);
@@ -214,7 +257,12 @@ impl Passing {
         };
         walk.finished_to = block.last().next();
         let (some, all) = self.filter.judge(&block);
-        Ok(if some { Step::Block(Candidate { map: map.clone(), block, from: next, all }) } else { Step::On })
+        let until = walk.period_end.and_then(|search| search.found()).unwrap_or(self.range.end);
+        Ok(if some {
+            Step::Block(Candidate { map: map.clone(), block, from: next, until, all })
+        } else {
+            Step::On
+        })
     }
 
     /// Leaves a segment map, to continue in the next segment. If only a part of this segment is visible yet, continues in it
@@ -223,14 +271,8 @@ impl Passing {
         let Some((map, _)) = walk.map.take() else { return };
         walk.finished_to = walk.finished_to.max(stop);
         // No record of the period is after `stop` in a sealed segment.
-        if let Filter::Period(period) = self.filter
-            && !map.segment.is_active()
-        {
+        if matches!(self.filter, Filter::Period(_)) && !map.segment.is_active() {
             walk.finished_to = walk.finished_to.max(map.segment.next_segment_offset());
-            let is_later = || map.shown().times.is_some_and(|(smallest, _)| smallest >= period.to);
-            if walk.search == TimeSearch::FromFirstRecord && is_later() {
-                walk.search = TimeSearch::AfterPeriod;
-            }
         }
     }
 }
@@ -242,24 +284,14 @@ pub(super) struct Walk {
     finished_to: Offset,
     /// The current segment map, and the offset at which to leave it.
     map: Option<(Arc<SegmentMap>, Offset)>,
-    search: TimeSearch,
-}
-
-/// How a walk finds the records of a period.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum TimeSearch {
-    /// The times of each segment say whether it has to be read.
-    InSegments,
-    /// The source has found the period's first record. Every segment from there on is read, since records may be late.
-    FromFirstRecord,
-    /// A whole segment was later than the period. The rest of the log is not downloaded to look for later records.
-    AfterPeriod,
+    /// On a live cluster: the search for the offset at which to stop reading a period.
+    period_end: Option<PeriodEnd>,
 }
 
 impl Walk {
     /// Begins at an offset.
     pub(super) const fn from(offset: Offset) -> Self {
-        Self { finished_to: offset, map: None, search: TimeSearch::InSegments }
+        Self { finished_to: offset, map: None, period_end: None }
     }
 
     /// Returns the offset below which all records are finished.
@@ -290,6 +322,8 @@ pub(super) struct Candidate {
     pub(super) block: Block,
     /// The first offset that matters. Records before it were finished when the block was shorter.
     pub(super) from: Offset,
+    /// The offset at which the search ends. That may be within the block.
+    pub(super) until: Offset,
     /// Whether all records of the block are selected.
     pub(super) all: bool,
 }

@@ -1,6 +1,7 @@
 //! Collects the damage that reads of a partition find, and combines it with cheap checks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,12 +10,14 @@ use parking_lot::Mutex;
 use crate::format::batch::{BadMessages, BatchError};
 use crate::log::LogError;
 use crate::log::batches::scan::{Damage, Fault, Start, Tail};
+use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::verify;
-use crate::units::{Offset, Position};
+use crate::units::{Offset, Period, Position};
 use crate::view::info;
 use crate::view::partition_view::PartitionView;
+use crate::view::record_json::iso;
 use crate::view::snapshot::Snapshot;
 
 /// How many problems of a partition are kept. Others are only counted.
@@ -29,6 +32,7 @@ pub fn known(view: &PartitionView) -> Vec<Problem> {
         known.extend(verify::lost_segments(&view.partition));
     }
     known.extend(view.partition.notes());
+    known.extend(view.problems.unsearched.lock().iter().cloned());
     known.sort_by(|a, b| (&a.file, a.position).cmp(&(&b.file, b.position)));
     known
 }
@@ -57,6 +61,8 @@ pub fn of_partition(view: &Arc<PartitionView>) -> Vec<Problem> {
 #[derive(Debug, Default)]
 pub struct Problems {
     found: Mutex<KnownProblems>,
+    /// The notes on the periods that were read last. They are no damage.
+    unsearched: Mutex<VecDeque<Problem>>,
 }
 
 /// Sorted by file and position.
@@ -119,6 +125,25 @@ impl Problems {
     pub fn note_messages(&self, segment: &Segment, position: Position, len: u64, bad: &BadMessages) {
         let problem = Problem::of_file(&segment.path, Kind::BadRecords, bad.to_string());
         self.note(&problem.at(position, len).about(bad.offset));
+    }
+
+    /// Notes offsets that were not searched for late records of a period.
+    pub(super) fn note_unsearched(&self, partition: &Partition, period: Period, offsets: Range<Offset>) {
+        const KEPT_PERIODS: usize = 16;
+        let [from, to] =
+            [period.from, period.to].map(|time| iso(time.0).unwrap_or_else(|| "the start".to_owned()));
+        let cause = format!(
+            "offsets {} to {} were not searched for late records from {from} to {to}; -o by_time=exact reads them",
+            offsets.start,
+            offsets.end.plus(-1)
+        );
+        let note = Problem::of_file(partition.origin.path(), Kind::Unread, cause).about(offsets.start);
+        let mut unsearched = self.unsearched.lock();
+        if !unsearched.contains(&note) {
+            tracing::warn!("{}: {}", note.file.display(), note.cause);
+            unsearched.truncate(KEPT_PERIODS - 1);
+            unsearched.push_front(note);
+        }
     }
 
     fn note(&self, problem: &Problem) {

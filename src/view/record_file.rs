@@ -4,12 +4,13 @@
 //! segment, and the last part may end there.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::log::LogError;
-use crate::log::partition::Partition;
+use crate::log::partition::{Continuity, Partition};
 use crate::log::segment::Segment;
 use crate::units::Offset;
 use crate::view::ahead::{BlockToRender, Reader};
@@ -31,6 +32,7 @@ pub struct RecordFile {
     end: Option<Offset>,
     /// The partition's generation when the file was created.
     generation: u64,
+    continuity: Continuity,
     /// Whether the file ends with the segment in which it begins.
     is_within_segment: bool,
     parts: Mutex<Vec<Arc<Part>>>,
@@ -50,7 +52,12 @@ struct Ends {
 #[derive(Debug)]
 struct Part {
     map: Arc<SegmentMap>,
-    /// The length of the segment's output before the file's first record.
+    /// The first offset that belongs to the part.
+    from: Offset,
+    /// Whether a reader has come to the part.
+    is_entered: AtomicBool,
+    continuity: Continuity,
+    /// The length of the segment's output before the part's first record.
     skip: OnceLock<u64>,
     /// The length of the segment's output before the file's end. Only set if the file has a fixed end.
     cut: OnceLock<u64>,
@@ -88,6 +95,7 @@ impl RecordFile {
     ) -> Self {
         Self {
             generation: view.partition.generation(),
+            continuity: Continuity::new(&view.partition),
             view,
             isolation,
             format,
@@ -110,7 +118,7 @@ impl RecordFile {
     /// # Errors
     /// If the partition can't be listed.
     pub fn begin(&self) -> Result<(), LogError> {
-        self.part(&self.snapshot()?, 0).map(drop)
+        self.listed_part(&self.snapshot()?, 0).map(drop)
     }
 
     fn snapshot(&self) -> Result<Snapshot, LogError> {
@@ -128,7 +136,16 @@ impl RecordFile {
         };
         let snapshot = &self.snapshot()?.in_background(effort == Effort::Background);
         let (mut index, mut total) = self.part_before(u64::MAX);
-        while let Some(part) = self.part(snapshot, index)? {
+        loop {
+            let part = match effort {
+                Effort::Bytes(_) => match self.listed_part(snapshot, index)? {
+                    NextPart::Listed(part) => Some(part),
+                    NextPart::Missing(_) => return Ok(None),
+                    NextPart::End => None,
+                },
+                Effort::All | Effort::Background => self.part(snapshot, index)?,
+            };
+            let Some(part) = part else { break };
             let was_final = Self::is_final(snapshot, &part);
             let Some(len) = self.measured_len(snapshot, &part, &mut left)? else { return Ok(None) };
             if !was_final && self.is_followed(snapshot, &part, index)? {
@@ -187,7 +204,6 @@ impl RecordFile {
             return Ok(None);
         }
         *left -= cost;
-        part.map.segment.check_whole_from(self.start)?;
         match part.map.measure_until(snapshot, self.format, goal) {
             Err(LogError::Stale { .. }) if part.map.is_known_to_its_end(self.format) => {}
             extended => extended?,
@@ -203,7 +219,7 @@ impl RecordFile {
 
     /// Whether a part's segment, which was the last one before, was sealed meanwhile.
     fn is_followed(&self, snapshot: &Snapshot, part: &Part, index: usize) -> Result<bool, LogError> {
-        Ok(self.part(snapshot, index + 1)?.is_some() && Self::is_final(snapshot, part))
+        Ok(!matches!(self.listed_part(snapshot, index + 1)?, NextPart::End) && Self::is_final(snapshot, part))
     }
 
     /// Whether byte `at` is at most `distance` bytes behind the measured part of the file.
@@ -310,12 +326,11 @@ impl RecordFile {
         let mut at = bytes.start;
         let (mut index, mut part_start) = self.part_before(at);
         while at < bytes.end {
-            let Some(part) = self.part(snapshot, index)? else { break };
             // Fetching the next segment is not the job of the thread that serves the reader.
+            let NextPart::Listed(part) = self.listed_part(snapshot, index)? else { break };
             if !part.map.segment.is_local() {
                 break;
             }
-            part.map.segment.check_whole_from(self.start)?;
             let skip = self.skip(snapshot, &part)?;
             // One step is measured while other threads render the queued blocks.
             if !self.ends_in(snapshot, &part) {
@@ -363,7 +378,9 @@ impl RecordFile {
         out: &mut ReplyBytes,
     ) -> Result<PartRead, ViewError> {
         let (map, format) = (&part.map, self.format);
-        map.segment.check_whole_from(self.start)?;
+        if !part.is_entered.swap(true, Ordering::Relaxed) {
+            self.view.partition.read_on(part.from..self.current_end(snapshot));
+        }
         let mut at = at + self.skip(snapshot, part)?;
         while out.len() < goal {
             match map.measure_until(snapshot, format, Goal::Byte(at)) {
@@ -391,6 +408,8 @@ impl RecordFile {
             if at >= end {
                 return Ok(PartRead::Ended);
             }
+            let below = in_file.block.last().next().min(self.current_end(snapshot));
+            part.continuity.check_within_segment(&self.view.partition, below)?;
             let from = to_index(at - in_file.start);
             let to = to_index(end - in_file.start).min(from.saturating_add(goal - out.len()));
             map.share(snapshot, format, &in_file, from..to, out)?;
@@ -458,11 +477,11 @@ impl RecordFile {
             return Ok(*skip);
         }
         // This snapshot can't measure up to the file's start. A request with a newer one has added the part.
-        if snapshot.bound() < self.start {
+        if snapshot.bound() < part.from {
             return Err(LogError::TransactionsChanged { path: part.map.segment.path.clone() });
         }
-        part.map.measure_until(snapshot, self.format, Goal::Offset(self.start))?;
-        let skip = part.map.output_before(snapshot, self.format, self.start, Edge::Start)?;
+        part.map.measure_until(snapshot, self.format, Goal::Offset(part.from))?;
+        let skip = part.map.output_before(snapshot, self.format, part.from, Edge::Start)?;
         Ok(*part.skip.get_or_init(|| skip))
     }
 
@@ -480,35 +499,81 @@ impl RecordFile {
         end <= part.map.segment.next_segment_offset() && end != Offset(i64::MAX)
     }
 
-    /// Returns the part with this index. `None` if there is no such segment yet.
+    /// Returns the part with this index, after fetching its records if necessary. `None` if there is no such segment yet.
     fn part(&self, snapshot: &Snapshot, index: usize) -> Result<Option<Arc<Part>>, LogError> {
+        loop {
+            match self.listed_part(snapshot, index)? {
+                NextPart::Listed(part) => return Ok(Some(part)),
+                NextPart::End => return Ok(None),
+                // No lock is held, so `stat` doesn't wait for the download.
+                NextPart::Missing(offsets) => drop(self.view.partition.fetch_segment(offsets)?),
+            }
+        }
+    }
+
+    /// Like [`Self::part`], but never fetches.
+    fn listed_part(&self, snapshot: &Snapshot, index: usize) -> Result<NextPart, LogError> {
         let mut parts = self.parts.lock();
         if let Some(part) = parts.get(index) {
-            return Ok(Some(part.clone()));
+            return Ok(NextPart::Listed(part.clone()));
         }
         if self.is_within_segment && !parts.is_empty() {
-            return Ok(None);
+            return Ok(NextPart::End);
         }
         // While a transaction that began before the file is open, the file is empty and its first byte is unknown.
         if parts.is_empty() && snapshot.bound() < self.start {
-            return Ok(None);
+            return Ok(NextPart::End);
         }
+        let continuity = Continuity::new(&self.view.partition);
         // Don't use the snapshot's list of segments: another reader may have added a part that is newer.
         let segments = match self.view.partition.segments() {
             // The topic was deleted. Open segments can still be read, but there is no next one.
             Err(LogError::Stale { .. }) if parts.last().is_some_and(|last| last.map.segment.is_pinned()) => {
-                return Ok(None);
+                return Ok(NextPart::End);
             }
             listed => listed?,
         };
-        let Some(segment) = self.next_segment(snapshot, parts.last(), &segments)? else { return Ok(None) };
-        let (map, skip) = match parts.is_empty() {
-            true => (snapshot.segment_map_near(segment, self.format, self.start)?, OnceLock::new()),
+        let from = parts.last().map_or(self.start, |last| last.map.segment.next_segment_offset());
+        let segment = match self.view.partition.is_live() {
+            true => self.next_fetched_segment(snapshot, parts.last(), from, &segments)?,
+            false => self.next_segment(snapshot, parts.last(), &segments)?,
+        };
+        let Some(segment) = segment else { return Ok(NextPart::End) };
+        if segment.is_missing() {
+            return Ok(NextPart::Missing(from..self.current_end(snapshot)));
+        }
+        // After a truncation, a cluster's new segment may begin before the end of the last part.
+        let (map, skip) = match parts.is_empty() || (self.view.partition.is_live() && segment.base < from) {
+            true => (snapshot.segment_map_near(segment, self.format, from)?, OnceLock::new()),
             false => (snapshot.segment_map(segment), OnceLock::from(0)),
         };
-        let part = Arc::new(Part { map, skip, cut: OnceLock::new(), sealed_len: OnceLock::new() });
+        let (is_entered, cut, sealed_len) = (AtomicBool::new(false), OnceLock::new(), OnceLock::new());
+        let part = Arc::new(Part { map, from, is_entered, continuity, skip, cut, sealed_len });
         parts.push(part.clone());
-        Ok(Some(part))
+        Ok(NextPart::Listed(part))
+    }
+
+    /// Returns the segment of a live cluster that holds `from`, the offset after `last`. Fails if records were replaced or deleted.
+    fn next_fetched_segment<'a>(
+        &self,
+        snapshot: &Snapshot,
+        last: Option<&Arc<Part>>,
+        from: Offset,
+        segments: &'a [Arc<Segment>],
+    ) -> Result<Option<&'a Arc<Segment>>, LogError> {
+        let partition = &self.view.partition;
+        if let Some(last) = last.filter(|last| last.map.segment.is_active()) {
+            let is_read =
+                last.map.reached().is_some_and(|reached| reached.next() >= self.current_end(snapshot));
+            return if is_read || last.is_in(segments) { Ok(None) } else { Err(partition.stale()) };
+        }
+        // Records that were never read may be replaced, unless the file's name promises them.
+        self.continuity.check(partition, self.end.unwrap_or(from))?;
+        if from >= self.current_end(snapshot) || from >= partition.log_end_of(segments)? {
+            return Ok(None);
+        }
+        let holder = segments.get(Partition::floor(segments, from)).filter(|holder| holder.base <= from);
+        holder.map(Some).ok_or_else(|| partition.stale())
     }
 
     /// Returns the segment that continues the file after `last`. Fails if the records in between are gone.
@@ -570,6 +635,15 @@ impl Part {
         let at = segments.binary_search_by_key(&own.base, |segment| segment.base).ok();
         at.and_then(|at| segments.get(at)).is_some_and(|listed| listed.uid == own.uid)
     }
+}
+
+/// The part that follows the known ones.
+#[derive(Debug)]
+enum NextPart {
+    Listed(Arc<Part>),
+    /// The file goes on with these offsets, which have to be fetched first.
+    Missing(Range<Offset>),
+    End,
 }
 
 /// The reason why reading a part has stopped.

@@ -4,13 +4,12 @@
 //! takes long takes a new snapshot from time to time.
 
 use std::cell::OnceCell;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use crate::format::batch::Batch;
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::transactions::TransactionOutcomes;
 use crate::units::{Offset, Position};
@@ -189,7 +188,15 @@ impl Snapshot {
         self.listing().map(|(segments, _)| segments)
     }
 
-    /// The partition's generation, see [`Partition::generation`].
+    /// Returns the segments with these offsets, see [`Partition::segments_in`](crate::log::partition::Partition::segments_in).
+    pub(crate) fn segments_in(
+        &self,
+        offsets: Range<Offset>,
+    ) -> Result<impl Iterator<Item = Result<Arc<Segment>, LogError>>, LogError> {
+        self.partition.segments_in(self.segments()?.clone(), offsets)
+    }
+
+    /// The partition's generation, see [`Partition::generation`](crate::log::partition::Partition::generation).
     ///
     /// # Errors
     /// If the partition's directory can't be listed.
@@ -200,7 +207,7 @@ impl Snapshot {
     /// Whether segments were deleted or replaced since this snapshot listed them.
     pub fn has_lost_segments(&self) -> bool {
         let Some((then, generation)) = self.segments.get() else { return false };
-        let first = |segments: &Segments| segments.first().map(|segment| segment.uid);
+        let first = |segments: &Segments| segments.first().map(|segment| segment.base);
         let now = self.partition.segments();
         now.is_ok_and(|now| first(&now) != first(then) || self.partition.generation() != *generation)
     }
@@ -325,7 +332,7 @@ impl Snapshot {
         offset: Offset,
         visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, LogError> {
-        let Some(found) = Partition::find_in(self.segments()?, offset)? else { return Ok(None) };
+        let Some(found) = self.partition.find_among(self.segments()?, offset)? else { return Ok(None) };
         let shown = self.with_records(&found, |records, place| {
             let (mut visit, mut shown) = (Some(visit), None);
             for record in records {
@@ -348,11 +355,8 @@ impl Snapshot {
         if !self.scope.fail_on_damage {
             return Ok(());
         }
-        let segments = self.segments()?;
-        for segment in segments.iter().skip(Partition::first_to_read(segments, from)?) {
-            if segment.min_offset() >= to {
-                break;
-            }
+        for segment in self.segments_in(from..to)? {
+            let segment = &segment?;
             let map = self.segment_map_near(segment, None, from)?;
             map.measure_until(self, None, Goal::Offset(to))?;
             let mut next = Offset(i64::MIN);

@@ -51,7 +51,11 @@ impl PartitionView {
     /// If the log can't be read.
     pub fn suspects(self: &Arc<Self>, effort: Effort) -> Result<Option<Arc<Suspects>>, ViewError> {
         let snapshot = &Snapshot::new(self.clone()).in_background(effort == Effort::Background);
-        let segments = snapshot.segments()?;
+        let is_far = |segment: &Arc<Segment>| segment.is_missing() && !segment.is_local();
+        if matches!(effort, Effort::Bytes(_)) && snapshot.segments()?.iter().any(is_far) {
+            return Ok(None);
+        }
+        let segments = self.partition.fetched_segments()?;
         let state = segments
             .iter()
             .map(|segment| Ok((segment.uid, segment.open()?.1)))

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use crate::log::LogError;
 use crate::log::bounded;
+use crate::log::partition::ALL_OFFSETS;
 use crate::log::segment::time_hint;
 use crate::log::segment::times::{TimeMatch, Times};
 use crate::log::segment::{Segment, SegmentUid};
@@ -227,7 +228,8 @@ impl Snapshot {
             return Ok(found.map(|(offset, _)| offset));
         }
         let mut best: Option<(TimeMatch, Arc<Segment>)> = None;
-        for segment in self.segments()?.iter() {
+        for segment in self.segments_in(ALL_OFFSETS)? {
+            let segment = &segment?;
             let times = self.times(segment)?;
             let Some(largest) = times.largest() else { continue };
             if best.as_ref().is_some_and(|(best, _)| best.timestamp >= largest) {

@@ -2,12 +2,14 @@
 
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
@@ -20,11 +22,9 @@ use parking_lot::RwLock;
 use super::fake_broker::{FakeBroker, Received, Reply, metadata, versions};
 use super::model::{Isolation, Model};
 
-/// More than topicfs needs to recognise a walk over the partitions.
 pub const PARTITIONS: i32 = 8;
-/// The broker reports such large partitions that topicfs cuts them into segments of this many offsets, or of
-/// more if the log has gaps.
-pub const SEGMENT_OFFSETS: i64 = 8;
+/// An answer has at most this many batches of a partition, as if the broker's segments were so short.
+const ANSWER_BATCHES: usize = 8;
 /// The id of the topic, as Kafka prints it.
 pub const TOPIC_ID: &str = "AAAAAAAAAAAAAAAAAAAAAg";
 pub const SILENT_BROKER: i32 = 2;
@@ -46,6 +46,8 @@ struct ServedLog {
     last_leader: AtomicI32,
     shared_requests: AtomicUsize,
     fetches: AtomicUsize,
+    fetched_bytes: AtomicUsize,
+    answer_batches: AtomicUsize,
 }
 
 impl FakeCluster {
@@ -65,6 +67,8 @@ impl FakeCluster {
             last_leader: AtomicI32::new(1),
             shared_requests: AtomicUsize::new(0),
             fetches: AtomicUsize::new(0),
+            fetched_bytes: AtomicUsize::new(0),
+            answer_batches: AtomicUsize::new(ANSWER_BATCHES),
         });
         let answering = served.clone();
         let broker = FakeBroker::start(move |request| answering.answer(request));
@@ -96,7 +100,18 @@ impl FakeCluster {
         self.silent.count(ApiKey::ApiVersions)
     }
 
-    /// Returns the number of fetches since the last call.
+    /// Fills answers up to their limits in bytes from now on.
+    pub fn with_full_answers(self) -> Self {
+        self.served.answer_batches.store(usize::MAX, Ordering::SeqCst);
+        self
+    }
+
+    /// Returns the bytes of batches that were sent since the last call.
+    pub fn take_bytes(&self) -> usize {
+        self.served.fetched_bytes.swap(0, Ordering::SeqCst)
+    }
+
+    /// Returns the number of fetches since the last call, without those that wait at the end of the log.
     pub fn take_fetches(&self) -> usize {
         self.served.fetches.swap(0, Ordering::SeqCst)
     }
@@ -133,22 +148,35 @@ impl ServedLog {
     }
 
     fn fetch(&self, request: &FetchRequest) -> FetchResponse {
-        self.fetches.fetch_add(1, Ordering::SeqCst);
-        let from = request.topics[0].partitions[0].fetch_offset;
-        if request.min_bytes > 0 && from == self.model.read().log_end() {
-            std::thread::sleep(Duration::from_millis(20));
+        let wanted: Vec<_> = request.topics.iter().flat_map(|topic| &topic.partitions).collect();
+        let is_idle = || wanted.iter().all(|one| one.fetch_offset == self.model.read().log_end());
+        self.fetches.fetch_add(usize::from(!is_idle()), Ordering::SeqCst);
+        let until = Instant::now() + Duration::from_millis(request.max_wait_ms as u64);
+        while request.min_bytes > 0 && is_idle() && Instant::now() < until {
+            std::thread::sleep(Duration::from_millis(2));
         }
-        let model = self.model.read();
-        let entries = model.entries().filter(|entry| entry.last >= from).take(SEGMENT_OFFSETS as usize);
-        let records = entries.map(|entry| entry.bytes.as_slice()).collect::<Vec<_>>().concat();
-        let data = PartitionData::default()
-            .with_log_start_offset(model.start())
-            .with_high_watermark(model.log_end());
-        let data = match (model.start()..=model.log_end()).contains(&from) {
-            true => data.with_records(Some(records.into())),
-            false => data.with_error_code(OFFSET_OUT_OF_RANGE),
+        let (model, mut sent) = (self.model.read(), 0);
+        let mut answer = |wanted: &FetchPartition| {
+            let data = PartitionData::default().with_partition_index(wanted.partition);
+            if !(model.start()..=model.log_end()).contains(&wanted.fetch_offset) {
+                return data.with_error_code(OFFSET_OUT_OF_RANGE);
+            }
+            let room =
+                (wanted.partition_max_bytes as usize).min((request.max_bytes as usize).saturating_sub(sent));
+            let entries = model.entries().filter(|entry| entry.last >= wanted.fetch_offset);
+            let mut records = Vec::new();
+            for entry in entries.take(self.answer_batches.load(Ordering::SeqCst)) {
+                let is_first = sent == 0 && records.is_empty();
+                let len = if is_first { entry.bytes.len() } else { room.saturating_sub(records.len()) };
+                records.extend(entry.bytes.iter().take(len));
+            }
+            sent += records.len();
+            let data = data.with_log_start_offset(model.start()).with_high_watermark(model.log_end());
+            data.with_records(Some(records.into()))
         };
-        let topic = FetchableTopicResponse::default().with_partitions(vec![data]);
+        let partitions = wanted.iter().map(|wanted| answer(wanted)).collect();
+        self.fetched_bytes.fetch_add(sent, Ordering::SeqCst);
+        let topic = FetchableTopicResponse::default().with_topic(topic()).with_partitions(partitions);
         FetchResponse::default().with_responses(vec![topic])
     }
 }
@@ -161,24 +189,25 @@ fn offsets(model: &Model, request: &ListOffsetsRequest) -> ListOffsetsResponse {
     let isolation = if request.isolation_level == 0 { Isolation::Uncommitted } else { Isolation::Committed };
     let records = model.entries().flat_map(|entry| &entry.records);
     let records = records.filter(|record| record.offset >= model.start());
-    let mut times = records.map(|record| (record.offset, record.timestamp));
-    let requested = &request.topics[0].partitions;
-    let (offset, timestamp) = match requested[0].timestamp {
-        -1 => (model.end(isolation), -1),
-        -2 => (model.start(), -1),
-        -3 => times.min_by_key(|(_, time)| -time).unwrap_or((-1, -1)),
-        wanted => times.find(|(_, time)| *time >= wanted).unwrap_or((-1, -1)),
+    let times = records.map(|record| (record.offset, record.timestamp));
+    let times: Vec<_> = times.collect();
+    let answer = |wanted: &ListOffsetsPartition| {
+        let (offset, timestamp) = match wanted.timestamp {
+            -1 => (model.end(isolation), -1),
+            -2 => (model.start(), -1),
+            -3 => times.iter().copied().min_by_key(|(_, time)| -time).unwrap_or((-1, -1)),
+            wanted => times.iter().copied().find(|(_, time)| *time >= wanted).unwrap_or((-1, -1)),
+        };
+        let answer = ListOffsetsPartitionResponse::default().with_partition_index(wanted.partition_index);
+        answer.with_offset(offset).with_timestamp(timestamp)
     };
-    let answer = ListOffsetsPartitionResponse::default().with_offset(offset).with_timestamp(timestamp);
-    let partitions = requested.iter().map(|one| answer.clone().with_partition_index(one.partition_index));
+    let partitions = request.topics[0].partitions.iter().map(answer);
     let topic = ListOffsetsTopicResponse::default().with_name(topic()).with_partitions(partitions.collect());
     ListOffsetsResponse::default().with_topics(vec![topic])
 }
 
 fn sizes(model: &Model) -> DescribeLogDirsResponse {
-    let offsets: i64 =
-        model.entries().map(|entry| (entry.last + 1 - entry.first.max(model.start())).max(0)).sum();
-    let size = offsets * ((4 << 20) / SEGMENT_OFFSETS);
+    let size = model.entries().map(|entry| entry.bytes.len() as i64).sum();
     let partition = DescribeLogDirsPartition::default().with_partition_size(size);
     let partitions = (0..PARTITIONS).map(|number| partition.clone().with_partition_index(number));
     let topic = DescribeLogDirsTopic::default().with_name(topic()).with_partitions(partitions.collect());

@@ -105,6 +105,7 @@ impl Request<'_> {
         if let Some(unreadable) = node.unreadable() {
             return Err(self.error_of(unreadable));
         }
+        self.confirm_ends(node)?;
         self.check_in_place_changes(node)?;
         if !self.is_current(node)? {
             return Err(FsError::UnknownHandle);

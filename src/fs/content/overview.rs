@@ -11,8 +11,9 @@ use crate::fs::names::node::Node;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::catalog::Tree;
 use crate::log::cluster::Cluster;
-use crate::log::partition::Partition;
+use crate::log::partition::{Partition, look_at_all};
 use crate::log::side_threads::SideThread;
+use crate::log::source::on_demand::Detail;
 use crate::view::configs::TopicDetails;
 use crate::view::overview::{self, PartitionRow};
 use crate::view::partition_view::{CHEAP_BYTES, PartitionView, Scope};
@@ -165,6 +166,7 @@ impl Fs {
 /// Returns a row for each partition; `None` for one that doesn't answer. Separate threads read partitions on remote
 /// file systems.
 fn rows(tree: &Tree, wanted: &[RowRequest], timeout: Duration) -> Vec<Option<PartitionRow>> {
+    look_at_all(wanted.iter().map(|wanted| &*wanted.partition), Detail::Summary);
     let mut remote: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     let mut rows = Vec::with_capacity(wanted.len());
     for (index, wanted) in wanted.iter().enumerate() {

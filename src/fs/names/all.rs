@@ -17,7 +17,8 @@ use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::open_files::handles::Content;
 use crate::fs::request::Request;
 use crate::log::catalog::Tree;
-use crate::log::partition::announce;
+use crate::log::partition::{announce, look_at_all};
+use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, Period};
 use crate::view::format::Format;
 use crate::view::keys::{KeyRange, SearchedKey};
@@ -218,6 +219,10 @@ impl Request<'_> {
                 _ => Ok(Node::OfAll(key.clone(), AllItem::Times { period, unit, utc_offset })),
             };
         };
+        look_at_all(
+            self.tree().numbered(&key.topic).map(|partition| &**partition),
+            Detail::Time(period.from),
+        );
         let snapshots = self.snapshots(key)?;
         let (starts, ends) = (starts_of(&snapshots)?, Some(ends_of(&snapshots)?));
         let (kind, stamp) = (AllKind::Period(period), stamp(&snapshots)?);

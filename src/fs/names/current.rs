@@ -9,6 +9,7 @@ use crate::fs::names::all::stamp;
 use crate::fs::names::node::{AllItem, Item, Node, Number, PartitionKey, Records, RecordsKind};
 use crate::fs::names::tails::TailStart;
 use crate::fs::request::Request;
+use crate::log::source::on_demand::Visit;
 use crate::units::Offset;
 
 impl Request<'_> {
@@ -75,6 +76,58 @@ impl Request<'_> {
             self.look_again();
         }
         Ok(())
+    }
+
+    /// Tells a live cluster what the caller does, so that a walk over directories takes few requests.
+    pub(in crate::fs) fn note_visit(&self, visit: Visit<'_>) {
+        self.source.on_demand().inspect(|source| source.note_visit(visit));
+    }
+
+    /// Waits for the current end of the partitions, if `node` is a file that reaches it. In an outage, listings go on with
+    /// the last known end, but a reader must not take that for all records.
+    ///
+    /// # Errors
+    /// If a live cluster doesn't answer.
+    pub(in crate::fs) fn confirm_ends(&self, node: &Node) -> Result<(), FsError> {
+        if node.is_dir() || self.source.on_demand().is_none() {
+            return Ok(());
+        }
+        self.note_visit(Visit::File);
+        match node {
+            Node::Of(key, Item::Records(Records { end, .. })) => {
+                self.view(key)?.partition.confirm_end(*end)?;
+            }
+            Node::Of(key, Item::Timed(timed)) => self.view(key)?.partition.confirm_end(Some(timed.end))?,
+            Node::Of(key, Item::Follow(_)) => self.view(key)?.partition.confirm_end(None)?,
+            Node::OfAll(key, AllItem::Records(_) | AllItem::Follow(_)) => {
+                self.partitions(key)?.iter().try_for_each(|one| one.partition.confirm_end(None))?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Makes a live cluster fetch the records of `node` again if they were damaged, or may be compacted. While a program has a file of the
+    /// topic open, its records stay as they are.
+    pub(in crate::fs) fn forget_outdated(&self, node: &Node) {
+        let topic_of = |node: &Node| match node {
+            Node::Of(key, _) if !node.is_dir() => Some(key.topic.clone()),
+            Node::OfAll(key, _) if !node.is_dir() => Some(key.topic.clone()),
+            _ => None,
+        };
+        let Some(topic) = self.source.on_demand().and_then(|_| topic_of(node)) else { return };
+        if self
+            .open_files
+            .handles
+            .content_of(|handle| topic_of(&handle.node).as_ref() == Some(&topic))
+            .is_some()
+        {
+            return;
+        }
+        match node {
+            Node::Of(key, _) => self.view(key).iter().for_each(|view| view.partition.forget_outdated()),
+            _ => self.tree().topics.get(&*topic).into_iter().flatten().for_each(|one| one.forget_outdated()),
+        }
     }
 
     fn begins_at(&self, key: &PartitionKey, generation: u64, start: Offset) -> Result<bool, FsError> {

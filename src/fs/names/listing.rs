@@ -17,7 +17,7 @@ use crate::fs::options::Listing;
 use crate::fs::request::Request;
 use crate::log::LogError;
 use crate::log::files;
-use crate::log::partition::Partition;
+use crate::log::source::on_demand::Visit;
 use crate::units::Offset;
 use crate::view::format::Format;
 use crate::view::segment_map::Goal;
@@ -31,6 +31,11 @@ impl Request<'_> {
     /// # Errors
     /// [`FsError::NotADirectory`], or if the source can't be read.
     pub fn list(&self, ino: u64, node: &Node) -> Result<Vec<Entry>, FsError> {
+        self.note_visit(match node {
+            Node::Root => Visit::Root,
+            Node::Topic(topic) => Visit::Topic(topic, self.names.inodes.number(node)),
+            _ => Visit::Below(self.names.inodes.number(node)),
+        });
         let dot = |name: &str, ino| Entry { ino, name: name.into(), is_dir: true };
         let mut entries = vec![dot(".", ino), dot("..", ROOT_INO)];
         for (name, child) in self.names(node)? {
@@ -176,14 +181,11 @@ impl Request<'_> {
             return Ok(parts_of_range(key, start, end));
         }
         let snapshot = &*self.snapshot(key)?;
-        let (generation, segments) = (snapshot.generation()?, snapshot.segments()?);
+        let generation = snapshot.generation()?;
         snapshot.fail_at_damage(start, end)?;
         let mut names = Vec::new();
-        for segment in segments.iter().skip(Partition::floor(segments, start)) {
-            if segment.min_offset() >= end {
-                break;
-            }
-            let map = snapshot.segment_map_near(segment, None, start)?;
+        for segment in snapshot.segments_in(start..end)? {
+            let map = snapshot.segment_map_near(&segment?, None, start)?;
             map.measure_until(snapshot, None, Goal::Offset(end))?;
             for block in map.blocks().iter().filter(|block| block.last() >= start && block.base() < end) {
                 map.for_each_record(snapshot, block, |record, _| {

@@ -89,6 +89,17 @@ choice! {
 }
 
 choice! {
+    /// How far a live cluster is read for the records of a period in `by-time`.
+    ByTime {
+        /// Until the records are later than the period. `problems` names the offsets that were not searched.
+        #[default]
+        Near = "near",
+        /// To the end of the log, since a late record may be anywhere.
+        Exact = "exact",
+    }
+}
+
+choice! {
     /// Which source files the kernel reads directly, without a request to the mount. That changes their access times,
     /// and may fill the page cache beyond `page_cache`.
     Passthrough {

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 
 use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::fs::options::{
-    CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Options, TimestampType, UpTo,
+    ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Options, TimestampType, UpTo,
 };
 use crate::log::append::config::LogConfig;
 use crate::log::upkeep::policy::{Policy, Ratio};
@@ -101,6 +101,8 @@ topic_options! {
     from: From = From::default(),
     /// What happens when a read reaches a damaged batch.
     on_damage: OnDamage = OnDamage::default(),
+    /// How far a live cluster is read for the records of a period.
+    by_time: ByTime = ByTime::default(),
     /// The number of records in `tail`, at least 1.
     tail_records: u64 = 1000,
     /// The formats that directories list, as extensions. None occurs twice.
@@ -255,6 +257,7 @@ impl OfTopic {
             up_to_high_watermark: self.options.up_to == UpTo::HighWatermark,
             from_first_segment: self.options.from == From::FirstSegment,
             fail_on_damage: self.options.on_damage == OnDamage::Error,
+            exact_periods: self.options.by_time == ByTime::Exact,
         }
     }
 

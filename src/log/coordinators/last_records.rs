@@ -108,7 +108,7 @@ impl ReadState {
     }
 
     fn follow(&mut self, partition: &Partition) -> Result<(), LogError> {
-        let segments = partition.segments()?;
+        let segments = partition.fetched_segments()?;
         let (first, mut resumed) = self.resume(partition, &segments).unwrap_or_else(|| {
             *self = Self::default();
             (0, None)

@@ -9,7 +9,7 @@ use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Step};
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::files::memory;
-use crate::log::partition::Partition;
+use crate::log::partition::{Partition, SegmentsIn};
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{LeaderEpoch, Offset};
 
@@ -27,15 +27,13 @@ pub(super) struct Content {
 }
 
 /// A position in one copy: before a batch, or inside a decoded one.
-pub(super) struct Cursor {
+pub(super) struct Cursor<'a> {
     /// The leader epochs of the batches so far.
     pub(super) epochs: EpochRecovery,
     /// The number of damaged places so far.
     pub(super) damaged: u64,
     start: Offset,
-    segments: Arc<[Arc<Segment>]>,
-    /// The index of the next segment.
-    next: usize,
+    segments: SegmentsIn<'a>,
     reading: Option<(Arc<Segment>, Scanner<LogFile>)>,
     batch: Option<(Header, Vec<u8>)>,
     /// The remaining records of the current batch, once it is decoded.
@@ -44,9 +42,9 @@ pub(super) struct Cursor {
     limits: Limits,
 }
 
-impl Cursor {
+impl<'a> Cursor<'a> {
     /// Starts at the first batch that reaches the log start offset.
-    pub(super) fn new(partition: &Partition) -> Result<Self, LogError> {
+    pub(super) fn new(partition: &'a Partition) -> Result<Self, LogError> {
         let segments = partition.segments()?;
         let limits = segments.first().map_or_else(Limits::default, |segment| segment.limits());
         let start = partition.log_start()?;
@@ -54,8 +52,7 @@ impl Cursor {
             epochs: EpochRecovery::new(Epochs::default()),
             damaged: 0,
             start,
-            next: Partition::first_to_read(&segments, start)?,
-            segments,
+            segments: partition.segments_in(segments, start..Offset(i64::MAX))?,
             reading: None,
             batch: None,
             records: VecDeque::new(),
@@ -81,9 +78,8 @@ impl Cursor {
     /// Reads the next batch, or opens the next segment. Returns false at the end.
     fn advance(&mut self) -> Result<bool, LogError> {
         let Some((segment, scanner)) = &mut self.reading else {
-            let Some(segment) = self.segments.get(self.next) else { return Ok(false) };
+            let Some(segment) = self.segments.next().transpose()? else { return Ok(false) };
             self.reading = Some((segment.clone(), segment.scan(segment.start())?));
-            self.next += 1;
             return Ok(true);
         };
         let step = scanner.step().map_err(|error| segment.error(error))?;
@@ -125,10 +121,8 @@ impl Cursor {
         let Ok(mut records) = batch.readable_records(&mut self.decoder, &self.limits) else {
             self.damaged += 1;
             let checked = memory::check(&mut self.decoder);
-            return self
-                .segments
-                .get(self.next.saturating_sub(1))
-                .map_or(Ok(()), |segment| checked.map_err(|error| segment.error(error)));
+            let reading = self.reading.as_ref();
+            return reading.map_or(Ok(()), |(segment, _)| checked.map_err(|error| segment.error(error)));
         };
         for record in records.by_ref() {
             let Ok(record) = record else {

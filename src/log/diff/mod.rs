@@ -132,7 +132,7 @@ impl Comparison {
         (predicted.to > divergence.offset).then_some(divergence.offset)
     }
 
-    fn read(&mut self, cursors: &mut [Cursor; 2]) -> Result<(), LogError> {
+    fn read(&mut self, cursors: &mut [Cursor<'_>; 2]) -> Result<(), LogError> {
         loop {
             let [a, b] = &mut *cursors;
             let which = match (a.bounds()?, b.bounds()?) {
@@ -154,7 +154,7 @@ impl Comparison {
     }
 
     /// Compares batches with common offsets.
-    fn read_both(&mut self, a: &mut Cursor, b: &mut Cursor) -> Result<(), LogError> {
+    fn read_both<'a>(&mut self, a: &mut Cursor<'a>, b: &mut Cursor<'a>) -> Result<(), LogError> {
         if a.is_same_batch(b) {
             if let (Some(content), Some(_)) = (a.take(), b.take()) {
                 self.same.add(&content);
@@ -231,7 +231,7 @@ impl Copy {
 }
 
 /// The leader epochs of a copy, from its checkpoint or else from its batches.
-fn epochs(partition: &Partition, cursor: Cursor, start: Offset, end: Offset) -> Epochs {
+fn epochs(partition: &Partition, cursor: Cursor<'_>, start: Offset, end: Offset) -> Epochs {
     if let Origin::Directory(directory) = &partition.origin
         && directory.join(names::LEADER_EPOCHS).exists()
     {

@@ -24,7 +24,8 @@ pub fn batch(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch
 
 fn at_place(partition: &Partition, entry: &Entry) -> Result<Option<LocatedBatch>, LogError> {
     let segments = partition.segments()?;
-    let Some(segment) = segments.get(Partition::first_to_read(&segments, entry.offset())?) else {
+    let holder = segments.get(Partition::first_to_read(&segments, entry.offset())?);
+    let Some(segment) = holder.filter(|holder| !holder.is_missing()) else {
         return Ok(None);
     };
     let (file, _) = segment.open()?;

@@ -41,7 +41,7 @@ use parking_lot::Mutex;
 
 use crate::log::LogError;
 use crate::log::files::sys;
-use crate::log::partition::Partition;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::Segment;
 use crate::log::sidecar::Sidecars;
 use crate::units::Offset;
@@ -103,6 +103,7 @@ impl KeyIndex {
     /// # Errors
     /// If the partition can't be read, or a file of the index can't be written.
     pub fn entries(&self, partition: &Partition, options: BuildOptions<'_>) -> Result<Entries, LogError> {
+        partition.confirm_end(None)?;
         if let Some(entries) = self.current(partition)? {
             return Ok(entries);
         }
@@ -153,6 +154,7 @@ impl KeyIndex {
     fn current(&self, partition: &Partition) -> Result<Option<Entries>, LogError> {
         let segments = partition.segments()?;
         let len = match segments.last() {
+            Some(active) if active.is_missing() && !active.is_local() => return Ok(None),
             Some(active) => active.open()?.1,
             None => 0,
         };
@@ -177,6 +179,18 @@ impl KeyIndex {
         let read = |bytes| {
             self.done.fetch_add(bytes, Ordering::Relaxed);
             (options.pace)(bytes);
+        };
+        // The cache may be smaller than the log, so each part of a cluster's log is scanned as soon as it has arrived.
+        let (segments, todo) = match segments.iter().any(|segment| segment.is_missing()) {
+            true => {
+                for segment in partition.segments_in(segments, ALL_OFFSETS)? {
+                    let todo = work.todo(&[segment?]);
+                    self.scan(work, &todo, 0, &read)?;
+                }
+                let segments = partition.fetched_segments()?;
+                (segments.clone(), work.todo(&segments))
+            }
+            false => (segments, todo),
         };
         let active_len = self.scan(work, &todo, bytes, &read)?;
         work.tidy(&self.space, partition, &segments, options.cache)

@@ -111,7 +111,7 @@ impl Segment {
         shared: Arc<SharedSource>,
     ) -> Self {
         // The length of a fetched or unpacked copy isn't known yet.
-        let len = if info.cost == Cost::Fetched { 0 } else { info.len };
+        let len = if info.cost == Cost::Local { info.len } else { 0 };
         Self {
             uid: SegmentUid::next(),
             start_offset: min_offset,
@@ -142,8 +142,8 @@ impl Segment {
     ) -> Self {
         let limits = shared.limits;
         let log = match info.cost {
-            Cost::Fetched => None,
-            _ => shared.source.open(info, FileType::Log).ok().flatten(),
+            Cost::Fetched | Cost::Missing => None,
+            Cost::Local => shared.source.open(info, FileType::Log).ok().flatten(),
         };
         let of = |min_offset| Self::new(info.clone(), min_offset, next_segment_offset, shared);
         let Some(log) = log else { return of(info.base) };
@@ -183,7 +183,7 @@ impl Segment {
     /// # Errors
     /// If the segment can't be opened, see [`Self::open`].
     pub(in crate::log) fn begins_behind(&self, offset: Offset) -> Result<bool, LogError> {
-        if self.shared.source.has_loose_bounds() {
+        if self.shared.source.has_loose_bounds() && !self.is_missing() {
             self.open()?;
         }
         Ok(self.min_offset() > offset)
@@ -193,6 +193,7 @@ impl Segment {
     ///
     /// # Errors
     /// [`LogError::Stale`] if records are missing, or if the segment can't be opened.
+    #[deprecated = "a listed segment of topicfs's own sources always has all of its records"]
     pub fn check_whole_from(&self, offset: Offset) -> Result<(), LogError> {
         if self.shared.source.has_loose_bounds() && self.open()?.0.deleted_below() > offset {
             return Err(self.stale());
@@ -349,7 +350,12 @@ impl Segment {
 
     /// Whether the segment's bytes are fetched or unpacked before the first read.
     pub fn is_fetched(&self) -> bool {
-        self.cost == Cost::Fetched
+        self.cost != Cost::Local
+    }
+
+    /// Whether the segment stands for offsets that were not fetched yet, see [`Cost::Missing`].
+    pub(crate) fn is_missing(&self) -> bool {
+        self.cost == Cost::Missing
     }
 
     /// Whether the segment can be read without fetching or unpacking it first.
@@ -377,11 +383,10 @@ impl Segment {
     /// # Errors
     /// If the segment can't be opened.
     pub fn estimated_len(&self) -> Result<u64, LogError> {
-        const USUAL_FETCHED_BYTES: u64 = 3 << 20;
-        if self.shared.source.has_loose_bounds() && !(self.is_active() && self.is_local()) {
-            return Ok(USUAL_FETCHED_BYTES);
+        match self.shared.source.on_demand() {
+            Some(source) => Ok(source.estimated_len(&self.info)),
+            None => Ok(self.open()?.1),
         }
-        Ok(self.open()?.1)
     }
 
     /// Returns the file. It stays readable while the result is kept, even if a broker deletes the segment.
@@ -414,7 +419,7 @@ impl Segment {
                 let is_deleted = || info.changed.is_some() && self.shared.source.state(info).is_none();
                 self.may_be(info) || self.open().is_ok() || is_deleted()
             }
-            Cost::Fetched => self.len == info.len && !self.was_cut(),
+            Cost::Fetched | Cost::Missing => self.len == info.len && !self.was_cut(),
         }
     }
 

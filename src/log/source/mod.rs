@@ -7,6 +7,7 @@
 
 pub mod cluster;
 pub mod local;
+pub(crate) mod on_demand;
 
 pub use local::roots::{CLUSTER_HAS_NO_FILES, data_directories};
 
@@ -26,6 +27,7 @@ use crate::log::files::ReadAt;
 use crate::log::files::unpacked::Room;
 use crate::log::listed::Listings;
 use crate::log::problem::Problem;
+use crate::log::source::on_demand::OnDemand;
 use crate::log::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
@@ -125,6 +127,12 @@ pub trait Source: Debug + Send + Sync {
 
     /// The live cluster that the source reads, for questions that aren't about records.
     fn live_cluster(&self) -> Option<&Cluster> {
+        None
+    }
+
+    /// The part of the source that fetches records, if its listings have segments with [`Cost::Missing`].
+    #[doc(hidden)]
+    fn on_demand(&self) -> Option<&dyn OnDemand> {
         None
     }
 
@@ -284,6 +292,9 @@ pub enum Cost {
     Local,
     /// The bytes are fetched, or unpacked, before the first read. That is never done only to learn a size.
     Fetched,
+    /// The segment stands for offsets that were not fetched yet, however many. Opening it fetches all of them. Later listings
+    /// have the fetched parts as segments of their own.
+    Missing,
 }
 
 /// A file's length and times.

@@ -48,15 +48,14 @@ impl NearbyTransactions {
             return Ok(state.outcomes.clone());
         }
         let segments = partition.segments()?;
-        let index_of = |uid| segments.iter().position(|listed| listed.uid == uid);
-        let resumed = state.at.and_then(|(uid, _)| index_of(uid));
+        let listed = |uid| segments.iter().find(|listed| listed.uid == uid).map(|listed| listed.base);
+        let resumed = state.at.and_then(|(uid, _)| listed(uid));
         if resumed.is_none() {
             *state = ScanState::default();
         }
-        let first = resumed.or_else(|| index_of(segment.uid)).ok_or_else(|| segment.stale())?;
-        for next in segments.iter().skip(first) {
-            // Opening a segment makes its bounds exact.
-            next.open()?;
+        let first = resumed.or_else(|| listed(segment.uid)).ok_or_else(|| segment.stale())?;
+        for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
+            let next = &next?;
             let start =
                 state.at.filter(|(uid, _)| *uid == next.uid).map_or_else(|| next.start(), |(_, at)| at);
             let (scanned, _) =

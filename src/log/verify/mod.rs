@@ -125,7 +125,7 @@ impl Report {
 pub struct Plan {
     top: Vec<Problem>,
     jobs: Vec<Job>,
-    /// Numbers of jobs and their segments. A partition without segments has one item.
+    /// Numbers of jobs and their segments. A partition without segments, or of a live cluster, has one item.
     work: Vec<(usize, Option<usize>)>,
 }
 
@@ -155,7 +155,8 @@ impl Plan {
         }
         let mut work = Vec::new();
         for (number, job) in jobs.iter().enumerate() {
-            match job.segments.len() {
+            // The segments of a live cluster come about while it is read.
+            match if job.partition.is_live() { 0 } else { job.segments.len() } {
                 0 => work.push((number, None)),
                 count => work.extend((0..count).map(|segment| (number, Some(segment)))),
             }
@@ -195,6 +196,9 @@ impl Plan {
         progress: Progress<'_>,
     ) -> Option<Report> {
         let job = &self.jobs[job];
+        if job.partition.is_live() {
+            return Some(job.fetch_and_check(progress));
+        }
         if let Some(number) = segment {
             let report = segment::check(&job.segments[number], job.context, progress);
             let mut reports = slot.reports.lock();

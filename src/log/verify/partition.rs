@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::format::batch::Limits;
 use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir, SegmentFile};
 use crate::log::LogError;
-use crate::log::partition::Partition;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::verify::data_directory::{Compaction, DataDirectory};
@@ -14,9 +14,9 @@ use crate::log::verify::directory::Listing;
 use crate::log::verify::epochs::{self, EpochRun};
 use crate::log::verify::index_file::{are_joined, beside, wrong_txn};
 use crate::log::verify::problem_list::ProblemList;
-use crate::log::verify::segment::{Gap, SegmentContext, SegmentReport};
+use crate::log::verify::segment::{self, Gap, SegmentContext, SegmentReport};
 use crate::log::verify::txn_index::OpenTxns;
-use crate::log::verify::{Counts, Report, kraft, small, sources};
+use crate::log::verify::{Counts, Progress, Report, kraft, small, sources};
 use crate::units::{Offset, Position, TopicPartition};
 
 /// A partition with more gaps was compacted. A missing segment makes one gap.
@@ -58,6 +58,26 @@ impl Job {
             has_time_indexes: listing.has_time_indexes,
         };
         Self { partition, segments, context, data_directory, limits, listing, is_current, unlisted }
+    }
+
+    /// Checks a partition of a live cluster, each segment as soon as it has arrived.
+    pub(super) fn fetch_and_check(&self, progress: Progress<'_>) -> Report {
+        let (mut segments, mut reports) = (Vec::new(), Vec::new());
+        let mut check_all = || {
+            for segment in self.partition.segments_in(self.segments.clone(), ALL_OFFSETS)? {
+                let segment = segment?;
+                reports.push(segment::check(&segment, self.context, progress));
+                segments.push(segment);
+            }
+            Ok(())
+        };
+        let unreadable = |error: LogError| {
+            Problem::of_file(self.partition.origin.path(), Kind::Unreadable, error.to_string())
+        };
+        let unlisted = self.unlisted.clone().or_else(|| check_all().err().map(unreadable));
+        let (partition, data_directory) = (self.partition.clone(), self.data_directory.clone());
+        let (segments, listing) = (segments.into(), Listing::default());
+        Self { partition, segments, data_directory, listing, unlisted, ..*self }.conclude(reports)
     }
 
     /// Combines the segments' reports, and adds the checks of the whole partition.

@@ -211,7 +211,7 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
         return Ok(None);
     }
     for _ in 0..MOST_BATCHES {
-        let Some(found) = Partition::find_in(segments, target)?.filter(|_| target < end) else {
+        let Some(found) = snapshot.partition.find_among(segments, target)?.filter(|_| target < end) else {
             return Ok(None);
         };
         let first = snapshot.with_records(&found, |records, _| {
@@ -231,9 +231,11 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
 pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, LogError> {
     let segments = snapshot.segments()?;
     let Some(active) = segments.last().filter(|active| is_quick(snapshot, active)) else { return Ok(None) };
-    let near = active.start_before(Offset(i64::MAX), CHEAP_BYTES / 4)?.position;
-    if !snapshot.partition.is_live() && active.end()?.position.since(near) > CHEAP_BYTES {
-        return Ok(None);
+    if !snapshot.partition.is_live() {
+        let near = active.start_before(Offset(i64::MAX), CHEAP_BYTES / 4)?.position;
+        if active.end()?.position.since(near) > CHEAP_BYTES {
+            return Ok(None);
+        }
     }
     let Some(offset) = snapshot.nth_from_end(1)? else { return Ok(None) };
     let found = snapshot.record_at(offset, |record, _| record.timestamp.0)?;

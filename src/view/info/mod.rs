@@ -185,7 +185,7 @@ fn log_info(snapshot: &Snapshot, measured: &Measured) -> Result<LogInfo, LogErro
     for segment in segments.iter() {
         bytes += segment.stored_len()?;
     }
-    let tail = match segments.last() {
+    let tail = match segments.last().filter(|active| !active.is_missing()) {
         Some(active) => tail_name(&active.end()?.tail),
         None => "clean",
     };

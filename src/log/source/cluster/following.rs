@@ -1,52 +1,332 @@
 //! Waits for new records of the partitions that programs follow.
 //!
-//! Each followed partition has a fetch under way, which the broker answers as soon as there are records. They go to the cache at
-//! once, so readers that are woken find them there.
+//! All followed partitions on a broker share one Fetch, which the broker answers as soon as one of them has records. It always
+//! begins at the partitions' ends. New records go to the cache at once, so readers that are woken find them there. Records that
+//! didn't fit into the answer, or were damaged, are fetched like any others when a reader comes to them.
+//!
+//! An outage ends no follower: it waits until a leader answers again.
 
+use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
+use crate::client::{BrokerId, ClientError, FetchSession, Fetched, Metadata};
+use crate::log::source::cluster::Shared;
+use crate::log::source::cluster::answers::Need;
+use crate::log::source::cluster::fetcher::is_out_of_range;
+use crate::log::source::cluster::intake::{Keep, Position};
 use crate::log::source::cluster::partition::ClusterPartition;
+use crate::log::source::cluster::queues::{FIRST_PAUSE, LONGEST_PAUSE, Work};
 use crate::log::watch::{Watch, Watched};
+use crate::units::Offset;
 
-/// How long a broker may hold back its answer.
-const WAIT: Duration = Duration::from_secs(1);
-/// The pause after an error.
-const PAUSE: Duration = Duration::from_millis(500);
+/// How long a broker may hold back its answer. A partition that is followed later joins after at most this long.
+const WAIT: Duration = Duration::from_millis(750);
+/// The same, while partitions are about to join.
+const SHORT_WAIT: Duration = Duration::from_millis(50);
+/// A partition is followed once it has been watched for this long. Most files are closed before, and then cost no request.
+const JOIN_TIME: Duration = Duration::from_millis(100);
+/// For this long after an answer the next one is under way, so the partitions' offsets are current.
+const CURRENT_FOR: Duration = WAIT.saturating_mul(2);
+/// A broker that has died without closing its connections is noticed within this time.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The largest part of one partition in an answer.
+const PARTITION_BYTES: i32 = 1 << 20;
 
-/// Counts changes of the partition as long as the result is kept. All readers of a partition share one fetch.
-pub(super) fn watch(partition: Arc<ClusterPartition>, watch: &Watch) -> Arc<Watched> {
-    let mut followed = partition.followed.lock();
-    if let Some(watched) = followed.upgrade() {
-        return watched;
-    }
-    let watched = watch.reported_by_source();
-    let weak = Arc::downgrade(&watched);
-    followed.clone_from(&weak);
-    drop(followed);
-    let spawned =
-        std::thread::Builder::new().name("follow-topic".into()).spawn(move || follow(&partition, &weak));
-    if let Err(error) = spawned {
-        tracing::warn!(%error, "new records will not be noticed");
-    }
-    watched
+/// The followed partitions.
+#[derive(Debug, Default)]
+pub(super) struct Followed {
+    all: Mutex<FollowedSet>,
+    /// Counts the partitions that were added.
+    added: AtomicU64,
 }
 
-fn follow(partition: &ClusterPartition, watched: &Weak<Watched>) {
-    let (mut known_end, mut had_changed) = (None, false);
-    while watched.strong_count() > 0 {
-        let end = partition.wait(known_end, WAIT);
-        // After an error the topic may be gone. After new records the last stable offset may follow a moment later.
-        let has_changed = !end.as_ref().is_ok_and(|end| known_end == Some(*end));
-        if std::mem::replace(&mut had_changed, has_changed) || has_changed {
-            watched.upgrade().inspect(|watched| watched.raise());
+#[derive(Debug, Default)]
+struct FollowedSet {
+    partitions: HashMap<u64, WatchedPartition>,
+    /// The brokers that have a thread. `None` stands for partitions without a leader.
+    threads: HashSet<Option<BrokerId>>,
+}
+
+#[derive(Debug)]
+struct WatchedPartition {
+    partition: Arc<ClusterPartition>,
+    watched: Weak<Watched>,
+    since: Instant,
+}
+
+/// The state of one broker's thread.
+struct BrokerFollower {
+    shared: Arc<Shared>,
+    broker: Option<BrokerId>,
+    members: Vec<Member>,
+    session: FetchSession,
+    /// The metadata and the number of added partitions for which the members were chosen, and when.
+    chosen: Option<(Arc<Metadata>, u64, Instant)>,
+}
+
+/// A partition in a broker's Fetch.
+struct Member {
+    partition: Arc<ClusterPartition>,
+    watched: Weak<Watched>,
+    /// What its readers were told last.
+    reported: Option<Report>,
+    /// After an error the partition is left out until then, for a pause of this length. The broker would answer at once.
+    paused: Option<(Instant, Duration)>,
+    /// The number of answers since the last one with records.
+    idle_waits: u8,
+}
+
+/// All that makes a reader look again when it changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Report {
+    end: Offset,
+    truncations: usize,
+    is_refused: bool,
+    /// The number of partitions in the topic; 0 if it is gone.
+    siblings: usize,
+    /// The last stable offset may move a moment after the end, without an answer that says so. So while a transaction is open,
+    /// readers look again after the next idle wait.
+    idle_waits: u8,
+}
+
+impl Shared {
+    /// Counts changes of the partition as long as the result is kept. All readers of a partition share it.
+    pub(super) fn watch(self: &Arc<Self>, partition: Arc<ClusterPartition>, watch: &Watch) -> Arc<Watched> {
+        let mut all = self.followed.all.lock();
+        if let Some(watched) = all.partitions.get(&partition.number).and_then(|known| known.watched.upgrade())
+        {
+            return watched;
         }
-        match end {
-            Ok(end) => known_end = Some(end),
-            Err(error) => {
-                tracing::debug!(%error, "following goes on after a pause");
-                std::thread::sleep(PAUSE);
+        let (watched, broker) = (watch.reported_by_source(), self.broker_for(Work::Records, &partition));
+        let (number, since) = (partition.number, Instant::now());
+        all.partitions
+            .insert(number, WatchedPartition { partition, watched: Arc::downgrade(&watched), since });
+        self.followed.added.fetch_add(1, Ordering::AcqRel);
+        self.start_follower(&mut all.threads, broker);
+        watched
+    }
+
+    fn start_follower(self: &Arc<Self>, threads: &mut HashSet<Option<BrokerId>>, broker: Option<BrokerId>) {
+        if !threads.insert(broker) {
+            return;
+        }
+        let (shared, session) = (self.clone(), FetchSession::default());
+        let follower = BrokerFollower { shared, broker, members: Vec::new(), session, chosen: None };
+        if let Err(error) = std::thread::Builder::new().name("follow-broker".into()).spawn(|| follower.run())
+        {
+            tracing::warn!(%error, "new records will not be noticed");
+            threads.remove(&broker);
+        }
+    }
+}
+
+impl BrokerFollower {
+    fn run(mut self) {
+        loop {
+            // This renews the metadata in the background.
+            self.shared.topics.partitions();
+            let joining = self.choose_members();
+            if self.members.is_empty() && joining == 0 {
+                return;
             }
+            let (indexes, positions): (Vec<usize>, Vec<Position>) = self.positions().into_iter().unzip();
+            self.report();
+            let is_settling = joining > 0 || positions.len() < self.members.len();
+            match self.broker.filter(|_| !positions.is_empty()) {
+                Some(broker) => self.fetch(
+                    broker,
+                    &indexes,
+                    &positions,
+                    if is_settling { self.short_wait() } else { WAIT },
+                ),
+                None => std::thread::sleep(self.short_wait()),
+            }
+        }
+    }
+
+    /// Returns the time until the next pause ends. Without one, partitions are about to join.
+    fn short_wait(&self) -> Duration {
+        let next = self.members.iter().filter_map(|member| member.paused).map(|(until, _)| until).min();
+        next.map_or(SHORT_WAIT, |next| next.saturating_duration_since(Instant::now()).clamp(SHORT_WAIT, WAIT))
+    }
+
+    /// Takes the followed partitions of this broker, and starts the threads of other brokers. Returns how many are about to join.
+    fn choose_members(&mut self) -> usize {
+        let shared = &self.shared;
+        let (metadata, added) =
+            (shared.cluster.last_metadata(), shared.followed.added.load(Ordering::Acquire));
+        let is_current = |(old, old_added, at): &(Arc<Metadata>, u64, Instant)| {
+            Arc::ptr_eq(old, &metadata) && *old_added == added && at.elapsed() < WAIT / 2
+        };
+        if self.chosen.as_ref().is_some_and(is_current) {
+            return 0;
+        }
+        let mut old: HashMap<_, _> =
+            self.members.drain(..).map(|member| (member.partition.number, member)).collect();
+        let mut joining = 0;
+        let mut all = shared.followed.all.lock();
+        let FollowedSet { partitions, threads } = &mut *all;
+        partitions.retain(|_, known| known.watched.strong_count() > 0);
+        for WatchedPartition { partition, watched, since } in partitions.values() {
+            let broker = shared.broker_for(Work::Records, partition);
+            if broker != self.broker {
+                shared.start_follower(threads, broker);
+                continue;
+            }
+            if since.elapsed() < JOIN_TIME {
+                joining += 1;
+                continue;
+            }
+            let kept = old.remove(&partition.number).filter(|member| member.watched.ptr_eq(watched));
+            let (partition, watched) = (partition.clone(), watched.clone());
+            self.members.push(kept.unwrap_or(Member {
+                partition,
+                watched,
+                reported: None,
+                paused: None,
+                idle_waits: 0,
+            }));
+        }
+        if self.members.is_empty() && joining == 0 {
+            threads.remove(&self.broker);
+        }
+        drop(all);
+        old.values().for_each(Member::leave);
+        // A request groups neighbours by topic.
+        self.members.sort_unstable_by(|one, other| one.partition.info.name.cmp(&other.partition.info.name));
+        self.chosen = (joining == 0).then(|| (metadata, added, Instant::now()));
+        joining
+    }
+
+    /// Returns the ends of the members that can be fetched, with their indexes. The others pause while their offsets are requested.
+    fn positions(&mut self) -> Vec<(usize, Position)> {
+        let (metadata, now) = (self.shared.cluster.last_metadata(), Instant::now());
+        let (mut positions, mut unknown) = (Vec::new(), Vec::new());
+        for (index, member) in self.members.iter_mut().enumerate() {
+            if member.paused.is_some_and(|(until, _)| now < until) {
+                continue;
+            }
+            let (partition, term) = (&member.partition, member.partition.term_in(&metadata));
+            let state = partition.state.lock();
+            let term =
+                term.filter(|term| self.broker.is_some() && !partition.needs_validation(&state, *term));
+            let position = term
+                .zip(state.bounds)
+                .map(|(term, bounds)| Position::new(partition.clone(), &state, term, bounds.end));
+            drop(state);
+            match position {
+                Some(position) => positions.push((index, position)),
+                None => unknown.push(member.pause()),
+            }
+        }
+        self.shared.renew_bounds(unknown.into_iter());
+        positions
+    }
+
+    fn fetch(&mut self, broker: BrokerId, indexes: &[usize], positions: &[Position], wait: Duration) {
+        let shared = self.shared.clone();
+        let wanted: Vec<_> = positions.iter().map(|position| position.to_fetch(PARTITION_BYTES)).collect();
+        let options = shared.fetch_options(wait);
+        let (cluster, request) = (shared.cluster.with_timeout(TIMEOUT), shared.need_now());
+        let (answers, is_throttled) =
+            match cluster.fetch_from(broker, &wanted, options, Some(&mut self.session)) {
+                Ok(answer) => (answer.partitions, answer.is_throttled),
+                Err(error) => (vec![Err(error); wanted.len()], false),
+            };
+        let (mut failed, mut has_news) = (Vec::new(), is_throttled);
+        for ((index, at), answer) in indexes.iter().zip(positions).zip(answers) {
+            let member = &mut self.members[*index];
+            match answer {
+                Ok(None) if is_throttled => {}
+                Ok(fetched) => {
+                    has_news |= fetched.as_ref().is_some_and(|fetched| fetched.high_watermark > at.from);
+                    member.take(&shared, at, fetched.as_ref(), (broker, request));
+                }
+                Err(error) => failed.push(member.fail(&error)),
+            }
+        }
+        self.report();
+        shared.renew_bounds(failed.into_iter());
+        if !has_news {
+            // A broker that answers at once without records must not be asked in a tight loop.
+            std::thread::sleep((SHORT_WAIT / 2).saturating_sub(request.since.elapsed()));
+        }
+    }
+
+    /// Wakes the readers of the partitions that have changed.
+    fn report(&mut self) {
+        let metadata = self.shared.cluster.last_metadata();
+        self.members.iter_mut().for_each(|member| member.report(&metadata));
+    }
+}
+
+impl Member {
+    fn take(
+        &mut self,
+        shared: &Shared,
+        at: &Position,
+        fetched: Option<&Fetched>,
+        (broker, request): (BrokerId, Need),
+    ) {
+        fetched.and_then(|fetched| shared.take_in(at, fetched, Keep::Growing, None, (broker, request)));
+        let has_grown = fetched.is_some_and(|fetched| fetched.high_watermark > at.from);
+        (self.paused, self.idle_waits) =
+            (None, if has_grown { 0 } else { self.idle_waits.saturating_add(1) });
+        let mut state = self.partition.state.lock();
+        state.follow_refusal = None;
+        if let Some(mut bounds) = at.bounds_in(&state) {
+            bounds.age = bounds.age.renewed(request);
+            bounds.age.fresh_until = bounds.age.answered + CURRENT_FOR;
+            state.bounds = Some(bounds);
+        }
+    }
+
+    fn fail(&mut self, error: &ClientError) -> Arc<ClusterPartition> {
+        tracing::debug!(%error, "following goes on after a pause");
+        let partition = self.pause();
+        let mut state = partition.state.lock();
+        state.is_suspect |= is_out_of_range(error);
+        state.follow_refusal = (!error.is_passing() && !is_out_of_range(error)).then(|| error.into());
+        drop(state);
+        partition
+    }
+
+    fn pause(&mut self) -> Arc<ClusterPartition> {
+        let pause = self.paused.map_or(FIRST_PAUSE, |(_, last)| LONGEST_PAUSE.min(last * 2));
+        self.paused = Some((Instant::now() + pause, pause));
+        self.leave();
+        self.partition.clone()
+    }
+
+    /// Notes that no Fetch keeps the partition's offsets current any more.
+    fn leave(&self) {
+        let mut state = self.partition.state.lock();
+        state.follow_refusal = None;
+        if let Some(bounds) = &mut state.bounds {
+            bounds.age.fresh_until = bounds.age.fresh_until.min(bounds.age.requested + bounds.age.lasts);
+        }
+    }
+
+    fn report(&mut self, metadata: &Metadata) {
+        let topic =
+            self.partition.term_in(metadata).and_then(|_| metadata.topic(&self.partition.info.name.topic));
+        let state = self.partition.state.lock();
+        let end = state.offsets().end;
+        let is_stable = state.answers.stable.is_some_and(|(stable, _)| stable == end);
+        let new = Report {
+            end,
+            truncations: state.truncations.len(),
+            is_refused: state.follow_refusal.is_some(),
+            siblings: topic.map_or(0, |topic| topic.partitions.len()),
+            idle_waits: if is_stable { 0 } else { self.idle_waits.min(1) },
+        };
+        drop(state);
+        if self.reported.replace(new) != Some(new) {
+            self.watched.upgrade().inspect(|watched| watched.raise());
         }
     }
 }

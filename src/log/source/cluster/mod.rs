@@ -1,102 +1,119 @@
 //! Partitions of a live cluster, read by Kafka's protocol.
 //!
-//! A cluster has no segments that a client can see. So a partition is cut into segments here, at offsets that stay the same. A
-//! segment is fetched when a program reads it, as the broker's own batches, and kept in the cache.
+//! A cluster has no segments that a client can see. So the batches of each answer become a segment here, called a run, and the
+//! offsets between runs are listed as missing. Readers say what they want and wait. The threads of each broker put all wants into
+//! one request.
 //!
 //! | module | content |
 //! |---|---|
 //! | `address` | recognises a SOURCE that names a cluster |
-//! | `topics` | the list of partitions |
-//! | `partition` | the offsets of one partition, and the list of its segments |
-//! | `offsets` | requests for offsets, and their time limits |
-//! | `walks`, `sizes` | requests for the offsets and sizes of many partitions at once |
-//! | `reported` | decides when reported offsets and cached segments can still be trusted |
-//! | `distance` | chooses the size of segments |
-//! | `segments` | opens a partition's segments, and notices truncation and compaction |
-//! | `segment` | one segment: fetches the batches that are missing |
-//! | `gaps` | segments that compaction has left empty |
-//! | `store`, `open_segments` | the files of segments in the cache, and the limit for open ones |
-//! | `ahead` | fetches the segments that a sequential reader needs next |
+//! | `topics`, `known` | the list of partitions, and those that programs have looked at |
+//! | `partition`, `runs` | the state of one partition, and its runs |
+//! | `queues` | the threads of each broker, and the pauses between attempts |
+//! | `failures` | errors, and how long readers wait in an outage |
+//! | `offsets`, `answers` | requests for offsets, and how long their answers hold |
+//! | `walks`, `sizes` | which partitions share a request; the sizes on the brokers' disks |
+//! | `validation` | notices that a new leader lacks records that were fetched |
+//! | `wants`, `fetcher` | the records that readers want, and the requests for them |
+//! | `check`, `intake` | check an answer, and make a run of it |
+//! | `ahead`, `sweep` | fetch what a reader needs next: in its partition, and in the following ones |
 //! | `following` | waits for new records |
+//! | `store`, `files` | runs in the disk cache, and as open files |
 
 mod address;
 mod ahead;
-mod distance;
+mod answers;
+mod check;
+mod failures;
+mod fetcher;
+mod files;
 mod following;
-mod gaps;
+mod intake;
+mod known;
 mod offsets;
-mod open_segments;
 mod partition;
-mod reported;
-mod segment;
-mod segments;
+mod queues;
+mod runs;
 mod sizes;
 mod store;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod validation;
 mod walks;
+mod wants;
 
 pub use address::{CLUSTER_SCHEME, settings_of};
+pub(in crate::log) use failures::failure;
 
-use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
-use crate::client::{At, ClientError, Cluster, ErrorKind, Settings};
+use crate::client::{Cluster, ErrorKind, Settings};
 use crate::format::batch::Limits;
-use crate::format::names::{FileType, PartitionDir};
-use crate::format::uuid::Uuid;
+use crate::format::names::FileType;
 use crate::log::LogError;
+use crate::log::cache::DiskCache;
 use crate::log::files::unpacked::Room;
-use crate::log::source::cluster::offsets::{Offsets, Patience, Precision};
-use crate::log::source::cluster::open_segments::OpenSegments;
-use crate::log::source::cluster::partition::ClusterPartition;
+use crate::log::source::cluster::answers::Question;
+use crate::log::source::cluster::failures::Outages;
+use crate::log::source::cluster::files::{JoinedRuns, OpenRun, file_state};
+use crate::log::source::cluster::following::Followed;
+use crate::log::source::cluster::known::KnownPartitions;
+use crate::log::source::cluster::offsets::Patience;
+use crate::log::source::cluster::partition::{Bounds, ClusterPartition, Listed};
+use crate::log::source::cluster::queues::Queues;
+use crate::log::source::cluster::runs::Run;
 use crate::log::source::cluster::sizes::Sizes;
-use crate::log::source::cluster::store::{PartitionStore, Store};
 use crate::log::source::cluster::topics::Topics;
+use crate::log::source::cluster::walks::Walks;
 use crate::log::source::local::roots::not_a_source;
+use crate::log::source::on_demand::{Detail, OnDemand, Visit};
 use crate::log::source::{
     Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, SegmentInfo, Source, TimeAnswer,
     TimeQuery, Version,
 };
 use crate::log::watch::{Watch, Watched};
-use crate::units::{LeaderEpoch, Offset, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// A live cluster, or the replicas on one of its brokers.
 #[derive(Debug)]
 pub struct ClusterSource {
     path: Arc<Path>,
-    topics: Topics,
-    partitions: Mutex<HashMap<TopicPartition, Arc<ClusterPartition>>>,
     shared: Arc<Shared>,
 }
 
-/// The client and the caches that all partitions share.
+/// The state that readers share with the threads of the brokers.
 #[derive(Debug)]
 struct Shared {
+    path: Arc<Path>,
     cluster: Cluster,
-    offsets: Offsets,
-    sizes: Sizes,
-    store: Arc<Store>,
-    open: OpenSegments,
     limits: Limits,
+    cache: DiskCache,
+    topics: Topics,
+    known: Mutex<KnownPartitions>,
+    queues: Queues,
+    followed: Followed,
+    outages: Outages,
+    walks: Walks,
+    sizes: Arc<Sizes>,
+    /// Set when the source is dropped, so that nothing more is fetched ahead.
+    is_closed: AtomicBool,
+    /// Shared by the threads that write runs to the cache. A command waits for them before it ends.
+    saving: RwLock<()>,
 }
 
-/// Converts an error of the client. Its kind decides the errno that readers get.
-pub(in crate::log) fn failure(path: &Path, action: &'static str, error: &ClientError) -> LogError {
-    let kind = match error.kind() {
-        ErrorKind::Gone => return LogError::Stale { path: path.to_owned() },
-        ErrorKind::NotAuthorized | ErrorKind::Authentication => io::ErrorKind::PermissionDenied,
-        // The client has repeated the request until the time limit.
-        _ if error.is_passing() => io::ErrorKind::TimedOut,
-        _ => io::ErrorKind::Other,
-    };
-    LogError::Io { path: path.to_owned(), action, source: io::Error::new(kind, error.to_string()) }
+/// The part of a partition that a listed segment stands for.
+enum Part {
+    Run(Arc<Run>),
+    Missing(Range<Offset>),
 }
 
 impl ClusterSource {
@@ -113,11 +130,22 @@ impl ClusterSource {
             let cause = format!("broker {id} is not running; the running brokers are {}", running.join(", "));
             return Err(not_a_source(&path, &cause));
         }
-        let topics = Topics::new(cluster.clone(), path.clone());
-        let (offsets, sizes) = (Offsets::new(cluster.clone()), Sizes::new(&cluster));
-        let shared =
-            Shared { cluster, offsets, sizes, store: Arc::default(), open: OpenSegments::default(), limits };
-        Ok(Self { path, topics, partitions: Mutex::default(), shared: Arc::new(shared) })
+        let shared = Shared {
+            topics: Topics::new(cluster.clone(), path.clone()),
+            sizes: Arc::new(Sizes::new(&cluster)),
+            path: path.clone(),
+            cluster,
+            limits,
+            cache: DiskCache::default(),
+            known: Mutex::default(),
+            queues: Queues::default(),
+            followed: Followed::default(),
+            outages: Outages::default(),
+            walks: Walks::default(),
+            is_closed: AtomicBool::new(false),
+            saving: RwLock::default(),
+        };
+        Ok(Self { path, shared: Arc::new(shared) })
     }
 
     /// Names the cluster in messages: `kafka://HOST:PORT`.
@@ -125,99 +153,126 @@ impl ClusterSource {
         &self.path
     }
 
-    fn partition(&self, info: &PartitionInfo) -> Arc<ClusterPartition> {
-        let mut partitions = self.partitions.lock();
-        if let Some(known) = partitions.get(&info.name).filter(|known| known.info == *info) {
-            return known.clone();
-        }
-        let partition = Arc::new(ClusterPartition::new(info.clone(), self.shared.clone()));
-        // A reader of a deleted topic must not displace the new topic with the same name.
-        if self.shared.has(info) {
-            partitions.insert(info.name.clone(), partition.clone());
-        }
-        partition
+    /// Returns a partition with current offsets, or in an outage with the last known ones.
+    fn look(&self, info: &PartitionInfo, patience: Patience) -> Result<Arc<ClusterPartition>, LogError> {
+        let partition = self.shared.partition(info);
+        self.shared
+            .look(&partition, patience)
+            .map_err(|failure| failure.into_error(partition.path(), "ask for offsets"))?;
+        Ok(partition)
     }
 
-    fn partition_of(&self, segment: &SegmentInfo) -> Option<Arc<ClusterPartition>> {
-        let name = PartitionDir::parse(segment.path.parent()?.file_name()?.to_str()?)?.partition;
-        self.partitions.lock().get(&name).cloned()
+    /// Returns `None` if the segment is gone.
+    fn part(&self, segment: &SegmentInfo) -> Option<(Arc<ClusterPartition>, Part)> {
+        let (number, listed) = Listed::from_id(segment.id);
+        let partition = self.shared.partition_numbered(number)?;
+        let part = match listed {
+            Listed::Run(number) => Part::Run(partition.state.lock().run(segment.base, number)?.clone()),
+            Listed::MissingUntil(end) => Part::Missing(segment.base..end),
+        };
+        Some((partition, part))
+    }
+
+    fn newest_time(&self, partition: &Arc<ClusterPartition>) -> Option<Timestamp> {
+        let (_, time) = self.shared.ask(partition, Question::Largest, Patience::Short).ok()??;
+        Some(time)
     }
 }
 
-impl Shared {
-    /// Whether the partition's topic still exists, and wasn't created again.
-    fn has(&self, info: &PartitionInfo) -> bool {
-        let metadata = self.cluster.last_metadata();
-        metadata.topic(&info.name.topic).is_some_and(|topic| topic.id == info.id.map(|id| Uuid(id.0)))
-    }
-
-    /// Returns a partition's directory in the cache. Replicas may differ, so each broker's are kept apart.
-    fn store_of(&self, info: &PartitionInfo, offsets: &Range<Offset>) -> PartitionStore {
-        let cluster = self.cluster.last_metadata().cluster_id.clone().unwrap_or_default();
-        let mut topic = info.id.map_or_else(|| "topic".to_owned(), |id| Uuid(id.0).to_string());
-        topic.extend(self.cluster.settings().replica.map(|broker| format!(".broker-{broker}")));
-        let choose_distance = || distance::distance_for(self.sizes.of(&info.name), offsets);
-        self.store.partition([&cluster, &topic, &info.name.to_string()], choose_distance)
+impl Drop for ClusterSource {
+    fn drop(&mut self) {
+        self.shared.is_closed.store(true, Ordering::Relaxed);
+        drop(self.shared.saving.write());
     }
 }
 
 impl Source for ClusterSource {
     fn partitions(&self) -> Arc<PartitionList> {
-        self.topics.partitions()
+        self.shared.current_partitions()
     }
 
     fn listing(&self, partition: &PartitionInfo) -> Result<Vec<SegmentInfo>, LogError> {
-        self.partition(partition).listing()
+        Ok(self.look(partition, Patience::Full)?.listing())
     }
 
     fn open(&self, segment: &SegmentInfo, file: FileType) -> Result<Option<Arc<dyn OpenFile>>, LogError> {
         if file != FileType::Log {
             return Ok(None);
         }
-        let stale = || LogError::Stale { path: segment.path.clone() };
-        let partition = self.partition_of(segment).ok_or_else(stale)?;
-        partition.open(segment).map(Some)
+        let (partition, part) =
+            self.part(segment).ok_or_else(|| LogError::Stale { path: segment.path.clone() })?;
+        Ok(Some(match part {
+            Part::Run(run) => Arc::new(OpenRun { shared: self.shared.clone(), partition, run }),
+            Part::Missing(offsets) => {
+                let joined = JoinedRuns::fetch(&self.shared, &partition, offsets);
+                Arc::new(joined.map_err(|failure| failure.into_error(partition.path(), "fetch"))?)
+            }
+        }))
     }
 
     fn watch(&self, partition: &PartitionInfo, watch: &Watch) -> Arc<Watched> {
-        following::watch(self.partition(partition), watch)
+        self.shared.watch(self.shared.partition(partition), watch)
     }
 
     fn version(&self, partition: &PartitionInfo) -> Result<Option<Version>, LogError> {
-        let number = self.partition(partition).version()?;
+        let partition = self.look(partition, Patience::Full)?;
+        let mut state = partition.state.lock();
+        state.looked_at = Some(Instant::now());
+        // A partition that was forgotten and found again counts from 0.
+        let number = (partition.number << 40).wrapping_add(state.version);
         Ok(Some(Version { number, is_young: false }))
     }
 
     fn state(&self, segment: &SegmentInfo) -> Option<FileState> {
-        Some(self.partition_of(segment)?.state(segment.base))
+        let (partition, part) = self.part(segment)?;
+        let extent = if let Part::Run(run) = part { Some(run.extent()) } else { None };
+        let newest = extent
+            .and_then(|extent| Some(extent.last?.max_timestamp))
+            .or_else(|| self.newest_time(&partition));
+        Some(file_state(extent.map_or(0, |extent| extent.len), newest))
     }
 
     fn bound(&self, partition: &PartitionInfo, bound: Bound) -> Option<KnownBound> {
-        let offsets = self.partition(partition).offsets_if_quick()?;
-        let offset = match bound {
-            Bound::LogStart => offsets.start,
-            Bound::LogEnd => offsets.end,
+        let offset: fn(Bounds) -> Offset = match bound {
+            Bound::LogStart => |bounds| bounds.start,
+            Bound::LogEnd => |bounds| bounds.end,
             // A broker sends no records after the high watermark, so it is the end of the log here.
             Bound::HighWatermark => return None,
         };
-        Some(KnownBound { offset: Some(offset), file: Arc::from(partition.origin.path()) })
+        let partition = self.shared.partition(partition);
+        // The listing reports the error.
+        let _ = self.shared.look(&partition, Patience::Short);
+        let bounds = partition.state.lock().bounds?;
+        Some(KnownBound { offset: Some(offset(bounds)), file: self.path.clone() })
     }
 
-    fn last_stable(&self, partition: &PartitionInfo) -> Result<Option<Offset>, LogError> {
-        self.partition(partition).last_stable().map(Some)
+    fn last_stable(&self, info: &PartitionInfo) -> Result<Option<Offset>, LogError> {
+        let partition = self.shared.partition(info);
+        let known = partition.state.lock().answers.stable.map(|(stable, _)| stable);
+        // The last known offset only holds if the end hasn't moved. In an outage it has to do, as the end does.
+        if known.is_some() {
+            self.look(info, Patience::Full)?;
+        }
+        let patience = if known.is_some() { Patience::Short } else { Patience::Full };
+        match self.shared.ask(&partition, Question::Stable, patience) {
+            Ok(answer) => Ok(answer.map(|(stable, _)| stable)),
+            Err(failure) if known.is_some() && failure.kind == io::ErrorKind::TimedOut => Ok(known),
+            Err(failure) => Err(failure.into_error(partition.path(), "ask for offsets")),
+        }
     }
 
-    fn find_time(&self, partition: &PartitionInfo, time: TimeQuery) -> Result<Option<TimeAnswer>, LogError> {
-        let (at, patience) = match time {
-            TimeQuery::AtOrAfter(time) => (At::Time(time), Patience::Full),
+    fn find_time(&self, info: &PartitionInfo, time: TimeQuery) -> Result<Option<TimeAnswer>, LogError> {
+        let (question, patience) = match time {
+            TimeQuery::AtOrAfter(time) => (Question::Time(time.max(Timestamp(0))), Patience::Full),
             // `topics.tsv` needs this time, and has to answer during an outage.
-            TimeQuery::Largest => (At::MaxTimestamp, Patience::Short),
+            TimeQuery::Largest => (Question::Largest, Patience::Short),
         };
-        match self.shared.offsets.find(&partition.name, at, Precision::Recent, patience) {
-            Ok((found, _)) => Ok(Some(found)),
+        let partition = self.look(info, patience)?;
+        match self.shared.ask(&partition, question, patience) {
+            Ok(found) => Ok(Some(found)),
             // Only the records can tell.
-            Err(error) if error.kind() == ErrorKind::Unsupported => Ok(None),
-            Err(error) => Err(failure(partition.origin.path(), "find a time", &error)),
+            Err(failure) if failure.kind == io::ErrorKind::Unsupported => Ok(None),
+            Err(failure) => Err(failure.into_error(partition.path(), "find a time")),
         }
     }
 
@@ -234,11 +289,15 @@ impl Source for ClusterSource {
     }
 
     fn stored_bytes(&self, partition: &PartitionInfo, _listed: u64) -> Option<u64> {
-        self.shared.sizes.of(&partition.name)
+        self.shared.sizes.of(&partition.name, self.shared.walks.current().as_ref())
     }
 
     fn live_cluster(&self) -> Option<&Cluster> {
         Some(&self.shared.cluster)
+    }
+
+    fn on_demand(&self) -> Option<&dyn OnDemand> {
+        Some(self)
     }
 
     fn has_loose_bounds(&self) -> bool {
@@ -246,10 +305,65 @@ impl Source for ClusterSource {
     }
 
     fn is_local(&self, segment: &SegmentInfo) -> bool {
-        self.partition_of(segment).is_some_and(|partition| partition.is_filled(segment.base))
+        self.part(segment).is_some_and(|(_, part)| match part {
+            Part::Run(run) => run.is_local(),
+            Part::Missing(offsets) => offsets.is_empty(),
+        })
     }
 
     fn keep_in(&self, room: &Room) {
-        self.shared.store.move_to(room.clone());
+        self.shared.cache.move_to(room.clone());
+    }
+
+    fn expire(&self, idle: Duration) {
+        self.shared.cache.close_after(idle);
+    }
+}
+
+impl OnDemand for ClusterSource {
+    fn fetch(&self, info: &PartitionInfo, offsets: Range<Offset>) -> Result<(), LogError> {
+        let fetched = self.shared.fetch(&self.shared.partition(info), &offsets);
+        fetched.map_err(|failure| failure.into_error(info.origin.path(), "fetch"))
+    }
+
+    fn read_on(&self, info: &PartitionInfo, offsets: Range<Offset>) {
+        self.shared.read_on(&self.shared.partition(info), &offsets);
+    }
+
+    fn announce(&self, wants: &[(&PartitionInfo, Range<Offset>)]) {
+        self.shared.announce(
+            wants.iter().map(|(info, offsets)| (self.shared.partition(info), offsets.clone())).collect(),
+        );
+    }
+
+    fn look_at_all(&self, partitions: &[&PartitionInfo], detail: Detail) {
+        self.shared.look_at_all(
+            &partitions.iter().map(|info| self.shared.partition(info)).collect::<Vec<_>>(),
+            detail,
+        );
+    }
+
+    fn confirm_end(&self, info: &PartitionInfo) -> Result<(), LogError> {
+        let answer = self.shared.ask(&self.shared.partition(info), Question::Bounds, Patience::Full);
+        answer.map(drop).map_err(|failure| failure.into_error(info.origin.path(), "ask for offsets"))
+    }
+
+    fn truncations(&self, info: &PartitionInfo, skipped: usize) -> Vec<Offset> {
+        self.shared.partition(info).state.lock().truncations.get(skipped..).unwrap_or_default().to_vec()
+    }
+
+    fn forget_outdated(&self, info: &PartitionInfo) {
+        self.shared.partition(info).forget_outdated(&self.shared.cluster);
+    }
+
+    fn estimated_len(&self, segment: &SegmentInfo) -> u64 {
+        self.part(segment).map_or(0, |(partition, part)| match part {
+            Part::Run(run) => run.extent().len,
+            Part::Missing(offsets) => partition.state.lock().runs.estimate(&offsets),
+        })
+    }
+
+    fn note_visit(&self, visit: Visit<'_>) {
+        self.shared.walks.note(visit);
     }
 }

@@ -1,119 +1,322 @@
-//! Asks a cluster for the offsets of one partition, or uses an answer about many.
+//! Asks brokers for the offsets of partitions.
+//!
+//! A question about one partition is put to others too if the caller will probably come to them: see `walks`. All questions
+//! for one broker take one round trip.
 
-use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::MutexGuard;
 
-use crate::client::{At, BrokerId, ClientError, Cluster};
+use crate::client::{At, BrokerId, ClientError};
 use crate::log::source::TimeAnswer;
-use crate::log::source::cluster::walks::{Reach, Walks};
-use crate::units::{Offset, TopicPartition};
+use crate::log::source::cluster::Shared;
+use crate::log::source::cluster::answers::{Age, Need, Question};
+use crate::log::source::cluster::failures::{CHECK_INTERVAL, Failure};
+use crate::log::source::cluster::partition::{Bounds, ClusterPartition, State, Term};
+use crate::log::source::cluster::queues::Work;
+use crate::log::source::cluster::walks::Walk;
+use crate::units::Offset;
 
 /// The time limit of [`Patience::Short`].
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long other listings fail at once after a broker didn't answer one.
-const SILENCE: Duration = Duration::from_secs(2);
-/// How long a broker that has exceeded the full time limit gets only the short one. A walk would otherwise wait the
-/// full time for each of its partitions.
-const OUTAGE: Duration = Duration::from_secs(60);
 
-/// Which answers are good enough.
+/// How long a caller waits for a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Precision {
-    /// Only one that the cluster gives now.
-    Now,
-    /// During a walk also one that is up to a second old.
-    Recent,
-}
-
-/// How long a request with [`Precision::Recent`] waits for a broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Patience {
-    /// A few seconds, since the caller can do without an answer.
+    /// Until the broker has been silent for a few seconds, since the caller can do without an answer.
     Short,
     /// The user's time limit, which outlasts a change of leader.
     Full,
 }
 
-/// Asks for the offsets of partitions.
-#[derive(Debug)]
-pub(super) struct Offsets {
-    cluster: Cluster,
-    /// Shares answers among the partitions of a listing such as `ls -lR`.
-    listings: Walks,
-    /// Shares answers among the partitions that a reader of `all/` compares.
-    reads: Walks,
-    /// The brokers that have not answered their last request. `None` stands for partitions without a leader.
-    failed: Mutex<HashMap<Option<BrokerId>, Failure>>,
+/// The questions about a partition that are queued or under way.
+#[derive(Debug, Default)]
+pub(super) struct Questions {
+    open: Vec<Question>,
+    /// When the first one was asked, and until when failed requests are repeated.
+    times: Option<(Instant, Instant)>,
+    /// The error of the last attempt.
+    failure: Option<Failure>,
 }
 
-#[derive(Debug, Clone)]
-struct Failure {
-    at: Instant,
-    error: ClientError,
-    /// The longest wait since the broker's last answer.
-    waited: Patience,
-}
-
-impl Offsets {
-    pub(super) fn new(cluster: Cluster) -> Self {
-        let [listings, reads] = [Reach::Cluster, Reach::Topic].map(|reach| Walks::new(&cluster, reach));
-        Self { cluster, listings, reads, failed: Mutex::default() }
+impl Questions {
+    /// Adds a question. Returns whether it is new.
+    pub(super) fn add(&mut self, question: Question, timeout: Duration) -> bool {
+        let is_new = !self.open.contains(&question);
+        self.open.extend(is_new.then_some(question));
+        self.keep_for(timeout);
+        is_new
     }
 
-    /// Returns an offset with [`Precision::Now`], if a current answer about the partition's whole topic has it.
-    pub(super) fn of_topic_walk(&self, partition: &TopicPartition, at: At) -> Option<Offset> {
-        let (offset, _) = self.reads.find(partition, at)??;
-        Some(offset)
+    /// Has failed requests repeated for at least this long.
+    fn keep_for(&mut self, time: Duration) {
+        let now = Instant::now();
+        let (since, until) = self.times.unwrap_or((now, now));
+        self.times =
+            (!self.open.is_empty()).then(|| (since, until.max(now.checked_add(time).unwrap_or(now))));
     }
 
-    /// Returns the offset of a place in a partition, and how precise the answer is.
-    pub(super) fn find(
-        &self,
-        partition: &TopicPartition,
-        at: At,
-        precision: Precision,
-        patience: Patience,
-    ) -> Result<(TimeAnswer, Precision), ClientError> {
-        if precision == Precision::Now {
-            return Ok((self.cluster.offset(partition, at)?, Precision::Now));
+    /// Drops the questions if no caller waits for them any more. Returns whether there are any.
+    pub(super) fn keep_if_wanted(&mut self) -> bool {
+        if self.times.is_none_or(|(_, until)| until < Instant::now()) {
+            *self = Self::default();
         }
-        let broker = self.cluster.broker_of(partition);
-        let earlier = self.failed.lock().get(&broker).cloned();
-        let earlier = earlier.filter(|failure| failure.waited >= patience && failure.at.elapsed() < OUTAGE);
-        let found = match &earlier {
-            Some(failure) if failure.at.elapsed() < SILENCE => return Err(failure.error.clone()),
-            Some(_) => self.listed(partition, at, Patience::Short),
-            None => self.listed(partition, at, patience),
+        !self.open.is_empty()
+    }
+
+    fn close(&mut self, answered: &[Question]) {
+        self.open.retain(|question| !answered.contains(question));
+        let times = self.times.filter(|_| !self.open.is_empty());
+        (self.times, self.failure) = (times.map(|(_, until)| (Instant::now(), until)), None);
+    }
+}
+
+/// A place in a partition, and its offset or the broker's refusal.
+type PlaceAnswer = (At, Result<TimeAnswer, Failure>);
+
+/// The questions about one partition in a request.
+pub(super) struct Asked {
+    pub(super) partition: Arc<ClusterPartition>,
+    pub(super) term: Term,
+    questions: Vec<Question>,
+    /// The end that was known before the request.
+    known_end: Offset,
+    /// The answers, or an error that may pass.
+    pub(super) answers: Result<Vec<PlaceAnswer>, Failure>,
+}
+
+impl Asked {
+    fn places(&self) -> impl Iterator<Item = At> {
+        let others = self.questions.iter().filter_map(|question| match question {
+            Question::Bounds => None,
+            Question::Stable => Some(At::Committed),
+            Question::Largest => Some(At::MaxTimestamp),
+            Question::Time(time) => Some(At::Time(*time)),
+        });
+        [At::Start, At::End].into_iter().chain(others)
+    }
+
+    /// Returns the start or the end; `None` if the request has failed.
+    pub(super) fn offset(&self, at: At) -> Option<Offset> {
+        let (_, answer) = self.answers.as_ref().ok()?.iter().find(|(place, _)| *place == at)?;
+        Some(answer.as_ref().ok()?.map_or(Offset(0), |(offset, _)| offset))
+    }
+
+    /// Whether the broker has reported an end below the known one.
+    pub(super) fn has_shrunk(&self) -> bool {
+        self.offset(At::End).is_some_and(|end| end < self.known_end)
+    }
+}
+
+impl Shared {
+    /// Returns what a caller that begins now accepts.
+    pub(super) fn need_now(&self) -> Need {
+        Need { since: Instant::now(), produced: self.cluster.produced() }
+    }
+
+    /// Renews a partition's offsets for a listing. During an outage the last known ones have to do.
+    pub(super) fn look(
+        self: &Arc<Self>,
+        partition: &Arc<ClusterPartition>,
+        patience: Patience,
+    ) -> Result<(), Failure> {
+        let is_known = {
+            let state = partition.state.lock();
+            state.bounds.is_some() && !state.is_suspect
         };
-        match &found {
-            Err(error) if error.is_passing() => {
-                let waited = earlier.map_or(patience, |failure| failure.waited);
-                self.failed
-                    .lock()
-                    .insert(broker, Failure { at: Instant::now(), error: error.clone(), waited })
+        match self.ask(partition, Question::Bounds, if is_known { Patience::Short } else { patience }) {
+            Err(failure) if is_known && failure.kind == std::io::ErrorKind::TimedOut => Ok(()),
+            answer => answer.map(drop),
+        }
+    }
+
+    /// Returns the answer to a question, from the broker unless a recent one is known.
+    pub(super) fn ask(
+        self: &Arc<Self>,
+        partition: &Arc<ClusterPartition>,
+        question: Question,
+        patience: Patience,
+    ) -> Result<TimeAnswer, Failure> {
+        self.term_of(partition).ok_or_else(Failure::gone)?;
+        let now = self.need_now();
+        if let Some(answer) = partition.state.lock().answer(question, now) {
+            return Ok(answer);
+        }
+        let walk = self.walks.current();
+        let need = Need { since: walk.as_ref().map_or(now.since, |walk| walk.began), ..now };
+        let patience =
+            if walk.as_ref().is_some_and(Walk::lists_partitions) { Patience::Short } else { patience };
+        let answer = self.wait_for_answer(partition, question, (need, walk.as_ref()), patience);
+        self.walks.go_on(walk.as_ref(), now.since);
+        answer
+    }
+
+    fn wait_for_answer(
+        self: &Arc<Self>,
+        partition: &Arc<ClusterPartition>,
+        question: Question,
+        (need, walk): (Need, Option<&Walk>),
+        patience: Patience,
+    ) -> Result<TimeAnswer, Failure> {
+        let (began, timeout) = (Instant::now(), self.cluster.settings().timeout);
+        let mut state = partition.state.lock();
+        loop {
+            if let Some(answer) = state.answer(question, need) {
+                return Ok(answer);
             }
-            _ => self.failed.lock().remove(&broker),
-        };
-        found
+            state.answers.refusal(question, need).map_or(Ok(()), |refusal| Err(refusal.clone()))?;
+            self.check_worth_waiting(partition, &state)?;
+            let left = timeout.saturating_sub(began.elapsed());
+            if !state.questions.open.contains(&question) && !left.is_zero() {
+                MutexGuard::unlocked(&mut state, || self.ask_around(partition, question, need, walk));
+                continue;
+            }
+            state.questions.keep_for(left);
+            let short = SHORT_TIMEOUT.min(timeout).saturating_sub(self.silence(partition, &state));
+            let left = if patience == Patience::Short { left.min(short) } else { left };
+            if left.is_zero() {
+                return Err(self.stop_waiting(partition, &mut state, began));
+            }
+            partition.changed.wait_for(&mut state, left.min(CHECK_INTERVAL));
+        }
     }
 
-    /// Returns an answer for a listing, which may be part of a walk.
-    fn listed(
-        &self,
-        partition: &TopicPartition,
-        at: At,
-        patience: Patience,
-    ) -> Result<(TimeAnswer, Precision), ClientError> {
-        // Searching a time makes a broker read its disk, so it is never requested for all partitions.
-        if !matches!(at, At::Time(_))
-            && let Some(found) = self.listings.find(partition, at)
-        {
-            return Ok((found, Precision::Recent));
-        }
-        let full = self.cluster.settings().timeout;
-        let timeout = if patience == Patience::Short { SHORT_TIMEOUT.min(full) } else { full };
-        Ok((self.cluster.with_timeout(timeout).offset(partition, at)?, Precision::Now))
+    /// Returns how long a partition or its broker has been asked in vain.
+    fn silence(&self, partition: &ClusterPartition, state: &State) -> Duration {
+        let of_broker =
+            self.cluster.broker_of(&partition.info.name).and_then(|broker| self.silent_since(broker));
+        let since = state.questions.times.map(|(since, _)| since).into_iter().chain(of_broker).min();
+        since.map_or(Duration::ZERO, |since| since.elapsed())
     }
+
+    fn stop_waiting(&self, partition: &ClusterPartition, state: &mut State, began: Instant) -> Failure {
+        let failure = self.time_out(partition, state.questions.failure.as_ref());
+        if began.elapsed() >= self.cluster.settings().timeout {
+            self.give_up(partition, state, &failure);
+        }
+        failure
+    }
+
+    /// Puts to each partition those of its `questions` whose answer isn't known, without waiting.
+    pub(super) fn ask_all(
+        self: &Arc<Self>,
+        partitions: Vec<Arc<ClusterPartition>>,
+        need: Need,
+        questions: impl Fn(&State) -> Vec<Question>,
+    ) {
+        let timeout = self.cluster.settings().timeout;
+        let has_new = |partition: &Arc<ClusterPartition>| {
+            let mut state = partition.state.lock();
+            let mut open = questions(&state);
+            open.retain(|open| {
+                state.answer(*open, need).is_none() && state.answers.refusal(*open, need).is_none()
+            });
+            open.into_iter().fold(false, |has_new, question| state.questions.add(question, timeout) | has_new)
+        };
+        self.queue(Work::Offsets, partitions.into_iter().filter(has_new));
+    }
+
+    /// Requests the offsets of these partitions even if they are fresh, which validates their runs. Doesn't wait.
+    pub(super) fn renew_bounds(self: &Arc<Self>, partitions: impl Iterator<Item = Arc<ClusterPartition>>) {
+        let timeout = self.cluster.settings().timeout;
+        let is_new = |partition: &Arc<ClusterPartition>| {
+            partition.state.lock().questions.add(Question::Bounds, timeout)
+        };
+        self.queue(Work::Offsets, partitions.filter(is_new));
+    }
+
+    /// Sends the open questions of these partitions to their broker, and wakes the callers.
+    pub(super) fn request_offsets(
+        self: &Arc<Self>,
+        broker: BrokerId,
+        partitions: Vec<Arc<ClusterPartition>>,
+    ) {
+        self.note_request(broker);
+        // Requests name topics, so only recent metadata shows that one was created again.
+        let metadata = self.cluster.metadata().unwrap_or_else(|_| self.cluster.last_metadata());
+        let prepare = |partition: Arc<ClusterPartition>| {
+            let term = partition.term_or_abandon(&metadata)?;
+            let (questions, known_end) = {
+                let state = partition.state.lock();
+                (state.questions.open.clone(), state.offsets().end)
+            };
+            (!questions.is_empty()).then(|| Asked {
+                partition,
+                term,
+                questions,
+                known_end,
+                answers: Ok(Vec::new()),
+            })
+        };
+        let mut asked: Vec<Asked> = partitions.into_iter().filter_map(prepare).collect();
+        let request = self.need_now();
+        if self.send_questions(broker, &mut asked) {
+            self.forget_silence(broker);
+        }
+        self.validate(broker, &mut asked);
+        let age = Age::new(request, asked.len());
+        asked.retain(|asked| !take_answers(asked, age));
+        self.park(Work::Offsets, asked.into_iter().map(|asked| asked.partition).collect());
+    }
+
+    /// Fills in the answers. Returns false if the broker was silent.
+    fn send_questions(&self, broker: BrokerId, asked: &mut [Asked]) -> bool {
+        let places = asked.iter().flat_map(|one| one.places().map(|at| (one.partition.target(one.term), at)));
+        let places: Vec<_> = places.collect();
+        let answers = self.cluster.offsets_from(broker, &places);
+        let has_answered = !answers.as_ref().is_err_and(ClientError::is_passing);
+        let mut answers = answers.unwrap_or_else(|error| vec![Err(error); places.len()]).into_iter();
+        for one in asked {
+            let own: Vec<_> = one.places().zip(answers.by_ref()).collect();
+            let sort = |(at, answer): (At, Result<TimeAnswer, ClientError>)| match answer {
+                Err(error) if error.is_passing() => Err(Failure::from(&error)),
+                answer => Ok((at, answer.map_err(|error| Failure::from(&error)))),
+            };
+            one.answers = own.into_iter().map(sort).collect();
+        }
+        has_answered
+    }
+}
+
+/// Stores the answers about a partition, and wakes its callers. Returns false if the request has to be repeated.
+fn take_answers(asked: &Asked, age: Age) -> bool {
+    let mut state = asked.partition.state.lock();
+    let answers = match &asked.answers {
+        Ok(answers) => answers,
+        Err(failure) => {
+            state.questions.failure = Some(failure.clone());
+            return false;
+        }
+    };
+    state.questions.close(&asked.questions);
+    asked.partition.changed.notify_all();
+    let (Some(start), Some(end)) = (asked.offset(At::Start), asked.offset(At::End)) else {
+        // Without the start and the end, no answer is of use.
+        if let Some(refusal) = answers.iter().find_map(|(_, answer)| answer.as_ref().err()) {
+            asked.questions.iter().for_each(|question| state.answers.refuse(*question, age, refusal.clone()));
+        }
+        return true;
+    };
+    state.is_suspect = false;
+    let mut bounds = Bounds { start, end, term: asked.term, age };
+    for (at, answer) in answers {
+        let question = match at {
+            At::Start | At::End => continue,
+            At::Committed => Question::Stable,
+            At::MaxTimestamp => Question::Largest,
+            At::Time(time) => Question::Time(*time),
+        };
+        match (question, answer) {
+            (_, Err(refusal)) => state.answers.refuse(question, age, refusal.clone()),
+            (Question::Stable, Ok(found)) => {
+                let stable = found.map_or(Offset(0), |(stable, _)| stable);
+                state.answers.add_stable(stable, start, age);
+                bounds.end = bounds.end.max(stable);
+            }
+            (_, Ok(found)) => state.answers.add_time(question, *found, end, age),
+        }
+    }
+    state.set_bounds(bounds);
+    true
 }

@@ -1,302 +1,248 @@
-//! A partition of a live cluster: its current offsets, and the list of its segments.
+//! A partition of a live cluster: its offsets, its runs, and the listing that they make.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::collections::HashMap;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
-use crate::client::At;
+use crate::client::{BrokerId, Cluster, EpochEnd, Metadata, Target};
 use crate::format::names::{FileType, SegmentFile};
-use crate::log::LogError;
-use crate::log::source::cluster::ahead::{self, Ahead};
-use crate::log::source::cluster::gaps::EmptySegment;
-use crate::log::source::cluster::offsets::{Patience, Precision};
-use crate::log::source::cluster::reported::{FRESH, ReportedOffsets, fresh_until};
-use crate::log::source::cluster::segment::{self, OpenSegment};
-use crate::log::source::cluster::segments::Segments;
-use crate::log::source::cluster::{Shared, failure};
-use crate::log::source::{Cost, FileState, OpenFile, PartitionInfo, SegmentInfo};
-use crate::log::watch::Watched;
-use crate::units::{LeaderEpoch, Offset, Timestamp};
+use crate::format::uuid::Uuid;
+use crate::log::source::cluster::ahead::Readers;
+use crate::log::source::cluster::answers::{Age, Answers};
+use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::offsets::Questions;
+use crate::log::source::cluster::runs::{Run, Runs};
+use crate::log::source::cluster::topics::{ClusterTopic, is_older_than_a_cleaning};
+use crate::log::source::cluster::wants::Wants;
+use crate::log::source::{Cost, PartitionInfo, SegmentId, SegmentInfo};
+use crate::units::{LeaderEpoch, Offset};
+
+/// Brokers without topic ids don't show that a topic was deleted, created again and filled beyond its old end. That may
+/// have happened in any pause of this length between two answers.
+const RECREATION_TIME: Duration = Duration::from_secs(2);
+/// How long damage is believed. The look-up of a file and its opening must see the same runs.
+const DAMAGE_TIME: Duration = Duration::from_secs(1);
 
 /// A partition that a program has looked at.
 #[derive(Debug)]
 pub(super) struct ClusterPartition {
+    /// Identifies the partition in this process. A topic that is created again gets other numbers.
+    pub(super) number: u64,
     pub(super) info: PartitionInfo,
-    pub(super) ahead: Ahead,
-    /// Counts new records while a program follows the partition.
-    pub(super) followed: Mutex<Weak<Watched>>,
-    shared: Arc<Shared>,
-    /// Created with the first offsets, which decide the distance between the bounds.
-    segments: OnceLock<Segments>,
-    /// Locked during a request for offsets, so that other threads share its answer.
-    reported: Mutex<Option<ReportedOffsets>>,
-    /// The last stable offset, and the offsets that were current when it was requested.
-    stable: Mutex<Option<(Offset, ReportedOffsets)>>,
-    /// The time of the newest record when the partition ended at this offset.
-    newest: Mutex<Option<(Offset, Timestamp)>>,
+    pub(super) topic: Arc<ClusterTopic>,
+    /// Never locked during a request, or while a large file is written.
+    pub(super) state: Mutex<State>,
+    /// Wakes the threads that wait for an answer.
+    pub(super) changed: Condvar,
+}
+
+/// All that is known of a partition, and all that is wanted of it.
+#[derive(Debug, Default)]
+pub(super) struct State {
+    /// `None` before the first answer.
+    pub(super) bounds: Option<Bounds>,
+    pub(super) runs: Runs,
+    /// When a program has last looked at one of its files.
+    pub(super) looked_at: Option<Instant>,
+    /// Changes with the listing.
+    pub(super) version: u64,
+    /// The offsets from which records were replaced, in the order in which that was noticed.
+    pub(super) truncations: Vec<Offset>,
+    /// The run in which the last truncation has fallen. It is no longer listed, but readers of its first records go on.
+    pub(super) cut_run: Option<Arc<Run>>,
+    /// Set if a broker has called a known offset out of range.
+    pub(super) is_suspect: bool,
+    /// The ends of epochs, by the epoch of the leader that was asked and the epoch in question.
+    pub(super) epoch_ends: HashMap<(Option<LeaderEpoch>, LeaderEpoch), EpochEnd>,
+    pub(super) answers: Answers,
+    pub(super) questions: Questions,
+    pub(super) wants: Wants,
+    pub(super) readers: Readers,
+    /// Why new records can't be followed, if repeating doesn't help.
+    pub(super) follow_refusal: Option<Failure>,
+    /// When a reader has last waited the whole time limit in vain, and why.
+    pub(super) gave_up: Option<(Instant, Failure)>,
+}
+
+/// The offsets that can be read.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Bounds {
+    pub(super) start: Offset,
+    /// The largest high watermark so far. A new leader's may lag, so only a truncation lowers it.
+    pub(super) end: Offset,
+    /// The leader whose log is known to have all runs.
+    pub(super) term: Term,
+    pub(super) age: Age,
+}
+
+/// A leader and its epoch. Records are never replaced within one term.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Term {
+    pub(super) leader: Option<BrokerId>,
+    /// Brokers before 2.1 don't report it.
+    pub(super) epoch: Option<LeaderEpoch>,
+}
+
+/// What the id of a listed segment stands for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Listed {
+    /// The run with this number.
+    Run(i64),
+    /// The offsets from the segment's base to this one, which were not fetched.
+    MissingUntil(Offset),
+}
+
+impl Listed {
+    fn id(self, partition: u64) -> SegmentId {
+        let number = match self {
+            Self::Run(number) => -number,
+            Self::MissingUntil(end) => end.0,
+        };
+        SegmentId((u128::from(partition) << 64 | u128::from(number.cast_unsigned())).to_be_bytes())
+    }
+
+    /// Returns the number of the partition, and the part of it.
+    pub(super) fn from_id(id: SegmentId) -> (u64, Self) {
+        let id = u128::from_be_bytes(id.0);
+        let (partition, number) = ((id >> 64) as u64, (id as u64).cast_signed());
+        (
+            partition,
+            if number < 0 { Self::Run(number.wrapping_neg()) } else { Self::MissingUntil(Offset(number)) },
+        )
+    }
 }
 
 impl ClusterPartition {
-    pub(super) fn new(info: PartitionInfo, shared: Arc<Shared>) -> Self {
-        Self {
-            info,
-            shared,
-            ahead: Ahead::default(),
-            followed: Mutex::default(),
-            segments: OnceLock::new(),
-            reported: Mutex::default(),
-            stable: Mutex::default(),
-            newest: Mutex::default(),
-        }
-    }
-
-    /// Returns the offsets that can be read.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer.
-    pub(super) fn offsets(&self, precision: Precision) -> Result<Range<Offset>, LogError> {
-        self.reported(precision, Patience::Full).map(|reported| reported.start..reported.end)
-    }
-
-    /// Returns recent offsets, unless the broker is slow to report the first ones.
-    pub(super) fn offsets_if_quick(&self) -> Option<Range<Offset>> {
-        self.reported(Precision::Recent, Patience::Short).ok().map(|reported| reported.start..reported.end)
-    }
-
-    fn reported(&self, wanted: Precision, patience: Patience) -> Result<ReportedOffsets, LogError> {
-        if !self.shared.has(&self.info) {
-            return Err(LogError::Stale { path: self.path().to_owned() });
-        }
-        let mut reported = self.reported.lock();
-        let produced = self.shared.cluster.produced();
-        // A program that has appended a record must be able to read it at once.
-        let has_produced = reported.is_some_and(|old| old.produced != produced);
-        let is_fresh = |old: &ReportedOffsets| {
-            let is_precise = wanted == Precision::Recent || old.precision == Precision::Now;
-            is_precise && !has_produced && Instant::now() < old.fresh_until
-        };
-        if let Some(old) = reported.filter(is_fresh) {
-            return Ok(old);
-        }
-        let fetched = self.segments.get().and_then(Segments::last_fetch);
-        let renewed = reported.zip(fetched).and_then(|(old, fetched)| old.renewed(fetched, self.epoch()));
-        if let Some(new) = renewed.filter(is_fresh) {
-            return Ok(*reported.insert(new));
-        }
-        let precision = if has_produced { Precision::Now } else { wanted };
-        let patience = if reported.is_some() { Patience::Short } else { patience };
-        let requested = self.request(precision, patience, *reported, produced);
-        let new = match (requested, *reported) {
-            // A listing shows the last known state. A reader that needs new records waits longer, and gets the error.
-            (Err(_), Some(old)) if wanted == Precision::Recent => {
-                ReportedOffsets { fresh_until: Instant::now() + FRESH, precision: wanted, produced, ..old }
-            }
-            (requested, _) => requested?,
-        };
-        Ok(*reported.insert(new))
-    }
-
-    /// Requests the offsets, and compares the cache with the cluster if records may have been replaced since `old`.
-    fn request(
-        &self,
-        wanted: Precision,
-        patience: Patience,
-        old: Option<ReportedOffsets>,
-        produced: u64,
-    ) -> Result<ReportedOffsets, LogError> {
-        let begun = Instant::now();
-        let offset = |at, known: Option<Offset>| {
-            let shared =
-                (wanted == Precision::Now).then(|| self.shared.offsets.of_topic_walk(&self.info.name, at));
-            // A smaller offset is outdated, or shows a truncation. Only a new request can tell.
-            match shared.flatten().filter(|shared| known.is_some_and(|known| *shared >= known)) {
-                Some(shared) => Ok((shared, Precision::Now)),
-                None => self.offset(at, wanted, patience),
-            }
-        };
-        let (mut start, start_precision) = offset(At::Start, old.map(|old| old.start))?;
-        let (mut end, end_precision) = offset(At::End, old.map(|old| old.end))?;
-        let precision = if start_precision == end_precision { end_precision } else { Precision::Recent };
-        if let Some(old) = old.filter(|_| precision == Precision::Recent) {
-            // The answer may be older than the last one.
-            (start, end) = (start.max(old.start), end.max(old.end));
-        }
-        end = end.max(start);
-        let new = ReportedOffsets {
-            start,
-            end,
-            epoch: self.epoch(),
-            has_topic_id: self.info.id.is_some(),
-            requested: begun,
-            fresh_until: fresh_until(begun),
-            precision,
-            produced,
-        };
-        // At first, the cache may come from an earlier run. Later, a new leader may lack records that the old one had.
-        if !old.is_some_and(|old| old.is_continued_by(&new)) {
-            self.segments(&(start..end)).compare_with_cluster(start)?;
-        }
-        Ok(new)
-    }
-
-    fn epoch(&self) -> Option<LeaderEpoch> {
-        self.shared.cluster.last_metadata().partition(&self.info.name)?.leader_epoch
-    }
-
-    fn offset(&self, at: At, wanted: Precision, patience: Patience) -> Result<(Offset, Precision), LogError> {
-        let answer = self.shared.offsets.find(&self.info.name, at, wanted, patience);
-        let (found, precision) = answer.map_err(|error| failure(self.path(), "ask for offsets", &error))?;
-        Ok((found.map_or(Offset(0), |(offset, _)| offset), precision))
-    }
-
-    /// Returns an offset below which all transactions have ended.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer.
-    pub(super) fn last_stable(&self) -> Result<Offset, LogError> {
-        let mut known = self.stable.lock();
-        let now = self.reported(Precision::Now, Patience::Full)?;
-        let before = match *known {
-            Some((stable, then)) if then == now || stable == now.end => return Ok(stable),
-            other => other.map_or(Offset(0), |(stable, _)| stable),
-        };
-        let (answer, _) = self.offset(At::Committed, Precision::Now, Patience::Full)?;
-        // A broker never answers with less than the log start. Earlier records may be in the cache, and their
-        // transaction may still be open.
-        let (start, _) = self.offset(At::Start, Precision::Now, Patience::Full)?;
-        let stable = if answer > start { answer } else { before.min(answer) };
-        self.grow(stable);
-        *known = Some((stable, now));
-        Ok(stable)
-    }
-
-    fn grow(&self, end: Offset) {
-        if let Some(reported) = self.reported.lock().as_mut() {
-            reported.end = reported.end.max(end);
-        }
-    }
-
     /// Names the partition in messages.
-    fn path(&self) -> &Path {
+    pub(super) fn path(&self) -> &Path {
         self.info.origin.path()
     }
 
-    pub(super) fn segments(&self, offsets: &Range<Offset>) -> &Segments {
-        self.segments.get_or_init(|| Segments::new(self.info.clone(), self.shared.clone(), offsets))
+    /// Returns the partition's term; `None` if its topic was deleted, or created again.
+    pub(super) fn term_in(&self, metadata: &Metadata) -> Option<Term> {
+        let topic = metadata.topic(&self.info.name.topic)?;
+        let partition = metadata.partition(&self.info.name)?;
+        let term = Term { leader: partition.leader, epoch: partition.leader_epoch };
+        (topic.id == self.info.id.map(|id| Uuid(id.0))).then_some(term)
     }
 
-    /// Lists the segments that hold the offsets which can be read.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer.
-    pub(super) fn listing(&self) -> Result<Vec<SegmentInfo>, LogError> {
-        let offsets = self.offsets(Precision::Recent)?;
-        let segments = self.segments(&offsets);
-        let (first, last) = segments.first_and_last(&offsets);
-        let bases = (first.0..=last.0).step_by(usize::try_from(segments.distance).unwrap_or(usize::MAX));
-        let info = |base| SegmentInfo {
+    /// Like [`Self::term_in`], for a thread that has taken the partition from its queue. If it is gone, nothing stays wanted.
+    pub(super) fn term_or_abandon(&self, metadata: &Metadata) -> Option<Term> {
+        self.term_in(metadata).or_else(|| {
+            let mut state = self.state.lock();
+            state.questions = Questions::default();
+            state.wants.refuse(Failure::gone());
+            self.changed.notify_all();
+            None
+        })
+    }
+
+    /// Names the partition in a request that only the leader of `term` may answer. A single replica answers in any term.
+    pub(super) fn target(&self, term: Term) -> Target<'_> {
+        Target { partition: &self.info.name, epoch: term.epoch.filter(|_| !self.topic.is_one_replica) }
+    }
+
+    /// Whether records may have been replaced since the last answer. They have to be validated before anything is added.
+    pub(super) fn needs_validation(&self, state: &State, term: Term) -> bool {
+        state.bounds.is_some_and(|bounds| {
+            let may_be_recreated = self.info.id.is_none() && bounds.age.answered.elapsed() >= RECREATION_TIME;
+            bounds.term != term || state.is_suspect || may_be_recreated
+        })
+    }
+
+    /// Drops the runs that may have been compacted, and those with damage: the network or the broker may have been repaired.
+    pub(super) fn forget_outdated(&self, cluster: &Cluster) {
+        let oldest = self.state.lock().runs.iter().map(|run| run.fetched).min();
+        let may_be_compacted = oldest.is_some_and(|oldest| self.topic.may_have_compacted(cluster, oldest));
+        let is_outdated = |run: &Run| {
+            let is_old_damage =
+                run.extent().is_damaged && !run.fetched.elapsed().is_ok_and(|age| age < DAMAGE_TIME);
+            is_old_damage || (may_be_compacted && is_older_than_a_cleaning(run.fetched))
+        };
+        let mut state = self.state.lock();
+        state.version += u64::from(state.runs.drop_if(is_outdated));
+    }
+
+    /// Lists the runs and the missing ranges between them. An empty partition has one empty range.
+    pub(super) fn listing(&self) -> Vec<SegmentInfo> {
+        let state = self.state.lock();
+        let Range { start: mut next, end } = state.offsets();
+        let mut listing = Vec::new();
+        for run in state.runs.iter() {
+            if next < run.from {
+                listing.push(self.segment(next, Listed::MissingUntil(run.from)));
+            }
+            listing.push(self.segment(run.from, Listed::Run(run.number)));
+            next = run.extent().next;
+        }
+        if next < end || listing.is_empty() {
+            listing.push(self.segment(next, Listed::MissingUntil(end)));
+        }
+        listing
+    }
+
+    fn segment(&self, base: Offset, listed: Listed) -> SegmentInfo {
+        SegmentInfo {
             base,
-            id: segments.id(base),
+            id: listed.id(self.number),
             path: self.path().join(SegmentFile::live(base, FileType::Log).to_string()),
             len: 0,
             changed: None,
-            cost: Cost::Fetched,
-        };
-        Ok(bases.map(Offset).map(info).collect())
-    }
-
-    /// Returns a number that changes with the listing.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer.
-    pub(super) fn version(&self) -> Result<u64, LogError> {
-        let offsets = self.offsets(Precision::Recent)?;
-        let (segments, mut hasher) = (self.segments(&offsets), DefaultHasher::new());
-        (segments.first_and_last(&offsets), segments.replacements()).hash(&mut hasher);
-        Ok(hasher.finish())
-    }
-
-    /// Opens a listed segment, after fetching its batches up to the partition's end.
-    ///
-    /// # Errors
-    /// [`LogError::Stale`] if its records were replaced. Also if the cluster doesn't answer, or the cache can't be written to.
-    pub(super) fn open(self: &Arc<Self>, info: &SegmentInfo) -> Result<Arc<dyn OpenFile>, LogError> {
-        let stale = || LogError::Stale { path: info.path.clone() };
-        let segments = self.segments.get().ok_or_else(stale)?;
-        if segments.is_in_gap(info.base) {
-            return Ok(Arc::new(EmptySegment));
+            cost: if matches!(listed, Listed::Run(_)) { Cost::Fetched } else { Cost::Missing },
         }
-        ahead::note(self, info.base, segments.distance);
-        let segment = segments.filled(info.base, || self.offsets(Precision::Now))?;
-        if segments.id(info.base) != info.id {
-            return Err(stale());
-        }
-        Ok(Arc::new(OpenSegment { segment, id: info.id, deleted_below: segments.deleted_below(info.base) }))
+    }
+}
+
+impl State {
+    /// Returns the offsets that can be read, as far as they are known.
+    pub(super) fn offsets(&self) -> Range<Offset> {
+        self.bounds.map(|bounds| bounds.start..bounds.end).unwrap_or_default()
     }
 
-    /// Fetches a segment before a reader needs it, unless the partition ends before it.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer, or the cache can't be written to.
-    pub(super) fn fetch(&self, base: Offset) -> Result<(), LogError> {
-        if let Some(segments) = self.segments.get()
-            && base < self.last_offsets().end
-            && !segments.is_in_gap(base)
+    /// Returns the run that was listed with this number, if it is still valid.
+    pub(super) fn run(&self, from: Offset, number: i64) -> Option<&Arc<Run>> {
+        self.runs.get(from).into_iter().chain(&self.cut_run).find(|run| run.number == number)
+    }
+
+    /// Takes the offsets of a newer answer.
+    pub(super) fn set_bounds(&mut self, mut new: Bounds) {
+        let old = self.offsets();
+        new.end = new.end.max(old.end).max(new.start);
+        self.runs.drop_before(new.start);
+        let is_run_longer = self.runs.last().is_some_and(|last| last.extent().next == new.end);
+        if new.start != old.start || (new.end != old.end && !is_run_longer) {
+            self.version += 1;
+        }
+        self.bounds = Some(new);
+    }
+
+    /// Adds a run, unless another thread has added some of its offsets meanwhile.
+    pub(super) fn add(&mut self, run: Run) {
+        let next = run.extent().next;
+        if let Some(bounds) = self.bounds.filter(|bounds| bounds.start < next)
+            && self.runs.insert(run)
         {
-            segments.filled(base, || self.offsets(Precision::Now))?;
+            self.version += 1;
+            self.set_bounds(Bounds { end: next, ..bounds });
         }
-        Ok(())
     }
 
-    fn last_offsets(&self) -> Range<Offset> {
-        self.reported.lock().map(|reported| reported.start..reported.end).unwrap_or_default()
-    }
-
-    /// Whether a segment can be read without fetching records.
-    pub(super) fn is_filled(&self, base: Offset) -> bool {
-        let offsets = self.last_offsets();
-        self.segments
-            .get()
-            .is_some_and(|segments| offsets.is_empty() || segments.is_filled(base, offsets.end))
-    }
-
-    /// Returns the length and the time of a segment's fetched part. Without one, the time is that of the newest record.
-    pub(super) fn state(&self, base: Offset) -> FileState {
-        let fetched = self.segments.get().and_then(|segments| segments.state(base));
-        fetched.filter(|state| state.len > 0).unwrap_or_else(|| segment::state(0, self.newest_time()))
-    }
-
-    fn newest_time(&self) -> Option<Timestamp> {
-        let end = self.offsets_if_quick()?.end;
-        let mut newest = self.newest.lock();
-        if let Some((_, time)) = newest.filter(|(known, _)| *known == end) {
-            return Some(time);
+    /// Notes that the cluster has lost the records from `offset` on.
+    pub(super) fn truncate(&mut self, offset: Offset) {
+        let cut = self.runs.holding(offset).filter(|run| run.from < offset).cloned();
+        self.cut_run = cut.or(self.cut_run.take());
+        self.runs.drop_if(|run| run.extent().next > offset);
+        if let Some(bounds) = &mut self.bounds {
+            (bounds.start, bounds.end) = (bounds.start.min(offset), bounds.end.min(offset));
         }
-        let (found, _) = self
-            .shared
-            .offsets
-            .find(&self.info.name, At::MaxTimestamp, Precision::Recent, Patience::Short)
-            .ok()?;
-        let (_, time) = found?;
-        *newest = Some((end, time));
-        Some(time)
-    }
-
-    /// Waits up to `limit` while the partition ends at `known_end`. Returns its end.
-    ///
-    /// # Errors
-    /// If the cluster doesn't answer.
-    pub(super) fn wait(&self, known_end: Option<Offset>, limit: Duration) -> Result<Offset, LogError> {
-        let offsets = self.offsets(Precision::Now)?;
-        if known_end != Some(offsets.end) {
-            return Ok(offsets.end);
-        }
-        let end = self.segments(&offsets).wait(&offsets, limit)?.max(offsets.end);
-        self.grow(end);
-        Ok(end)
+        self.truncations.push(offset);
+        self.answers = Answers::default();
+        // The offsets are requested again before anything is fetched or shown.
+        self.is_suspect = true;
+        self.version += 1;
     }
 }

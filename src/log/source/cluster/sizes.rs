@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::{BrokerId, Cluster};
+use crate::log::source::cluster::walks::Walk;
 use crate::units::TopicPartition;
 
 /// Sizes that are older than this are requested again.
@@ -33,20 +34,52 @@ struct BrokerSizes {
     until: Option<Instant>,
 }
 
+impl BrokerSizes {
+    fn lasts_until(&self, time: Instant) -> bool {
+        self.until.is_some_and(|until| time < until)
+    }
+}
+
 impl Sizes {
     pub(super) fn new(cluster: &Cluster) -> Self {
         Self { cluster: cluster.with_timeout(TIMEOUT), brokers: Mutex::default() }
     }
 
-    /// Returns the size of the replica that is read; `None` if its broker doesn't report it.
-    pub(super) fn of(&self, partition: &TopicPartition) -> Option<u64> {
+    /// Returns the size of the replica that is read; `None` if its broker doesn't report it. A walk gets the sizes from its
+    /// beginning.
+    pub(super) fn of(self: &Arc<Self>, partition: &TopicPartition, walk: Option<&Walk>) -> Option<u64> {
         let broker = self.cluster.broker_of(partition)?;
-        let sizes = self.brokers.lock().entry(broker).or_default().clone();
+        let since = walk.map_or_else(Instant::now, |walk| walk.began);
+        let sizes = self.entry(broker);
         let mut sizes = sizes.lock();
-        if sizes.until.is_none_or(|until| until <= Instant::now()) {
+        if !sizes.lasts_until(since) {
+            if walk.is_some_and(Walk::is_wide) {
+                self.request_all(since);
+            }
             *sizes = self.request(broker);
         }
         sizes.bytes.get(partition).copied()
+    }
+
+    /// Begins to request the sizes on all brokers side by side, unless they were current at `since`.
+    pub(super) fn request_all(self: &Arc<Self>, since: Instant) {
+        for broker in self.cluster.last_metadata().brokers.iter().map(|broker| broker.id) {
+            let (all, sizes) = (self.clone(), self.entry(broker));
+            if sizes.try_lock().is_none_or(|sizes| sizes.lasts_until(since)) {
+                continue;
+            }
+            // Without the thread, the sizes are requested when they are needed.
+            let _ = std::thread::Builder::new().name("sizes".into()).spawn(move || {
+                let mut sizes = sizes.lock();
+                if !sizes.lasts_until(since) {
+                    *sizes = all.request(broker);
+                }
+            });
+        }
+    }
+
+    fn entry(&self, broker: BrokerId) -> Arc<Mutex<BrokerSizes>> {
+        self.brokers.lock().entry(broker).or_default().clone()
     }
 
     fn request(&self, broker: BrokerId) -> BrokerSizes {

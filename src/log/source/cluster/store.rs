@@ -1,323 +1,190 @@
-//! Keeps fetched segments in the cache.
+//! Saves runs in the disk cache, and finds those of earlier processes.
 //!
 //! ```text
-//! CACHE/clusters/CLUSTER-ID/TOPIC-ID/8192/orders-0/00000000000000008192.log      a whole segment
-//!                                                  00000000000000016384.partial  one that is being fetched
-//!                                                  fetched                       marks the directory as a cache
+//! CACHE/clusters/CLUSTER-ID/TOPIC-ID/PARTITION_FROM_NEXT_FETCHED_FINGERPRINT.cached
 //! ```
 //!
-//! `8192` is the distance from one segment's bound to the next. Processes may choose different distances, and would miss
-//! records in each other's segments.
-//!
-//! A directory has the form of a broker's own, so topicfs and Kafka's tools can read it. Any of it may be deleted at any time.
+//! A file has the broker's own batches with the offsets from `FROM` to `NEXT`. `FETCHED` is in seconds since 1970. A file is used
+//! only if its batches are sound, fit the fingerprint, and are still in the cluster's log.
 
-use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::SystemTime;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use rustix::fs::{FlockOperation, flock};
 
-use crate::format::names::{FileType, SegmentFile};
-use crate::log::files::disk;
-use crate::log::files::unpacked::{Room, UnpackedFiles};
-use crate::units::Offset;
+use crate::client::BrokerId;
+use crate::log::cache::{DiskCache, Entry};
+use crate::log::source::cluster::Shared;
+use crate::log::source::cluster::check::{Expected, check, fingerprint};
+use crate::log::source::cluster::fetcher::Job;
+use crate::log::source::cluster::intake::Position;
+use crate::log::source::cluster::partition::ClusterPartition;
+use crate::log::source::cluster::runs::{Extent, Run, Stored};
+use crate::log::source::cluster::validation::{Claim, Evidence};
+use crate::units::{Offset, PartitionId};
 
-/// An empty file that allows deleting the segments beside it.
-const MARKER: &str = "fetched";
-/// The name that a segment has until it is whole.
-const PARTIAL: &str = "partial";
-/// The size of the cache is checked this many times while as many bytes as its limit are added.
-const CHECKS: u64 = 32;
-/// The kernel allocates page cache in pieces as large as a write. Pieces of a megabyte slow a first read by a tenth.
-const WRITE_BYTES: u64 = 128 * 1024;
+/// No answer of a broker is longer.
+const MAX_FILE_BYTES: u64 = 256 << 20;
+/// Runs of different processes may overlap, so this many before an offset are tried.
+const OVERLAPPING: usize = 8;
 
-/// All fetched segments.
-#[derive(Debug, Default)]
-pub(super) struct Store {
-    room: Mutex<Room>,
-    /// The bytes that may be added before the next check of the size. It begins at 0, since most runs are short.
-    unchecked: AtomicU64,
-}
-
-/// The fetched segments of one partition.
+/// The saved runs of one topic.
 #[derive(Debug)]
-pub(super) struct PartitionStore {
-    store: Arc<Store>,
-    /// `None` if no directory can be written to. Segments are then files without a name.
-    directory: Option<PathBuf>,
-    /// The first offsets of whole segments.
-    whole: Mutex<BTreeSet<Offset>>,
-    /// From one segment's bound to the next, in offsets.
-    pub(super) distance: i64,
+pub(super) struct TopicStore {
+    /// `None` if the cluster's names can't be file names.
+    folder: Option<PathBuf>,
+    /// The runs that the cache had when the first record was needed, by their first offset.
+    earlier: OnceLock<Mutex<HashMap<PartitionId, BTreeMap<Offset, SavedRun>>>>,
 }
 
-/// The file of one segment.
-#[derive(Debug)]
-pub(super) struct CachedFile {
-    pub(super) file: File,
-    /// The first offset of a whole segment.
-    pub(super) whole_from: Option<Offset>,
-    /// The name to give up when the segment is whole. Other processes can't use the file before.
-    partial: Option<PathBuf>,
-    /// When the first batch was fetched.
-    pub(super) created: SystemTime,
+/// The name of a file.
+#[derive(Debug, Clone, Copy)]
+struct SavedRun {
+    partition: PartitionId,
+    from: Offset,
+    next: Offset,
+    fetched_s: u64,
+    fingerprint: u64,
 }
 
-impl CachedFile {
-    fn new(file: File, whole_from: Option<Offset>, partial: Option<PathBuf>) -> io::Result<Self> {
-        let metadata = file.metadata()?;
-        // On a file system without times of birth, a file may have any age.
-        let birth = metadata.created().unwrap_or(SystemTime::UNIX_EPOCH);
-        let created = if metadata.len() == 0 { SystemTime::now() } else { birth };
-        Ok(Self { file, whole_from, partial, created })
+impl SavedRun {
+    fn name(&self) -> String {
+        let Self { partition, from, next, fetched_s, fingerprint } = self;
+        format!("{partition}_{from}_{next}_{fetched_s}_{fingerprint:016x}")
     }
 
-    fn write_at(&self, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
-        // This is faster than reserving each block during the write.
-        disk::DiskFile::allocate(&self.file, position, bytes.len() as u64);
-        while !bytes.is_empty() {
-            let until_aligned = usize::try_from(WRITE_BYTES - position % WRITE_BYTES).unwrap_or(usize::MAX);
-            let (piece, rest) = bytes.split_at(bytes.len().min(until_aligned));
-            self.file.write_all_at(piece, position)?;
-            (bytes, position) = (rest, position + piece.len() as u64);
-        }
-        Ok(())
-    }
-}
-
-impl Store {
-    /// Keeps segments in this room from now on.
-    pub(super) fn move_to(&self, room: Room) {
-        *self.room.lock() = room;
-    }
-
-    /// Opens a partition's directory. `names` are the cluster's id, the topic's id and the partition's name.
-    /// `choose_distance` is called if the cache has no segments of the partition.
-    pub(super) fn partition(
-        self: &Arc<Self>,
-        names: [&str; 3],
-        choose_distance: impl FnOnce() -> i64,
-    ) -> PartitionStore {
-        let is_plain =
-            |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-        // A cluster chooses its names. They must not lead out of the cache.
-        let is_safe = names.iter().all(|name| is_plain(name) && !name.is_empty() && !name.starts_with('.'));
-        let [cluster, topic, partition] = names;
-        let directories = if is_safe { self.room.lock().directories.clone() } else { Vec::new() };
-        let own = directories.iter().filter(|directory| is_private(directory));
-        let topics: Vec<_> = own.map(|cache| cache.join("clusters").join(cluster).join(topic)).collect();
-        let cached = topics.iter().find_map(|topic| cached_distance(topic, partition));
-        let distance = cached.unwrap_or_else(choose_distance);
-        let mut paths = topics.iter().map(|topic| topic.join(distance.to_string()).join(partition));
-        let directory = paths.find(|path| create_directory(path).is_ok());
-        let whole = directory.iter().flat_map(fs::read_dir).flatten().flatten();
-        let whole = whole.filter_map(|entry| first_offset(&entry.path())).collect();
-        PartitionStore { store: self.clone(), directory, whole: Mutex::new(whole), distance }
-    }
-
-    /// Counts new bytes, and checks the size of the cache from time to time.
-    fn add(&self, bytes: u64) {
-        let count = |left: u64| left.checked_sub(bytes);
-        if self.unchecked.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count).is_err() {
-            self.trim();
-        }
-    }
-
-    /// Deletes the segments that were opened longest ago, until the cache is within its limit.
-    fn trim(&self) {
-        let Room { directories, limit_bytes } = self.room.lock().clone();
-        self.unchecked.store(limit_bytes / CHECKS, Ordering::Relaxed);
-        for directory in directories.iter().filter(|directory| is_private(directory)) {
-            let mut files = Vec::new();
-            find_segments(&directory.join("clusters"), &mut files);
-            files.sort_unstable_by_key(|(used, ..)| *used);
-            let mut total: u64 = files.iter().map(|(_, len, _)| len).sum();
-            // The cache leaves as much space free as it takes, since other programs need the disk too.
-            let share = free_bytes(directory).map_or(u64::MAX, |free| total.saturating_add(free) / 2);
-            let limit_bytes = limit_bytes.min(share);
-            self.unchecked.fetch_min(limit_bytes / CHECKS, Ordering::Relaxed);
-            for (_, len, path) in files {
-                if total <= limit_bytes {
-                    break;
-                }
-                // A reader that has the file open can go on.
-                if fs::remove_file(&path).is_ok() {
-                    total -= len;
-                }
-            }
-        }
-    }
-}
-
-impl PartitionStore {
-    /// The first offset of a whole segment.
-    pub(super) fn first_offset(&self, bounds: &Range<Offset>) -> Option<Offset> {
-        self.whole.lock().range(bounds.clone()).next().copied()
-    }
-
-    /// Lists the whole and the partial files, each with the offset in its name.
-    pub(super) fn segments(&self) -> Vec<(Offset, PathBuf)> {
-        let paths =
-            self.directory.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
-        paths.filter_map(|path| Some((offset_in_name(&path)?, path))).collect()
-    }
-
-    /// Opens the file of the segment whose batches begin within `bounds`. It may have some of its batches already, or all.
-    pub(super) fn open(&self, bounds: &Range<Offset>) -> io::Result<CachedFile> {
-        let Some(directory) = &self.directory else { return self.nameless() };
-        if let Some(first) = self.first_offset(bounds) {
-            let path = directory.join(log_name(first));
-            match OpenOptions::new().read(true).write(true).open(&path) {
-                Ok(file) => {
-                    // The time tells which segments were not used for long.
-                    let _ = file.set_modified(SystemTime::now());
-                    return CachedFile::new(file, Some(first), None);
-                }
-                Err(_) => self.whole.lock().remove(&first),
-            };
-        }
-        // The cache may have been deleted.
-        if !directory.join(MARKER).exists() {
-            let _ = create_directory(directory);
-        }
-        let path = directory.join(format!("{:020}.{PARTIAL}", bounds.start.0));
-        let file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
-        match file {
-            // Another process may be fetching the same segment.
-            Ok(file)
-                if flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok() && is_at(&file, &path) =>
-            {
-                CachedFile::new(file, None, Some(path))
-            }
-            _ => self.nameless(),
-        }
-    }
-
-    fn nameless(&self) -> io::Result<CachedFile> {
-        let file = UnpackedFiles::new(self.store.room.lock().clone()).nameless()?;
-        CachedFile::new(file, None, None)
-    }
-
-    /// Notes that a segment is whole.
-    pub(super) fn finish(&self, cached: &CachedFile, first: Offset, len: u64) {
-        let (Some(directory), Some(partial)) = (&self.directory, &cached.partial) else { return };
-        // The file may have been deleted, and its name may belong to another one by now.
-        if !is_at(&cached.file, partial) {
-            return;
-        }
-        let path = directory.join(log_name(first));
-        // A batch may cover all offsets of a segment, which then is empty.
-        let finished = if len == 0 { fs::remove_file(partial) } else { fs::rename(partial, &path) };
-        match finished {
-            Ok(()) if len > 0 => {
-                self.whole.lock().insert(first);
-            }
-            Ok(()) => {}
-            Err(error) => tracing::debug!(path = %path.display(), %error, "a segment will be fetched again"),
-        }
-    }
-
-    /// Writes batches to a segment's file. If other programs have filled the disk, older segments make room.
-    pub(super) fn write(&self, cached: &CachedFile, bytes: &[u8], position: u64) -> io::Result<()> {
-        let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
-        let mut written = cached.write_at(bytes, position);
-        if written.as_ref().is_err_and(is_full) {
-            self.store.trim();
-            written = cached.write_at(bytes, position);
-        }
-        written.map_err(|error| {
-            let directory = self.directory.clone().unwrap_or_else(std::env::temp_dir);
-            let cause =
-                format!("{}: {error}; the option cache_dir chooses another place", directory.display());
-            io::Error::new(error.kind(), cause)
+    fn parse(name: &str) -> Option<Self> {
+        let [partition, from, next, fetched_s, fingerprint] =
+            name.split('_').collect::<Vec<_>>().try_into().ok()?;
+        Some(Self {
+            partition: partition.parse().ok()?,
+            from: Offset(from.parse().ok()?),
+            next: Offset(next.parse().ok()?),
+            fetched_s: fetched_s.parse::<u32>().ok()?.into(),
+            fingerprint: u64::from_str_radix(fingerprint, 16).ok()?,
         })
     }
 
-    /// Counts bytes that were added to a segment.
-    pub(super) fn count(&self, bytes: u64) {
-        self.store.add(bytes);
+    fn fetched(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(self.fetched_s)
+    }
+}
+
+impl TopicStore {
+    /// `names` are those of the cluster's and the topic's directories.
+    pub(super) fn new(names: [&str; 2]) -> Self {
+        // A cluster chooses its names. They must not lead out of the cache.
+        let is_plain =
+            |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        let is_safe = names.iter().all(|name| is_plain(name) && !name.is_empty() && !name.starts_with('.'));
+        Self { folder: is_safe.then(|| names.iter().collect()), earlier: OnceLock::new() }
     }
 
-    /// Deletes the segments that begin at these offsets.
-    pub(super) fn forget(&self, offsets: &Range<Offset>) {
-        self.whole.lock().retain(|first| !offsets.contains(first));
-        for (_, path) in self.segments().iter().filter(|(offset, _)| offsets.contains(offset)) {
-            let _ = fs::remove_file(path);
+    fn earlier(&self, cache: &DiskCache) -> &Mutex<HashMap<PartitionId, BTreeMap<Offset, SavedRun>>> {
+        self.earlier.get_or_init(|| {
+            let mut earlier: HashMap<_, BTreeMap<_, _>> = HashMap::new();
+            let names = self.folder.iter().flat_map(|folder| cache.names(folder));
+            for run in names.filter_map(|name| SavedRun::parse(&name)) {
+                let same_start = earlier.entry(run.partition).or_default().entry(run.from).or_insert(run);
+                if (same_start.next, same_start.fetched_s) < (run.next, run.fetched_s) {
+                    *same_start = run;
+                }
+            }
+            Mutex::new(earlier)
+        })
+    }
+
+    fn holding(&self, cache: &DiskCache, partition: PartitionId, offset: Offset) -> Option<SavedRun> {
+        let earlier = self.earlier(cache).lock();
+        let before = earlier.get(&partition)?.range(..=offset).rev().map(|(_, run)| *run);
+        before.take(OVERLAPPING).find(|run| offset < run.next)
+    }
+
+    fn remove(&self, cache: &DiskCache, run: &SavedRun) {
+        self.earlier(cache).lock().get_mut(&run.partition).and_then(|runs| runs.remove(&run.from));
+        self.folder.as_ref().inspect(|folder| cache.remove(folder, &run.name()));
+    }
+}
+
+impl Shared {
+    /// Writes the run at a position to the cache, if it is still in memory.
+    pub(super) fn save_new_run(&self, at: &Position) {
+        let Some(run) = at.partition.state.lock().runs.holding(at.from).cloned() else { return };
+        if let Stored::InMemory(bytes) = run.stored() {
+            // An empty run must not keep the memory of its answer.
+            let saved = if bytes.is_empty() {
+                Stored::InMemory(Bytes::new())
+            } else {
+                self.save(&at.partition, &run, &bytes).into()
+            };
+            *run.stored.lock() = saved;
         }
     }
-}
 
-/// Whether the open file still has this name: another process may have finished the segment meanwhile.
-fn is_at(file: &File, path: &Path) -> bool {
-    use std::os::unix::fs::MetadataExt;
-    let same = |own: fs::Metadata, named: fs::Metadata| (own.dev(), own.ino()) == (named.dev(), named.ino());
-    file.metadata().ok().zip(fs::symlink_metadata(path).ok()).is_some_and(|(own, named)| same(own, named))
-}
-
-/// Returns the space that an ordinary user can still fill. `None` if the file system doesn't report its size.
-fn free_bytes(directory: &Path) -> Option<u64> {
-    let space = rustix::fs::statvfs(directory).ok().filter(|space| space.f_blocks > 0)?;
-    Some(space.f_bavail.saturating_mul(space.f_frsize))
-}
-
-/// The directory for temporary files is shared with other users, so no segment is stored or deleted there by name.
-fn is_private(directory: &Path) -> bool {
-    directory != std::env::temp_dir()
-}
-
-/// Returns the distance with which most records of a partition are cached.
-fn cached_distance(topic: &Path, partition: &str) -> Option<i64> {
-    let candidates = fs::read_dir(topic).ok()?.flatten().filter_map(|entry| {
-        let distance: i64 = entry.file_name().to_str()?.parse().ok()?;
-        let mut segments = Vec::new();
-        find_segments(&entry.path().join(partition), &mut segments);
-        let bytes: u64 = segments.iter().map(|(_, len, _)| len).sum();
-        (distance > 0 && bytes > 0).then_some((bytes, distance))
-    });
-    candidates.max().map(|(_, distance)| distance)
-}
-
-fn log_name(first: Offset) -> String {
-    SegmentFile::live(first, FileType::Log).to_string()
-}
-
-fn create_directory(directory: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    fs::write(directory.join(MARKER), "")
-}
-
-/// The offset in the name of a whole segment.
-fn first_offset(path: &Path) -> Option<Offset> {
-    let name = SegmentFile::parse(path.file_name()?.to_str()?)?;
-    (name.file_type == FileType::Log).then_some(name.base)
-}
-
-/// The offset in the name of a whole or a partial segment.
-fn offset_in_name(path: &Path) -> Option<Offset> {
-    match path.extension()? == PARTIAL {
-        true => path.file_stem()?.to_str()?.parse().ok().map(Offset),
-        false => first_offset(path),
+    /// Writes the batches of a run to the cache.
+    pub(super) fn save(&self, partition: &ClusterPartition, run: &Run, bytes: &[u8]) -> io::Result<Entry> {
+        let (from, extent, fetched) = (run.from, run.extent(), run.fetched);
+        // A later process asks the broker again about damage, since its disk may have been repaired.
+        let Some((folder, last)) =
+            partition.topic.store.folder.as_ref().zip(extent.last).filter(|_| !extent.is_damaged)
+        else {
+            return self.cache.set_aside(bytes, 0);
+        };
+        let fetched_s = fetched.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+        let (partition, next) = (partition.info.name.partition, last.offset.next());
+        let saved = SavedRun { partition, from, next, fetched_s, fingerprint: extent.fingerprint };
+        self.cache.save(folder, &saved.name(), bytes)
     }
-}
 
-/// Adds the segments below a directory, with their last use and their size. Only a directory with a [`MARKER`] was made here:
-/// logs in others may be the user's data.
-fn find_segments(directory: &Path, found: &mut Vec<(SystemTime, u64, PathBuf)>) {
-    let is_ours = directory.join(MARKER).is_file();
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let Ok(metadata) = entry.metadata() else { continue };
-        if metadata.is_dir() {
-            find_segments(&entry.path(), found);
-        } else if is_ours && offset_in_name(&entry.path()).is_some() {
-            found.push((metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH), metadata.len(), entry.path()));
+    /// Serves jobs from the runs of earlier processes. Returns the jobs that were served, and the others.
+    pub(super) fn load_saved_runs(&self, broker: BrokerId, jobs: Vec<Job>) -> (Vec<Job>, Vec<Job>) {
+        let loaded: Vec<_> = jobs.iter().map(|job| self.load(&job.at)).collect();
+        let claims = jobs.iter().zip(&loaded).filter_map(|(Job { at, .. }, loaded)| {
+            let (_, run) = loaded.as_ref()?;
+            let last = run.extent().last?;
+            let (next, evidence) = (last.offset.next(), Evidence::Batch(last));
+            Some(Claim { partition: &at.partition, term: at.term, from: run.from, next, evidence })
+        });
+        let mut verdicts = self.judge(broker, &claims.collect::<Vec<_>>()).into_iter();
+        let (mut served, mut others) = (Vec::new(), Vec::new());
+        for (job, loaded) in jobs.into_iter().zip(loaded) {
+            let is_served = loaded.is_some_and(|(saved, run)| match verdicts.next() {
+                Some(Ok(None)) => job.at.add(run),
+                Some(Ok(Some(_))) => {
+                    job.at.partition.topic.store.remove(&self.cache, &saved);
+                    false
+                }
+                // The fetch meets the same error, and deals with it.
+                Some(Err(_)) | None => false,
+            });
+            if is_served { served.push(job) } else { others.push(job) }
         }
+        (served, others)
+    }
+
+    /// Reads the saved run that holds a position. The result has at least one batch. A file that is of no use is deleted.
+    fn load(&self, at: &Position) -> Option<(SavedRun, Run)> {
+        let topic = &at.partition.topic;
+        let saved = topic.store.holding(&self.cache, at.partition.info.name.partition, at.from)?;
+        let expected = self.expected(at, saved.next)?;
+        let read = || {
+            let (entry, bytes) =
+                self.cache.load(topic.store.folder.as_ref()?, &saved.name(), MAX_FILE_BYTES)?;
+            let from = saved.from.max(expected.floor);
+            let checked = check(&bytes, &Expected { from, is_irregular: true, ..expected });
+            let is_sound = checked.doubt.is_none() && fingerprint(0, &bytes) == saved.fingerprint;
+            let stored = Stored::Cached(Arc::new(entry), checked.bytes.start as u64);
+            let run = Run::new(checked.offsets.start, Extent::new(&checked, &bytes), stored, saved.fetched());
+            (is_sound && checked.last.is_some() && checked.offsets.contains(&at.from)).then_some(run)
+        };
+        let run = if topic.may_have_compacted(&self.cluster, saved.fetched()) { None } else { read() };
+        if run.is_none() {
+            topic.store.remove(&self.cache, &saved);
+        }
+        Some((saved, run?))
     }
 }

@@ -15,7 +15,6 @@ use kafka_protocol::messages::{
 use parking_lot::RwLock;
 use proptest::prelude::*;
 
-use crate::client::Settings;
 use crate::client::fake_broker::{FakeBroker, Received, Reply, all_versions, metadata};
 use crate::format::batch::{Codec, Limits};
 use crate::format::batch_builder::{BatchBuilder, NewRecord};
@@ -24,8 +23,7 @@ use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::read_full;
 use crate::log::files::unpacked::Room;
 use crate::log::partition::Partition;
-use crate::log::source::Source as _;
-use crate::log::source::cluster::ClusterSource;
+use crate::log::source::cluster::check::{Expected, check};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 const NOT_LEADER: i16 = 6;
@@ -93,7 +91,9 @@ fn fetch(log: &Log, request: &Received, fault: Fault) -> Reply {
         records.extend_from_slice(&batch[..len]);
     }
     let data = data.with_records(Some(Bytes::from(records)));
-    let topic = FetchableTopicResponse::default().with_partitions(vec![data]);
+    let topic = FetchableTopicResponse::default()
+        .with_topic(fetch.topics[0].topic.clone())
+        .with_partitions(vec![data]);
     let mut answer = FetchResponse::default().with_responses(vec![topic]);
     match fault {
         Fault::Cut(bytes) => return Reply::Cut(request.encode(&answer), bytes),
@@ -168,39 +168,44 @@ fn read(partition: &Partition) -> Vec<u8> {
 }
 
 #[test]
-fn a_compacted_segment_gets_another_id() {
-    let log = Arc::new(RwLock::new(log(&[(0, 900); 12])));
-    let brokers = start(&log, Vec::new());
-    let settings = Settings::from_address(&format!("kafka://{}", brokers[0].address)).unwrap();
-    let source = ClusterSource::open(settings, Limits::default()).unwrap();
-    let cache = tempfile::tempdir().unwrap();
-    source.keep_in(&Room { directories: vec![cache.path().to_owned()], limit_bytes: 1 << 30 });
-    let partition = source.partition(&source.partitions().partitions[0]);
-    let ids = || partition.listing().unwrap().iter().map(|segment| segment.id).collect::<Vec<_>>();
-    let (before, offsets) = (ids(), Offset(0)..Offset(12 * 900));
-    let segments = partition.segments(&offsets);
-    let first = segments.filled(Offset(0), || Ok(offsets.clone())).unwrap();
-    assert_eq!((before.len(), first.is_whole()), (2, true));
-    let same = segments.fetch_again(Offset(0), &first, &offsets).unwrap();
-    assert!(same.begins_with(&first) && !Arc::ptr_eq(&same, &first));
-    assert_eq!(ids(), before);
-    log.write().remove(3);
-    let compacted = segments.fetch_again(Offset(0), &same, &offsets).unwrap();
-    assert!(compacted.state().len < first.state().len);
-    let after = ids();
-    assert!(after[0] != before[0] && after[1] == before[1]);
-}
-
-#[test]
 fn replaced_records_in_the_cache_are_fetched_again() {
     let (old, new) = (log(&[(0, 10), (0, 10)]), log(&[(0, 5), (0, 15)]));
     let log = Arc::new(RwLock::new(old));
     let brokers = start(&log, Vec::new());
     let cache = tempfile::tempdir().unwrap();
     assert!(read(&open(&brokers, cache.path())) == bytes(&log.read()));
-    // The partition ends where it did, and its segment isn't whole.
+    // The partition ends where it did.
     *log.write() = new;
     assert!(read(&open(&brokers, cache.path())) == bytes(&log.read()));
+}
+
+/// Checks an answer as the fetcher does, and returns the bytes that it keeps.
+fn kept<'a>(answer: &'a [u8], expected: &Expected) -> &'a [u8] {
+    &answer[check(answer, expected).bytes]
+}
+
+#[test]
+fn no_changed_bit_of_an_answer_is_kept() {
+    let log = log(&[(0, 3), (0, 5), (0, 1), (0, 4), (0, 2)]);
+    for (from, batches) in [(0, 0..4), (5, 1..2), (5, 1..4), (8, 2..3), (10, 3..5)] {
+        let sound = bytes(&log[batches].to_vec());
+        let expected = Expected {
+            high_watermark: Offset(15),
+            leader_epoch: Some(LeaderEpoch(0)),
+            is_irregular: false,
+            ..Expected::within(Offset(from)..Offset(i64::MAX), Limits::default())
+        };
+        let again = Expected { doubted: check(&sound, &expected).doubt, ..expected };
+        assert_eq!(kept(&sound, &again), sound, "a broker that sends the same bytes twice is believed");
+        for bit in 0..8 * sound.len() {
+            let mut damaged = sound.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let kept = kept(&damaged, &expected);
+            // The sign of the leader epoch makes it "unknown", as in batches that were converted from old formats.
+            let is_epoch_unknown = kept.get(12).is_some_and(|byte| *byte == 0x80);
+            assert!(sound.starts_with(kept) || is_epoch_unknown, "from {from}, bit {bit}");
+        }
+    }
 }
 
 fn fault() -> impl Strategy<Value = Fault> {

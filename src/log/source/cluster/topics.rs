@@ -1,19 +1,31 @@
-//! The list of a cluster's partitions. A thread renews it, so that a silent cluster doesn't delay look-ups.
+//! The list of a cluster's partitions, and what the partitions of a topic share. A thread renews the list, so that a silent
+//! cluster doesn't delay look-ups.
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
 use crate::client::{BrokerId, Cluster, Metadata};
+use crate::format::uuid::Uuid;
 use crate::log::problem::{Kind, Problem};
+use crate::log::source::cluster::check::Checked;
+use crate::log::source::cluster::store::TopicStore;
+use crate::log::source::cluster::sweep::Sweep;
 use crate::log::source::{Origin, PartitionInfo, PartitionList, SegmentId};
-use crate::units::TopicPartition;
+use crate::units::{PartitionId, TopicPartition};
 
 /// How often the client may be asked for newer metadata.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the records of a compacted topic are believed. Brokers look for logs to clean every 15 s, and find one less often.
+const CLEANER_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a topic's `cleanup.policy` is believed, and how long a request for it may take.
+const POLICY_AGE: Duration = Duration::from_secs(300);
+const POLICY_TIMEOUT: Duration = Duration::from_secs(2);
+/// If questions about two partitions follow each other within this time, the other partitions are asked about too.
+const NEIGHBOUR_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Topics {
@@ -78,17 +90,103 @@ fn list(metadata: &Metadata, path: &Path, broker: Option<BrokerId>) -> Partition
             list.problems.push(Problem::of_file(path, Kind::Unreadable, cause));
         }
         let shown = topic.partitions.iter().filter(|one| broker.is_none_or(|id| one.replicas.contains(&id)));
-        list.partitions.extend(shown.map(|partition| {
-            let name = TopicPartition { topic: topic.name.clone(), partition: partition.id };
-            PartitionInfo {
-                label: partition.id.to_string(),
-                origin: Origin::Elsewhere(path.join(name.to_string())),
-                name,
-                distinction: None,
-                id: topic.id.map(|id| SegmentId(id.0)),
-                has_bounds: true,
-            }
-        }));
+        let info = |id| info(path, TopicPartition { topic: topic.name.clone(), partition: id }, topic.id);
+        list.partitions.extend(shown.map(|partition| info(partition.id)));
     }
     list
+}
+
+/// Describes a partition of the cluster that `path` names.
+pub(super) fn info(path: &Path, name: TopicPartition, topic_id: Option<Uuid>) -> PartitionInfo {
+    PartitionInfo {
+        label: name.partition.to_string(),
+        origin: Origin::Elsewhere(path.join(name.to_string())),
+        name,
+        distinction: None,
+        id: topic_id.map(|id| SegmentId(id.0)),
+        has_bounds: true,
+    }
+}
+
+/// What the partitions of one topic share.
+#[derive(Debug)]
+pub(super) struct ClusterTopic {
+    name: String,
+    /// Whether the replicas on one broker are read instead of the leaders.
+    pub(super) is_one_replica: bool,
+    pub(super) store: TopicStore,
+    pub(super) sweep: Mutex<Sweep>,
+    /// The size of the largest batch in the last answer; 0 before the first one.
+    batch_bytes: AtomicU64,
+    is_irregular: AtomicBool,
+    /// Whether the topic may be compacted, and when that was requested.
+    policy: Mutex<Option<(bool, Instant)>>,
+    /// The partition that a broker was asked about last, or `None` for all of them, and when.
+    last_question: Mutex<Option<(Option<PartitionId>, Instant)>>,
+}
+
+impl ClusterTopic {
+    pub(super) fn new(cluster: &Cluster, partition: &PartitionInfo) -> Self {
+        let (name, replica) = (partition.name.topic.clone(), cluster.settings().replica);
+        let cluster_id = cluster.last_metadata().cluster_id.clone().unwrap_or_default();
+        let mut folder = partition.id.map_or_else(|| format!("topic-{name}"), |id| Uuid(id.0).to_string());
+        // Replicas may differ, so each broker's are kept apart.
+        folder.extend(replica.map(|broker| format!(".broker-{broker}")));
+        Self {
+            name,
+            is_one_replica: replica.is_some(),
+            store: TopicStore::new([&cluster_id, &folder]),
+            sweep: Mutex::default(),
+            batch_bytes: AtomicU64::new(0),
+            is_irregular: AtomicBool::new(false),
+            policy: Mutex::default(),
+            last_question: Mutex::default(),
+        }
+    }
+
+    pub(super) fn batch_bytes(&self) -> u64 {
+        self.batch_bytes.load(Ordering::Relaxed)
+    }
+
+    /// See [`Expected::is_irregular`](super::check::Expected::is_irregular).
+    pub(super) fn is_irregular(&self) -> bool {
+        self.is_irregular.load(Ordering::Relaxed)
+    }
+
+    /// Learns from the batches of one partition what to expect of the others.
+    pub(super) fn note_batches(&self, checked: &Checked) {
+        self.is_irregular.fetch_or(checked.is_irregular, Ordering::Relaxed);
+        if checked.largest_batch > 0 {
+            self.batch_bytes.store(checked.largest_batch as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// Notes a question about one partition, or about all. Returns whether it follows one about others.
+    pub(super) fn note_question(&self, partition: Option<PartitionId>) -> bool {
+        let last = self.last_question.lock().replace((partition, Instant::now()));
+        last.is_some_and(|(other, at)| other != partition && at.elapsed() < NEIGHBOUR_TIME)
+    }
+
+    /// Whether a broker may have compacted records since they were fetched. An unknown policy may be `compact`.
+    pub(super) fn may_have_compacted(&self, cluster: &Cluster, fetched: SystemTime) -> bool {
+        if !is_older_than_a_cleaning(fetched) {
+            return false;
+        }
+        let mut known = self.policy.lock();
+        let request = || {
+            let configs = cluster.with_timeout(POLICY_TIMEOUT).configs(&self.name).unwrap_or_default();
+            let policy = configs.into_iter().find(|config| config.name == "cleanup.policy");
+            (
+                policy.and_then(|policy| policy.value).is_none_or(|policy| policy.contains("compact")),
+                Instant::now(),
+            )
+        };
+        let policy = known.filter(|(_, at)| at.elapsed() < POLICY_AGE).unwrap_or_else(request);
+        known.insert(policy).0
+    }
+}
+
+/// Whether a broker's cleaner has had time to run since records were fetched.
+pub(super) fn is_older_than_a_cleaning(fetched: SystemTime) -> bool {
+    !fetched.elapsed().is_ok_and(|age| age < CLEANER_INTERVAL)
 }

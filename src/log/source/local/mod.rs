@@ -140,7 +140,7 @@ impl Source for LocalSource {
         }
         let log: Arc<SourceFile> = match segment.cost {
             Cost::Local => self.pool.get(path, *id)?,
-            Cost::Fetched => {
+            Cost::Fetched | Cost::Missing => {
                 let unpacked = match self.pool.unpacked.find(*id) {
                     Some(unpacked) => Ok(unpacked),
                     None => archived::packing_of(path).and_then(|how| self.pool.unpacked.get(path, *id, how)),

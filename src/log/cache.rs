@@ -1,0 +1,318 @@
+//! The disk cache: entries of bytes, with one limit and one eviction.
+//!
+//! An entry with a name is a file below `CACHE/clusters`, which later processes find again. An entry without a name is a part of
+//! a temporary file. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced,
+//! so an owner has to check the bytes that an earlier process has left.
+
+mod eviction;
+
+use std::collections::VecDeque;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant, SystemTime};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use rustix::fs::{FallocateFlags, fallocate};
+
+use crate::client::{share_buffer, take_buffer};
+use crate::log::files::disk::DiskFile;
+use crate::log::files::read_full;
+use crate::log::files::unpacked::{Room, UnpackedFiles};
+
+/// Only files with this extension are ever deleted, since the directory may hold the user's data too.
+const EXTENSION: &str = "cached";
+/// The size of the cache is checked this many times while as many bytes as its limit are added.
+const CHECKS: u64 = 32;
+/// Leaves room for connections and other files within the usual limit of 1024 descriptors.
+const MAX_OPEN: usize = 256;
+/// The limit for entries without a name. The directory for temporary files may be in memory.
+const MAX_NAMELESS_BYTES: u64 = 512 << 20;
+/// Positions in a temporary file are never used twice, so a new one begins after this many bytes.
+const SPOOL_BYTES: u64 = 16 << 30;
+/// Disk space is freed in whole blocks.
+const BLOCK_BYTES: u64 = 4096;
+/// The kernel allocates page cache in pieces as large as a write. Pieces of a megabyte slow a first read by a tenth.
+const WRITE_BYTES: u64 = 128 * 1024;
+
+/// The cache of one process.
+#[derive(Debug, Default)]
+pub(in crate::log) struct DiskCache {
+    room: Mutex<Room>,
+    /// The limit after the last look at the free space; 0 before the first one.
+    capacity: AtomicU64,
+    /// The bytes that may be added before the next check of the size. It begins at 0, since most runs are short.
+    unchecked: AtomicU64,
+    open: Mutex<Places>,
+    nameless: Mutex<Places>,
+    /// The temporary file, and its first unused position.
+    spool: Mutex<Option<(Arc<File>, u64)>>,
+}
+
+/// Bytes in the cache.
+#[derive(Debug)]
+pub(in crate::log) struct Entry {
+    path: Option<PathBuf>,
+    place: Mutex<Weak<Place>>,
+}
+
+/// The open file of an entry, or its part of the temporary file. It stays readable while it is kept.
+#[derive(Debug)]
+pub(in crate::log) struct Place {
+    file: Arc<File>,
+    position: u64,
+    /// The space in the temporary file, which is freed with this value.
+    reserved: u64,
+}
+
+/// Keeps places readable, the oldest first, each with its bytes.
+#[derive(Debug, Default)]
+struct Places {
+    kept: VecDeque<(Arc<Place>, u64)>,
+    bytes: u64,
+    last_added: Option<Instant>,
+}
+
+impl DiskCache {
+    /// Keeps entries in this room from now on.
+    pub(in crate::log) fn move_to(&self, room: Room) {
+        *self.room.lock() = room;
+    }
+
+    /// Returns how many bytes can be expected to stay in the cache.
+    pub(in crate::log) fn capacity(&self) -> u64 {
+        if self.capacity.load(Ordering::Relaxed) == 0 {
+            self.trim();
+        }
+        self.capacity.load(Ordering::Relaxed)
+    }
+
+    /// Returns the directory of named entries. The one for temporary files is shared with other users, so it has none.
+    fn root(&self) -> Option<PathBuf> {
+        let first = self.room.lock().directories.first().cloned();
+        first.filter(|first| *first != std::env::temp_dir()).map(|first| first.join("clusters"))
+    }
+
+    fn path(&self, folder: &Path, name: &str) -> Option<PathBuf> {
+        Some(self.root()?.join(folder).join(format!("{name}.{EXTENSION}")))
+    }
+
+    /// Lists the names of the entries in a folder.
+    pub(in crate::log) fn names(&self, folder: &Path) -> Vec<String> {
+        let files =
+            self.root().into_iter().flat_map(|root| fs::read_dir(root.join(folder))).flatten().flatten();
+        let name = |file: fs::DirEntry| {
+            let name = file.file_name().into_string().ok()?;
+            Some(name.strip_suffix(EXTENSION)?.strip_suffix('.')?.to_owned())
+        };
+        files.filter_map(name).collect()
+    }
+
+    /// Returns an entry that an earlier process has saved, and its bytes. `None` if it is gone, or longer than `limit`.
+    pub(in crate::log) fn load(&self, folder: &Path, name: &str, limit: u64) -> Option<(Entry, Bytes)> {
+        let path = self.path(folder, name)?;
+        let (file, len) = open_file(&path).ok().filter(|(_, len)| *len <= limit)?;
+        let (mut buffer, used) = (take_buffer(), usize::try_from(len).ok()?);
+        buffer.resize(buffer.len().max(used), 0);
+        file.read_exact_at(&mut buffer[..used], 0).ok()?;
+        let bytes = share_buffer(buffer, used);
+        let place = self.keep_open(file, len);
+        Some((Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) }, bytes))
+    }
+
+    /// Deletes a named entry.
+    pub(in crate::log) fn remove(&self, folder: &Path, name: &str) {
+        self.path(folder, name).inspect(|path| drop(fs::remove_file(path)));
+    }
+
+    /// Saves bytes under a name, or without one if that fails. The same name must always stand for the same bytes.
+    ///
+    /// # Errors
+    /// If no directory can take the bytes.
+    pub(in crate::log) fn save(&self, folder: &Path, name: &str, bytes: &[u8]) -> io::Result<Entry> {
+        let Some(path) = self.path(folder, name) else { return self.set_aside(bytes, 0) };
+        let written = write_file(&path, bytes).or_else(|error| {
+            if error.kind() != io::ErrorKind::StorageFull {
+                return Err(error);
+            }
+            // Other programs have filled the disk, so older entries make room.
+            *self.open.lock() = Places::default();
+            self.trim();
+            write_file(&path, bytes)
+        });
+        let file = match written {
+            Ok(file) => file,
+            Err(error) => {
+                tracing::debug!(path = %path.display(), %error, "an entry of the cache gets no name");
+                return self.set_aside(bytes, 0);
+            }
+        };
+        let (len, place) = (bytes.len() as u64, self.keep_open(file, bytes.len() as u64));
+        if self
+            .unchecked
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(len))
+            .is_err()
+        {
+            self.trim();
+        }
+        Ok(Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) })
+    }
+
+    /// Keeps bytes without a name. The entry can grow to `room` bytes by [`Self::append`].
+    ///
+    /// # Errors
+    /// If no directory can take the bytes.
+    pub(in crate::log) fn set_aside(&self, bytes: &[u8], room: u64) -> io::Result<Entry> {
+        let reserved = room.max(bytes.len() as u64).next_multiple_of(BLOCK_BYTES);
+        let place = self.reserve(reserved).map(Arc::new);
+        let written = place.and_then(|place| self.write_nameless(&place, bytes, 0).map(|()| place));
+        let place = written.map_err(|error| {
+            io::Error::new(error.kind(), format!("{error}; the option cache_dir chooses another place"))
+        })?;
+        Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) })
+    }
+
+    /// Writes more bytes to an entry without a name. Returns false if it is gone, or has no room for them.
+    pub(in crate::log) fn append(&self, entry: &Entry, bytes: &[u8], position: u64) -> bool {
+        let place =
+            entry.place.lock().upgrade().filter(|place| position + bytes.len() as u64 <= place.reserved);
+        place.is_some_and(|place| self.write_nameless(&place, bytes, position).is_ok())
+    }
+
+    fn write_nameless(&self, place: &Arc<Place>, bytes: &[u8], position: u64) -> io::Result<()> {
+        write_at(&place.file, bytes, place.position + position)?;
+        let limit = self.capacity().min(MAX_NAMELESS_BYTES);
+        self.nameless.lock().add(place, bytes.len() as u64, limit, usize::MAX);
+        Ok(())
+    }
+
+    fn reserve(&self, reserved: u64) -> io::Result<Place> {
+        let mut spool = self.spool.lock();
+        let (file, position) = match spool.take().filter(|(_, position)| *position < SPOOL_BYTES) {
+            Some(current) => current,
+            None => (Arc::new(UnpackedFiles::new(self.room.lock().clone()).nameless()?), 0),
+        };
+        *spool = Some((file.clone(), position + reserved));
+        Ok(Place { file, position, reserved })
+    }
+
+    /// Opens an entry for reading. `None` if it is gone.
+    pub(in crate::log) fn open(&self, entry: &Entry) -> Option<Arc<Place>> {
+        let mut known = entry.place.lock();
+        known.upgrade().or_else(|| {
+            let (file, len) = open_file(entry.path.as_ref()?).ok()?;
+            let place = self.keep_open(file, len);
+            *known = Arc::downgrade(&place);
+            Some(place)
+        })
+    }
+
+    /// Closes the files of named entries if none was opened for this long, so that deleted ones free their disk space.
+    pub(in crate::log) fn close_after(&self, idle: Duration) {
+        let mut open = self.open.lock();
+        if open.last_added.is_some_and(|added| added.elapsed() >= idle) {
+            *open = Places::default();
+        }
+    }
+
+    fn keep_open(&self, file: File, len: u64) -> Arc<Place> {
+        let place = Arc::new(Place { file: Arc::new(file), position: 0, reserved: 0 });
+        // An open file takes disk space even after its eviction.
+        let limit = self.capacity() / 4;
+        self.open.lock().add(&place, len, limit, MAX_OPEN);
+        place
+    }
+
+    /// Deletes the entries that were used longest ago, until the cache is within its limit.
+    fn trim(&self) {
+        let limit = self.room.lock().limit_bytes;
+        let capacity = self.root().map_or(limit.min(MAX_NAMELESS_BYTES), |root| eviction::trim(&root, limit));
+        self.capacity.store(capacity.max(1), Ordering::Relaxed);
+        self.unchecked.store(capacity / CHECKS, Ordering::Relaxed);
+    }
+}
+
+impl Entry {
+    /// Whether the entry's bytes are still there.
+    pub(in crate::log) fn exists(&self) -> bool {
+        self.place.lock().strong_count() > 0 || self.path.as_ref().is_some_and(|path| path.exists())
+    }
+
+    /// Deletes the entry's file, since its bytes are outdated.
+    pub(in crate::log) fn remove(&self) {
+        self.path.as_ref().inspect(|path| drop(fs::remove_file(path)));
+    }
+}
+
+impl Place {
+    /// Fills `buffer` with the entry's bytes from `position` on. Returns false if another program has cut the file.
+    ///
+    /// # Errors
+    /// If the file can't be read.
+    pub(in crate::log) fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<bool> {
+        Ok(read_full(&*self.file, buffer, self.position + position)? == buffer.len())
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        if self.reserved > 0 {
+            let free = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+            let _ = fallocate(&*self.file, free, self.position, self.reserved);
+        }
+    }
+}
+
+impl Places {
+    /// Keeps a place that has got `len` more bytes, and drops the oldest ones above the limits.
+    fn add(&mut self, place: &Arc<Place>, len: u64, max_bytes: u64, max_count: usize) {
+        /// A reader needs the entry that was added last, however low the limit is.
+        const LEAST_KEPT: usize = 4;
+        // Many small writes to the same entries must not make the list long.
+        let len = len.max(BLOCK_BYTES / 16);
+        self.kept.push_back((place.clone(), len));
+        (self.bytes, self.last_added) = (self.bytes + len, Some(Instant::now()));
+        while self.kept.len() > LEAST_KEPT && (self.bytes > max_bytes || self.kept.len() > max_count) {
+            self.bytes -= self.kept.pop_front().map_or(0, |(_, len)| len);
+        }
+    }
+}
+
+/// Opens the file of an entry, and returns its length.
+fn open_file(path: &Path) -> io::Result<(File, u64)> {
+    let file = File::open(path)?;
+    // Eviction deletes the entries that were used longest ago.
+    let _ = file.set_modified(SystemTime::now());
+    let len = file.metadata()?.len();
+    Ok((file, len))
+}
+
+fn write_file(path: &Path, bytes: &[u8]) -> io::Result<File> {
+    // Another process may be reading a file of this name, so it is overwritten with the same bytes, and never cut.
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create(true).truncate(false).mode(0o600);
+    let file = options.open(path).or_else(|_| {
+        DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))?;
+        options.open(path)
+    })?;
+    write_at(&file, bytes, 0).inspect_err(|_| drop(fs::remove_file(path)))?;
+    Ok(file)
+}
+
+fn write_at(file: &File, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
+    if bytes.len() as u64 > WRITE_BYTES {
+        // This is faster than reserving each block during the write.
+        DiskFile::allocate(file, position, bytes.len() as u64);
+    }
+    while !bytes.is_empty() {
+        let until_aligned = usize::try_from(WRITE_BYTES - position % WRITE_BYTES).unwrap_or(usize::MAX);
+        let (piece, rest) = bytes.split_at(bytes.len().min(until_aligned));
+        file.write_all_at(piece, position)?;
+        (bytes, position) = (rest, position + piece.len() as u64);
+    }
+    Ok(())
+}

@@ -1,0 +1,218 @@
+//! Reads partitions whose source fetches records when they are needed, see [`on_demand`](crate::log::source::on_demand).
+//!
+//! For other sources these functions use the listing as it is, or do nothing.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::log::LogError;
+use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
+use crate::log::segment::Segment;
+use crate::log::source::on_demand::{Detail, OnDemand};
+use crate::units::Offset;
+
+/// The offsets of any log.
+pub(crate) const ALL_OFFSETS: Range<Offset> = Offset(i64::MIN)..Offset(i64::MAX);
+
+/// Tells a reader whether a live cluster has replaced records that matter to it.
+#[derive(Debug)]
+pub(crate) struct Continuity {
+    /// The number of truncations that are known not to concern the reader.
+    harmless: AtomicUsize,
+}
+
+/// The segments with a range of offsets, in order.
+#[derive(Debug)]
+pub(crate) struct SegmentsIn<'a> {
+    partition: &'a Partition,
+    /// The offsets that are left.
+    offsets: Range<Offset>,
+    rest: Rest,
+}
+
+#[derive(Debug)]
+enum Rest {
+    /// A listing, and the index of the next segment.
+    Listed(Arc<[Arc<Segment>]>, usize),
+    Fetched(Continuity),
+}
+
+/// Begins to request a detail of all these partitions, in one round trip.
+pub(crate) fn look_at_all<'a>(partitions: impl IntoIterator<Item = &'a Partition>, detail: Detail) {
+    // A live cluster is never combined with another source.
+    let mut partitions = partitions.into_iter().peekable();
+    if let Some(source) = partitions.peek().and_then(|first| first.on_demand()) {
+        source.look_at_all(&partitions.map(|partition| &partition.info).collect::<Vec<_>>(), detail);
+    }
+}
+
+/// Begins to fetch offsets that will be read side by side.
+pub(crate) fn announce<'a>(wants: impl IntoIterator<Item = (&'a Partition, Range<Offset>)>) {
+    let mut wants = wants.into_iter().peekable();
+    if let Some(source) = wants.peek().and_then(|(first, _)| first.on_demand()) {
+        source.announce(&wants.map(|(partition, offsets)| (&partition.info, offsets)).collect::<Vec<_>>());
+    }
+}
+
+impl Partition {
+    fn on_demand(&self) -> Option<&dyn OnDemand> {
+        self.shared.source.on_demand()
+    }
+
+    /// Returns the segment that holds `offsets.start`, after fetching it. The rest of `offsets` may be fetched ahead. `None` if
+    /// the log ends before.
+    ///
+    /// # Errors
+    /// [`LogError::Stale`] if retention has deleted the offset. Also if the source doesn't answer.
+    pub(crate) fn fetch_segment(&self, offsets: Range<Offset>) -> Result<Option<Arc<Segment>>, LogError> {
+        loop {
+            self.on_demand().map_or(Ok(()), |source| source.fetch(&self.info, offsets.clone()))?;
+            // The end is taken first, so that the listing reaches it.
+            let is_at_end = offsets.start >= self.log_end()?;
+            let segments = self.segments()?;
+            match segments.get(Self::floor(&segments, offsets.start)) {
+                _ if is_at_end => return Ok(None),
+                Some(holder) if holder.base > offsets.start => return Err(self.stale()),
+                // The log has grown, or was truncated, since the fetch.
+                Some(holder) if holder.is_missing() => {}
+                holder => return Ok(holder.cloned()),
+            }
+        }
+    }
+
+    /// Whether reading at an offset would wait for a download.
+    pub(crate) fn must_fetch(&self, offset: Offset) -> Result<bool, LogError> {
+        let segments = self.segments()?;
+        Ok(segments.get(Self::floor(&segments, offset)).is_some_and(|holder| !holder.is_local()))
+    }
+
+    /// Notes that a reader begins with the listed segment at `offsets.start`, so that the following ones are fetched.
+    pub(crate) fn read_on(&self, offsets: Range<Offset>) {
+        self.on_demand().inspect(|source| source.read_on(&self.info, offsets));
+    }
+
+    /// Returns the segments that may have these offsets, up to the current end of the log. `listed` is the caller's listing. The
+    /// segments of a live cluster are fetched one after the other.
+    pub(crate) fn segments_in(
+        &self,
+        listed: Arc<[Arc<Segment>]>,
+        offsets: Range<Offset>,
+    ) -> Result<SegmentsIn<'_>, LogError> {
+        if self.on_demand().is_none() {
+            let first = Self::first_to_read(&listed, offsets.start)?;
+            return Ok(SegmentsIn { partition: self, offsets, rest: Rest::Listed(listed, first) });
+        }
+        let rest = Rest::Fetched(Continuity::new(self));
+        // Offsets that retention has deleted since the caller's listing make the first step fail.
+        let start = listed.first().map_or(offsets.start, |first| first.base.max(offsets.start));
+        Ok(SegmentsIn { partition: self, offsets: start..offsets.end.min(self.log_end_of(&listed)?), rest })
+    }
+
+    /// Like [`Self::segments`], but fetches all segments of a live cluster.
+    pub(crate) fn fetched_segments(&self) -> Result<Arc<[Arc<Segment>]>, LogError> {
+        let listed = self.segments()?;
+        if !listed.iter().any(|segment| segment.is_missing() && !segment.is_local()) {
+            return Ok(listed);
+        }
+        self.segments_in(listed, ALL_OFFSETS)?.collect()
+    }
+
+    /// Like [`Self::find_in`], but fetches only as much of a live cluster as it needs.
+    pub(crate) fn find_among(
+        &self,
+        listed: &[Arc<Segment>],
+        target: Offset,
+    ) -> Result<Option<LocatedBatch>, LogError> {
+        if self.on_demand().is_none() {
+            return Self::find_in(listed, target);
+        }
+        let mut from = listed.first().map_or(target, |first| first.base.max(target));
+        while let Some(segment) = self.fetch_segment(from..from.next())? {
+            from = segment.next_segment_offset();
+            if let Some(found) = find_in_segment(&segment, target)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns how many offsets to read first when `count` records are counted back. A live cluster has to send all of them.
+    pub(crate) fn first_distance_back(&self, count: u64) -> i64 {
+        self.on_demand().and_then(|_| i64::try_from(count).ok()).unwrap_or(i64::MAX)
+    }
+
+    /// Waits for the current end of a live cluster's log, unless a reader ends before the known one.
+    pub(crate) fn confirm_end(&self, reader_end: Option<Offset>) -> Result<(), LogError> {
+        let reaches_end = |_: &&dyn OnDemand| {
+            reader_end.is_none_or(|end| self.known_end().is_none_or(|known| end >= known))
+        };
+        self.on_demand().filter(reaches_end).map_or(Ok(()), |source| source.confirm_end(&self.info))
+    }
+
+    /// See [`OnDemand::forget_outdated`].
+    pub(crate) fn forget_outdated(&self) {
+        self.on_demand().inspect(|source| source.forget_outdated(&self.info));
+    }
+
+    fn truncations_after(&self, skipped: usize) -> Vec<Offset> {
+        self.on_demand().map(|source| source.truncations(&self.info, skipped)).unwrap_or_default()
+    }
+
+    /// Whether a live cluster has reported a truncation since the last listing.
+    pub(super) fn has_new_truncation(&self) -> bool {
+        let new = self.truncations_after(self.truncations.load(Ordering::Relaxed)).len();
+        self.truncations.fetch_add(new, Ordering::Relaxed);
+        new > 0
+    }
+}
+
+impl Continuity {
+    /// Begins with the partition as it is now.
+    pub(crate) fn new(partition: &Partition) -> Self {
+        Self { harmless: AtomicUsize::new(partition.truncations_after(0).len()) }
+    }
+
+    /// Like [`Self::check`], for a reader that goes on in the same segment: a truncation may concern it later.
+    pub(crate) fn check_within_segment(&self, partition: &Partition, offset: Offset) -> Result<(), LogError> {
+        Self { harmless: AtomicUsize::new(self.harmless.load(Ordering::Relaxed)) }.check(partition, offset)
+    }
+
+    /// Checks that no record below `offset` was replaced since the last check. Call it after taking a segment.
+    ///
+    /// # Errors
+    /// [`LogError::Stale`], from then on at each call.
+    pub(crate) fn check(&self, partition: &Partition, offset: Offset) -> Result<(), LogError> {
+        let harmless = self.harmless.load(Ordering::Relaxed);
+        let new = partition.truncations_after(harmless);
+        if new.iter().any(|replaced| *replaced < offset) {
+            return Err(partition.stale());
+        }
+        self.harmless.fetch_max(harmless + new.len(), Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+impl Iterator for SegmentsIn<'_> {
+    type Item = Result<Arc<Segment>, LogError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        match &mut self.rest {
+            Rest::Listed(listed, index) => {
+                let segment = listed.get(*index).filter(|segment| segment.min_offset() < self.offsets.end)?;
+                *index += 1;
+                Some(Ok(segment.clone()))
+            }
+            Rest::Fetched(_) if self.offsets.is_empty() => None,
+            Rest::Fetched(continuity) => {
+                let fetched = self.partition.fetch_segment(self.offsets.clone());
+                let checked = fetched
+                    .and_then(|segment| continuity.check(self.partition, self.offsets.end).map(|()| segment));
+                // The next offset is taken before the caller reads the segment, which may grow and be sealed meanwhile.
+                let next = checked.iter().flatten().next().map(|segment| segment.next_segment_offset());
+                self.offsets.start = next.unwrap_or(self.offsets.end);
+                checked.transpose()
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! What brokers have said about a partition's offsets, and how long that can be believed.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use crate::log::source::TimeAnswer;
+use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::partition::State;
+use crate::units::{Offset, Timestamp};
+
+/// Answers that are younger than this are not requested again.
+const FRESH: Duration = Duration::from_millis(10);
+/// On a slow network, an answer stays fresh for this many times the duration of its request.
+const FRESH_REQUESTS: u32 = 10;
+/// An answer about many partitions stays fresh this long for each, since the caller needs time to come to them.
+const FRESH_PER_PARTITION: Duration = Duration::from_millis(2);
+/// The limit for both, since a request may have waited for a broker's restart.
+const LONGEST_FRESH: Duration = Duration::from_secs(1);
+/// New records don't change which record is the first one after a time, but a compaction may.
+const TIME_ANSWER_AGE: Duration = Duration::from_secs(60);
+/// The number of answers about times that a partition keeps. It is enough for each hour of ten days.
+pub(super) const KEPT_TIMES: usize = 260;
+
+/// Something that a broker can say about a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Question {
+    /// The start and the end.
+    Bounds,
+    /// The last stable offset.
+    Stable,
+    /// The record with the largest timestamp.
+    Largest,
+    /// The first record at or after a time.
+    Time(Timestamp),
+}
+
+/// When an answer was true.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Age {
+    pub(super) requested: Instant,
+    pub(super) answered: Instant,
+    pub(super) fresh_until: Instant,
+    /// How long an answer about offsets stays fresh on this network.
+    pub(super) lasts: Duration,
+    /// The number of batches that this process had produced before the request.
+    pub(super) produced: u64,
+}
+
+/// Says which answers a caller accepts, apart from fresh ones.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Need {
+    /// When the call or its walk began.
+    pub(super) since: Instant,
+    /// A program that has appended a record must be able to read it at once.
+    pub(super) produced: u64,
+}
+
+impl Age {
+    /// Describes an answer about this many partitions that has just arrived. `request` was taken before it was requested.
+    pub(super) fn new(request: Need, partitions: usize) -> Self {
+        let (requested, answered) = (request.since, Instant::now());
+        let took = answered.duration_since(requested);
+        let for_partitions =
+            FRESH_PER_PARTITION.saturating_mul(u32::try_from(partitions).unwrap_or(u32::MAX));
+        let lasts =
+            took.saturating_mul(FRESH_REQUESTS).max(for_partitions).clamp(FRESH, took + LONGEST_FRESH);
+        Self { requested, answered, fresh_until: requested + lasts, lasts, produced: request.produced }
+    }
+
+    /// Describes the offsets in the answer to a later fetch. The time that records take says nothing about the network.
+    pub(super) fn of_later(self, request: Need) -> Self {
+        let (requested, answered) = (request.since, Instant::now());
+        Self { requested, answered, fresh_until: requested + self.lasts, produced: request.produced, ..self }
+    }
+
+    /// Like [`Self::of_later`], but never older than before: answers may overtake each other.
+    pub(super) fn renewed(self, request: Need) -> Self {
+        let request =
+            Need { since: request.since.max(self.requested), produced: request.produced.max(self.produced) };
+        let later = self.of_later(request);
+        Self { fresh_until: later.fresh_until.max(self.fresh_until), ..later }
+    }
+
+    pub(super) fn meets(&self, need: Need) -> bool {
+        self.produced >= need.produced && (self.requested >= need.since || Instant::now() < self.fresh_until)
+    }
+}
+
+/// The answer to a question about times.
+#[derive(Debug, Clone, Copy)]
+struct TimeFound {
+    found: TimeAnswer,
+    /// The partition's end before the request.
+    end: Offset,
+    age: Age,
+}
+
+/// The answers to all questions but [`Question::Bounds`].
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    /// All transactions below this offset have ended.
+    pub(super) stable: Option<(Offset, Age)>,
+    largest: Option<TimeFound>,
+    times: VecDeque<(Timestamp, TimeFound)>,
+    /// Errors that repeating doesn't help against.
+    refusals: Vec<(Question, Age, Failure)>,
+}
+
+impl Answers {
+    /// Notes the answer to [`Question::Largest`] or [`Question::Time`].
+    pub(super) fn add_time(&mut self, question: Question, found: TimeAnswer, end: Offset, age: Age) {
+        let found = TimeFound { found, end, age };
+        let Question::Time(time) = question else {
+            self.largest = Some(found);
+            return;
+        };
+        self.times.retain(|(asked, _)| *asked != time);
+        self.times.truncate(KEPT_TIMES - 1);
+        self.times.push_front((time, found));
+    }
+
+    /// Notes a last stable offset. A broker never answers with less than the log start. Earlier records may be in the cache,
+    /// and their transaction may still be open.
+    pub(super) fn add_stable(&mut self, answer: Offset, start: Offset, age: Age) {
+        let before = self.stable.map_or(Offset(0), |(stable, _)| stable);
+        self.stable = Some((if answer > start { answer.max(before) } else { before }, age));
+    }
+
+    /// Notes a refusal. It is repeated to callers for a second, so that a program which retries doesn't flood the broker.
+    pub(super) fn refuse(&mut self, question: Question, age: Age, failure: Failure) {
+        self.refusals
+            .retain(|(refused, age, _)| *refused != question && age.answered.elapsed() < TIME_ANSWER_AGE);
+        self.refusals.push((question, Age { fresh_until: age.answered + LONGEST_FRESH, ..age }, failure));
+    }
+
+    pub(super) fn refusal(&self, question: Question, need: Need) -> Option<&Failure> {
+        let found = self.refusals.iter().find(|(refused, age, _)| *refused == question && age.meets(need));
+        found.map(|(.., failure)| failure)
+    }
+
+    /// Returns the time that was searched last, if the first record after it has this offset.
+    pub(super) fn time_of(&self, offset: Offset) -> Option<Timestamp> {
+        let (time, last) = self.times.front()?;
+        last.found.filter(|(found, _)| *found == offset).map(|_| *time)
+    }
+}
+
+impl State {
+    /// Returns the known answer to a question. For [`Question::Bounds`] and [`Question::Stable`], it has the end.
+    pub(super) fn answer(&self, question: Question, need: Need) -> Option<TimeAnswer> {
+        let bounds = self.bounds.filter(|_| !self.is_suspect)?;
+        let end = |offset| Some((offset, Timestamp::NONE));
+        let is_recent = |known: &TimeFound| known.age.answered.elapsed() < TIME_ANSWER_AGE;
+        let is_current =
+            |known: &TimeFound| known.age.meets(need) || (known.end == bounds.end && is_recent(known));
+        let largest = self.answers.largest.filter(is_current).map(|known| known.found);
+        match question {
+            Question::Bounds => bounds.age.meets(need).then(|| end(bounds.end)),
+            Question::Stable => {
+                let known =
+                    self.answers.stable.filter(|(stable, age)| *stable == bounds.end || age.meets(need));
+                known.map(|(stable, _)| end(stable))
+            }
+            Question::Largest => largest,
+            Question::Time(time) if largest.flatten().is_some_and(|(_, largest)| largest < time) => {
+                Some(None)
+            }
+            // The answer about an earlier time holds until the time of its record.
+            Question::Time(time) => self.answers.times.iter().find_map(|(asked, known)| {
+                let holds = match known.found {
+                    Some((offset, found)) => {
+                        let exists = known.age.meets(need) || (bounds.start <= offset && is_recent(known));
+                        exists && (time <= found || time == *asked)
+                    }
+                    None => is_current(known),
+                };
+                (*asked <= time && holds).then_some(known.found)
+            }),
+        }
+    }
+}

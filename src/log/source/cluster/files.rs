@@ -1,0 +1,194 @@
+//! Runs as the open files of segments.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::client::FetchOptions;
+use crate::log::files::ReadAt;
+use crate::log::source::cluster::Shared;
+use crate::log::source::cluster::check::{Expected, check, fingerprint};
+use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::partition::ClusterPartition;
+use crate::log::source::cluster::queues::FIRST_PAUSE;
+use crate::log::source::cluster::runs::{Extent, Run, Stored};
+use crate::log::source::{FileState, OpenFile, SegmentId};
+use crate::units::{Offset, Timestamp};
+
+/// Fetching a run again ends after this many answers in a row without a usable batch. The pauses between them double.
+const FUTILE_ANSWERS: u32 = 7;
+
+/// Returns the state of a file whose newest record has this time.
+pub(super) fn file_state(len: u64, newest: Option<Timestamp>) -> FileState {
+    let milliseconds = newest.and_then(|newest| u64::try_from(newest.0).ok()).unwrap_or(0);
+    let time = SystemTime::UNIX_EPOCH + Duration::from_millis(milliseconds);
+    FileState { len, changed: time, modified: time }
+}
+
+/// A run that a reader has open. If the cache evicts its batches, they are fetched again.
+#[derive(Debug)]
+pub(super) struct OpenRun {
+    pub(super) shared: Arc<Shared>,
+    pub(super) partition: Arc<ClusterPartition>,
+    pub(super) run: Arc<Run>,
+}
+
+impl OpenRun {
+    /// Reads stored batches. Returns false if they are gone.
+    fn read_stored(&self, buffer: &mut [u8], position: u64) -> io::Result<bool> {
+        match self.run.stored() {
+            Stored::InMemory(bytes) => copy_from(&bytes, buffer, position).map(|()| true),
+            Stored::Cached(entry, start) => {
+                let place = self.shared.cache.open(&entry);
+                place.map_or(Ok(false), |place| place.read(buffer, start + position))
+            }
+            Stored::Nowhere => Ok(false),
+        }
+    }
+
+    /// Fetches the batches again, saves them, and reads from them.
+    fn restore(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        let _one_at_a_time = self.run.restoring.lock();
+        if self.read_stored(buffer, position)? {
+            return Ok(());
+        }
+        let bytes = self.same_batches(self.run.extent())?;
+        let entry = self.shared.save(&self.partition, &self.run, &bytes)?;
+        *self.run.stored.lock() = Stored::Cached(Arc::new(entry), 0);
+        copy_from(&bytes, buffer, position)
+    }
+
+    /// Fetches the run's batches again. If the cluster has others now, the run is dropped, and its readers get `ESTALE`.
+    fn same_batches(&self, extent: Extent) -> Result<Vec<u8>, Failure> {
+        // A wrong base offset may have come about on the way, so one difference proves nothing.
+        for _ in 0..2 {
+            match self.fetch_again(extent) {
+                Ok(bytes) if fingerprint(0, &bytes) == extent.fingerprint => return Ok(bytes),
+                Err(failure) if failure.kind != io::ErrorKind::NotFound => return Err(failure),
+                _ => {}
+            }
+        }
+        let mut state = self.partition.state.lock();
+        state.version += u64::from(state.runs.drop_if(|run| run.number == self.run.number));
+        Err(Failure::gone())
+    }
+
+    /// Returns the batches that the cluster has at the run's offsets.
+    fn fetch_again(&self, extent: Extent) -> Result<Vec<u8>, Failure> {
+        let log_start = self.partition.state.lock().offsets().start;
+        let mut expected = Expected::within(self.run.from.max(log_start)..extent.next, self.shared.limits);
+        let (mut bytes, mut futile) = (Vec::new(), 0);
+        while expected.from < extent.next && (bytes.len() as u64) < extent.len {
+            let max_bytes = i32::try_from(extent.len - bytes.len() as u64).unwrap_or(i32::MAX);
+            let options =
+                FetchOptions { max_bytes, wait: FIRST_PAUSE * 10, min_bytes: 1, ..FetchOptions::default() };
+            let fetched = self.shared.cluster.fetch(&self.partition.info.name, expected.from, options);
+            let fetched = fetched.map_err(|error| Failure::from(&error))?;
+            let checked = check(&fetched.records, &expected);
+            bytes.extend_from_slice(fetched.records.get(checked.bytes).unwrap_or_default());
+            (expected.from, expected.doubted) = (checked.offsets.end, checked.doubt);
+            futile = if checked.offsets.is_empty() { futile + 1 } else { 0 };
+            match futile {
+                _ if checked.conflict.is_some() => break,
+                0 => {}
+                FUTILE_ANSWERS => {
+                    return Err(Failure::new(
+                        io::ErrorKind::TimedOut,
+                        "the broker has records, but doesn't send them",
+                    ));
+                }
+                _ => std::thread::sleep(FIRST_PAUSE * (1 << (futile - 1))),
+            }
+        }
+        Ok(bytes)
+    }
+}
+
+fn copy_from(bytes: &[u8], buffer: &mut [u8], position: u64) -> io::Result<()> {
+    let mut rest = usize::try_from(position).ok().and_then(|at| bytes.get(at..)).unwrap_or_default();
+    io::Read::read_exact(&mut rest, buffer)
+}
+
+impl ReadAt for OpenRun {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let left = self.run.extent().len.saturating_sub(position);
+        let len = usize::try_from(left).unwrap_or(usize::MAX).min(buffer.len());
+        if len > 0 && !self.read_stored(&mut buffer[..len], position)? {
+            self.restore(&mut buffer[..len], position)?;
+        }
+        Ok(len)
+    }
+}
+
+impl OpenFile for OpenRun {
+    fn state(&self) -> io::Result<FileState> {
+        let extent = self.run.extent();
+        Ok(file_state(extent.len, extent.last.map(|last| last.max_timestamp)))
+    }
+
+    fn id(&self) -> Option<SegmentId> {
+        None
+    }
+
+    fn offsets(&self) -> Option<Range<Offset>> {
+        Some(self.run.from..self.run.extent().next)
+    }
+}
+
+/// A missing range that a caller has opened as a whole: its runs, one after the other.
+#[derive(Debug)]
+pub(super) struct JoinedRuns {
+    /// Each with the position at which it ends.
+    runs: Vec<(OpenRun, u64)>,
+    offsets: Range<Offset>,
+}
+
+impl JoinedRuns {
+    /// Fetches all of these offsets.
+    pub(super) fn fetch(
+        shared: &Arc<Shared>,
+        partition: &Arc<ClusterPartition>,
+        wanted: Range<Offset>,
+    ) -> Result<Self, Failure> {
+        let mut joined = Self { runs: Vec::new(), offsets: wanted.start..wanted.start };
+        while joined.offsets.end < wanted.end {
+            shared.fetch(partition, &(joined.offsets.end..wanted.end))?;
+            let run =
+                partition.state.lock().runs.holding(joined.offsets.end).cloned().ok_or_else(Failure::gone)?;
+            let extent = run.extent();
+            joined.offsets = joined.offsets.start.min(run.from)..extent.next;
+            let end = joined.len() + extent.len;
+            joined.runs.push((OpenRun { shared: shared.clone(), partition: partition.clone(), run }, end));
+        }
+        Ok(joined)
+    }
+
+    fn len(&self) -> u64 {
+        self.runs.last().map_or(0, |(_, end)| *end)
+    }
+}
+
+impl ReadAt for JoinedRuns {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let index = self.runs.partition_point(|(_, end)| *end <= position);
+        let Some((run, end)) = self.runs.get(index) else { return Ok(0) };
+        let start = index.checked_sub(1).map_or(0, |before| self.runs[before].1);
+        let len = usize::try_from(end - position).unwrap_or(usize::MAX).min(buffer.len());
+        run.read_at(&mut buffer[..len], position - start)
+    }
+}
+
+impl OpenFile for JoinedRuns {
+    fn state(&self) -> io::Result<FileState> {
+        Ok(file_state(self.len(), None))
+    }
+
+    fn id(&self) -> Option<SegmentId> {
+        None
+    }
+
+    fn offsets(&self) -> Option<Range<Offset>> {
+        Some(self.offsets.clone())
+    }
+}

@@ -1,0 +1,166 @@
+//! Turns the answer to a fetch into a run.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+
+use crate::client::{BrokerId, FetchPosition, Fetched};
+use crate::log::source::cluster::Shared;
+use crate::log::source::cluster::answers::Need;
+use crate::log::source::cluster::check::{Checked, Doubt, Expected, check};
+use crate::log::source::cluster::partition::{Bounds, ClusterPartition, State, Term};
+use crate::log::source::cluster::runs::{Extent, Run, Stored};
+use crate::units::Offset;
+
+/// The size up to which new records are added to the last run of a followed partition.
+const GROWN_BYTES: u64 = 4 << 20;
+
+/// An offset to fetch from, and the state of the log for which it was chosen.
+#[derive(Debug, Clone)]
+pub(super) struct Position {
+    pub(super) partition: Arc<ClusterPartition>,
+    pub(super) term: Term,
+    pub(super) from: Offset,
+    truncations: usize,
+}
+
+/// Where batches go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keep {
+    /// Into a new run. The caller saves it afterwards.
+    Apart,
+    /// To the end of the last run. A file for each few records would be too many.
+    Growing,
+}
+
+impl Position {
+    pub(super) fn new(partition: Arc<ClusterPartition>, state: &State, term: Term, from: Offset) -> Self {
+        Self { partition, term, from, truncations: state.truncations.len() }
+    }
+
+    pub(super) fn to_fetch(&self, max_bytes: i32) -> FetchPosition<'_> {
+        FetchPosition { target: self.partition.target(self.term), from: self.from, max_bytes }
+    }
+
+    /// Returns the partition's bounds, unless its log may have changed since the position was chosen.
+    pub(super) fn bounds_in(&self, state: &State) -> Option<Bounds> {
+        let is_same = !state.is_suspect && state.truncations.len() == self.truncations;
+        state.bounds.filter(|bounds| is_same && bounds.term == self.term)
+    }
+
+    /// Adds a run, unless the log has changed. Returns whether the position's offset is in a run now.
+    pub(super) fn add(&self, run: Run) -> bool {
+        let mut state = self.partition.state.lock();
+        if self.bounds_in(&state).is_some() {
+            state.add(run);
+        }
+        state.runs.holding(self.from).is_some()
+    }
+
+    /// Adds a run without batches, unless a later batch is known: the broker would have sent that one.
+    pub(super) fn add_gap(&self, until: Offset) -> bool {
+        let state = self.partition.state.lock();
+        let is_followed = state
+            .runs
+            .iter()
+            .any(|run| run.extent().last.is_some_and(|last| (self.from..until).contains(&last.offset)));
+        let Some(hole) = state.runs.hole_around(self.from).filter(|_| !is_followed) else { return false };
+        drop(state);
+        self.add(Run::new(
+            self.from,
+            Extent::empty(until.min(hole.end)),
+            Stored::InMemory(Bytes::new()),
+            SystemTime::now(),
+        ))
+    }
+}
+
+impl Shared {
+    /// Says what batches at a position have to fit. `None` if the position is outdated.
+    pub(super) fn expected(&self, at: &Position, high_watermark: Offset) -> Option<Expected> {
+        let state = at.partition.state.lock();
+        let (bounds, hole) = at.bounds_in(&state).zip(state.runs.hole_around(at.from))?;
+        Some(Expected {
+            from: at.from,
+            floor: hole.start,
+            ceiling: hole.end,
+            log_start: bounds.start,
+            high_watermark,
+            leader_epoch: at.term.epoch,
+            is_irregular: at.partition.topic.is_irregular(),
+            doubted: None,
+            limits: self.limits,
+        })
+    }
+
+    /// Keeps the sound batches of an answer, and takes its offsets. `None` if the position is outdated.
+    pub(super) fn take_in(
+        &self,
+        at: &Position,
+        fetched: &Fetched,
+        keep: Keep,
+        doubted: Option<Doubt>,
+        sender: (BrokerId, Need),
+    ) -> Option<Checked> {
+        let expected = self.expected(at, fetched.high_watermark);
+        let checked = expected.map(|expected| check(&fetched.records, &Expected { doubted, ..expected }));
+        if let Some(checked) = &checked {
+            at.partition.topic.note_batches(checked);
+            self.store(at, checked, &fetched.records, keep);
+        }
+        let mut state = at.partition.state.lock();
+        if let Some(bounds) = at.bounds_in(&state) {
+            match checked.as_ref().and_then(|checked| checked.conflict) {
+                Some(offset) => state.truncate(offset),
+                None => self.take_offsets(&at.partition, &mut state, bounds, fetched, sender),
+            }
+        }
+        checked
+    }
+
+    fn store(&self, at: &Position, checked: &Checked, records: &Bytes, keep: Keep) {
+        if checked.offsets.is_empty() || (keep == Keep::Growing && self.grow_last_run(at, checked, records)) {
+            return;
+        }
+        let stored = match (records.slice(checked.bytes.clone()), keep) {
+            (bytes, Keep::Growing) => self.cache.set_aside(&bytes, GROWN_BYTES).into(),
+            (bytes, Keep::Apart) => Stored::InMemory(bytes),
+        };
+        at.add(Run::new(checked.offsets.start, Extent::new(checked, records), stored, SystemTime::now()));
+    }
+
+    /// Appends batches to the last run, if the log ended with it, so that readers take it for the active segment.
+    fn grow_last_run(&self, at: &Position, checked: &Checked, records: &[u8]) -> bool {
+        let mut state = at.partition.state.lock();
+        let (Some(bounds), Some(run)) = (at.bounds_in(&state), state.runs.last()) else { return false };
+        let (old, bytes) = (run.extent(), records.get(checked.bytes.clone()).unwrap_or_default());
+        let has_grown = (old.next, bounds.end) == (at.from, at.from)
+            && matches!(run.stored(), Stored::Cached(entry, start) if self.cache.append(&entry, bytes, start + old.len));
+        if has_grown {
+            *run.extent.lock() = old.continued(checked, records);
+            state.set_bounds(Bounds { end: checked.offsets.end, ..bounds });
+        }
+        has_grown
+    }
+
+    /// Takes the offsets of an answer, so that a sequential reader needn't wait for `ListOffsets`.
+    fn take_offsets(
+        &self,
+        partition: &ClusterPartition,
+        state: &mut State,
+        old: Bounds,
+        fetched: &Fetched,
+        (broker, request): (BrokerId, Need),
+    ) {
+        let mut new = Bounds { start: old.start.max(fetched.log_start), end: fetched.high_watermark, ..old };
+        // A near replica and a new leader may lag.
+        if new.end >= old.end && self.cluster.broker_of(&partition.info.name) == Some(broker) {
+            new.age = old.age.renewed(request);
+            if fetched.last_stable >= new.start {
+                state.answers.add_stable(fetched.last_stable, new.start, old.age.of_later(request));
+            }
+        }
+        state.set_bounds(new);
+    }
+}

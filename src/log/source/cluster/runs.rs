@@ -1,0 +1,195 @@
+//! The batches of a partition that were fetched.
+//!
+//! A run holds consecutive batches of one answer. It begins where a reader began, and a gap in the offsets takes no space.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::log::cache::Entry;
+use crate::log::source::cluster::check::{Checked, LastBatch, fingerprint};
+use crate::units::Offset;
+
+/// The guess for the bytes of one offset, until a batch of the partition was seen.
+const USUAL_OFFSET_BYTES: u64 = 1024;
+
+/// Consecutive batches in the cache.
+#[derive(Debug)]
+pub(super) struct Run {
+    /// Identifies the run in this process. It is at least 1.
+    pub(super) number: i64,
+    pub(super) from: Offset,
+    pub(super) fetched: SystemTime,
+    pub(super) extent: Mutex<Extent>,
+    pub(super) stored: Mutex<Stored>,
+    /// Locked while the batches are fetched again after an eviction.
+    pub(super) restoring: Mutex<()>,
+}
+
+/// Where the batches of a run are.
+#[derive(Debug, Clone)]
+pub(super) enum Stored {
+    /// In their answer. Readers needn't wait until it is written to the cache.
+    InMemory(Bytes),
+    /// In an entry of the cache, from this position on.
+    Cached(Arc<Entry>, u64),
+    /// The cache couldn't take them.
+    Nowhere,
+}
+
+/// How far a run reaches. Only the last run of a partition that is followed grows.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Extent {
+    /// The offset at which the next run begins.
+    pub(super) next: Offset,
+    pub(super) len: u64,
+    pub(super) last: Option<LastBatch>,
+    pub(super) fingerprint: u64,
+    /// Whether the broker's own copy of a batch is damaged.
+    pub(super) is_damaged: bool,
+}
+
+impl From<io::Result<Entry>> for Stored {
+    fn from(written: io::Result<Entry>) -> Self {
+        // A reader fetches the batches again, and gets the error if it stays.
+        written.map_or(Self::Nowhere, |entry| Self::Cached(Arc::new(entry), 0))
+    }
+}
+
+impl Extent {
+    /// Describes the checked part of `records`.
+    pub(super) fn new(checked: &Checked, records: &[u8]) -> Self {
+        Self::empty(checked.offsets.start).continued(checked, records)
+    }
+
+    /// Describes offsets up to `next` that have no batch.
+    pub(super) const fn empty(next: Offset) -> Self {
+        Self { next, len: 0, last: None, fingerprint: 0, is_damaged: false }
+    }
+
+    /// Adds the checked part of `records`.
+    pub(super) fn continued(self, checked: &Checked, records: &[u8]) -> Self {
+        let bytes = records.get(checked.bytes.clone()).unwrap_or_default();
+        Self {
+            next: checked.offsets.end,
+            len: self.len + bytes.len() as u64,
+            last: checked.last.or(self.last),
+            fingerprint: fingerprint(self.fingerprint, bytes),
+            is_damaged: self.is_damaged || checked.is_damaged,
+        }
+    }
+}
+
+impl Run {
+    pub(super) fn new(from: Offset, extent: Extent, stored: Stored, fetched: SystemTime) -> Self {
+        static LAST_NUMBER: AtomicI64 = AtomicI64::new(0);
+        Self {
+            number: LAST_NUMBER.fetch_add(1, Ordering::Relaxed) + 1,
+            from,
+            fetched,
+            extent: Mutex::new(extent),
+            stored: Mutex::new(stored),
+            restoring: Mutex::default(),
+        }
+    }
+
+    pub(super) fn extent(&self) -> Extent {
+        *self.extent.lock()
+    }
+
+    pub(super) fn stored(&self) -> Stored {
+        self.stored.lock().clone()
+    }
+
+    /// Deletes the run's file, since the cluster no longer has these batches.
+    pub(super) fn discard(&self) {
+        if let Stored::Cached(entry, _) = self.stored() {
+            entry.remove();
+        }
+    }
+
+    /// Whether the batches can be read without fetching them again.
+    pub(super) fn is_local(&self) -> bool {
+        match self.stored() {
+            Stored::InMemory(_) => true,
+            Stored::Cached(entry, _) => entry.exists(),
+            Stored::Nowhere => false,
+        }
+    }
+}
+
+/// The runs of one partition. They never overlap.
+#[derive(Debug, Default)]
+pub(super) struct Runs(BTreeMap<Offset, Arc<Run>>);
+
+impl Runs {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<Run>> {
+        self.0.values()
+    }
+
+    pub(super) fn last(&self) -> Option<&Arc<Run>> {
+        self.0.values().next_back()
+    }
+
+    pub(super) fn get(&self, from: Offset) -> Option<&Arc<Run>> {
+        self.0.get(&from)
+    }
+
+    /// Returns the run that holds an offset.
+    pub(super) fn holding(&self, offset: Offset) -> Option<&Arc<Run>> {
+        self.0.range(..=offset).next_back().map(|(_, run)| run).filter(|run| offset < run.extent().next)
+    }
+
+    /// Returns the offsets between the runs before and after an offset; `None` if a run holds it.
+    pub(super) fn hole_around(&self, offset: Offset) -> Option<Range<Offset>> {
+        let floor = self.0.range(..=offset).next_back().map_or(Offset(0), |(_, run)| run.extent().next);
+        let ceiling = self.0.range(offset..).next().map_or(Offset(i64::MAX), |(from, _)| *from);
+        (floor <= offset).then_some(floor..ceiling)
+    }
+
+    /// Adds a run, unless another thread has added some of its offsets meanwhile.
+    pub(super) fn insert(&mut self, run: Run) -> bool {
+        let fits = self.hole_around(run.from).is_some_and(|hole| run.extent().next <= hole.end);
+        if fits {
+            self.0.insert(run.from, Arc::new(run));
+        }
+        fits
+    }
+
+    /// Drops the runs that retention has deleted completely.
+    pub(super) fn drop_before(&mut self, start: Offset) {
+        while let Some(first) = self.0.first_entry().filter(|first| first.get().extent().next <= start) {
+            first.remove().discard();
+        }
+    }
+
+    /// Drops the runs that are outdated. Returns whether there were any.
+    pub(super) fn drop_if(&mut self, is_outdated: impl Fn(&Run) -> bool) -> bool {
+        let before = self.0.len();
+        self.0.retain(|_, run| {
+            let is_outdated = is_outdated(run);
+            if is_outdated {
+                run.discard();
+            }
+            !is_outdated
+        });
+        self.0.len() < before
+    }
+
+    /// Estimates the bytes of a range from the nearest run before it, or else the first one.
+    pub(super) fn estimate(&self, offsets: &Range<Offset>) -> u64 {
+        let count = offsets.end.0.saturating_sub(offsets.start.0).max(0).unsigned_abs();
+        let near = self.0.range(..=offsets.start).next_back().or_else(|| self.0.first_key_value());
+        let (len, of) = near.map_or((USUAL_OFFSET_BYTES, 1), |(from, run)| {
+            let extent = run.extent();
+            (extent.len, extent.next.0.abs_diff(from.0).max(1))
+        });
+        u64::try_from(u128::from(count) * u128::from(len) / u128::from(of)).unwrap_or(u64::MAX)
+    }
+}

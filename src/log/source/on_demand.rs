@@ -1,0 +1,83 @@
+//! Sources that fetch records when they are needed, such as a live cluster.
+//!
+//! Such a source lists what it has fetched as segments, and each range between them as one segment with
+//! [`Cost::Missing`](super::Cost::Missing). A reader says which offsets it wants, and then finds them in the next listing.
+
+use std::cell::Cell;
+use std::ops::Range;
+
+use crate::log::LogError;
+use crate::log::source::{PartitionInfo, SegmentInfo};
+use crate::units::{Offset, Timestamp};
+
+/// The part of a [`Source`](super::Source) that fetches records.
+pub trait OnDemand {
+    /// Waits until a listed segment holds `offsets.start`, unless the log ends before. The rest of `offsets` may be fetched ahead.
+    ///
+    /// # Errors
+    /// [`LogError::Stale`] if retention has deleted the offset. Also if the source doesn't answer.
+    fn fetch(&self, partition: &PartitionInfo, offsets: Range<Offset>) -> Result<(), LogError>;
+
+    /// Notes that a reader begins with a listed segment at `offsets.start`, and fetches ahead of it without waiting.
+    fn read_on(&self, partition: &PartitionInfo, offsets: Range<Offset>);
+
+    /// Begins to fetch offsets that will be read side by side.
+    fn announce(&self, wants: &[(&PartitionInfo, Range<Offset>)]);
+
+    /// Begins to request a detail of all these partitions.
+    fn look_at_all(&self, partitions: &[&PartitionInfo], detail: Detail);
+
+    /// Waits until the partition's end is current. A listing would go on with the last known one.
+    ///
+    /// # Errors
+    /// If the source doesn't answer.
+    fn confirm_end(&self, partition: &PartitionInfo) -> Result<(), LogError>;
+
+    /// Returns the offset from which each truncation has replaced records, without the first `skipped` truncations.
+    fn truncations(&self, partition: &PartitionInfo, skipped: usize) -> Vec<Offset>;
+
+    /// Drops fetched records that a compaction may have removed, or that were damaged. No reader may have the partition open.
+    fn forget_outdated(&self, partition: &PartitionInfo);
+
+    /// Returns the probable length of a segment, without fetching it.
+    fn estimated_len(&self, segment: &SegmentInfo) -> u64;
+
+    /// Notes what the [`caller`] does. One answer of the source serves a whole walk over directories.
+    fn note_visit(&self, visit: Visit<'_>);
+}
+
+/// What a reader of many partitions needs to know of each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    /// The start and the end.
+    Offsets,
+    /// Also the largest timestamp and the size, for which a broker reads its disk.
+    Summary,
+    /// Also the first record at or after this time.
+    Time(Timestamp),
+}
+
+/// A step of a program through the tree. The numbers tell directories apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Visit<'a> {
+    /// It lists the topics.
+    Root,
+    /// It lists the partitions of a topic.
+    Topic(&'a str, u64),
+    /// It lists a directory further down.
+    Below(u64),
+    /// It opens a file.
+    File,
+}
+
+thread_local!(static CALLER: Cell<u32> = const { Cell::new(0) });
+
+/// Notes the id of the program's thread that the current thread works for.
+pub(crate) fn set_caller(caller: u32) {
+    CALLER.set(caller);
+}
+
+/// Returns the id of the program's thread that the current thread works for. It is 0 without a mount.
+pub(in crate::log) fn caller() -> u32 {
+    CALLER.get()
+}
