@@ -76,6 +76,7 @@ mod reindex;
 mod rights;
 mod salvage;
 mod secrets;
+mod simulated;
 mod sizes;
 mod sources;
 mod suspects;

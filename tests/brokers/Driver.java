@@ -37,6 +37,7 @@
 //   offsets BOOT TOPIC                  returns the earliest and the latest offset, the leader, the in-sync replicas and their sizes
 //   abort BOOT TOPIC                    aborts open transactions like kafka-transactions.sh, and returns their number
 //   reassign BOOT TOPIC REPLICAS        moves the partition to other replicas and waits until they are in sync
+//   elect BOOT TOPIC REPLICAS           reorders the replicas of all partitions, and waits until the first of them leads
 //   configure BOOT TOPIC KEY=VALUE..    changes a topic's configuration; KEY= removes a value
 //   configure-broker BOOT ID KEY=VALUE..  does the same for a broker, or for all brokers if ID is "all"
 //   configs BOOT TOPIC                  returns the topic's configuration as the broker reports it: [value, source]
@@ -123,6 +124,7 @@ public class Driver {
             case "offsets" -> offsets(w[1], w[2]);
             case "abort" -> abort(w[1], w[2]);
             case "reassign" -> reassign(w[1], w[2], w[3]);
+            case "elect" -> elect(w[1], w[2], w[3]);
             case "witness" -> Witness.start(w[1], w[2], Integer.parseInt(w[3]), w[4], w[5]);
             case "load-topic" -> Load.start(w[1], w[2], w[3], Integer.parseInt(w[4]), Integer.parseInt(w[5]));
             case "loaded" -> Load.end();
@@ -631,6 +633,23 @@ public class Driver {
             }
         }
         return "{}";
+    }
+
+    static String elect(String boot, String topic, String replicas) throws Exception {
+        try (var admin = admin(boot)) {
+            for (long until = System.currentTimeMillis() + 20_000; System.currentTimeMillis() < until; Thread.sleep(50)) {
+                var moves = new HashMap<TopicPartition, Optional<NewPartitionReassignment>>();
+                for (var p : admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions()) {
+                    if (p.leader() != null && p.leader().id() == ids(replicas).get(0)) continue;
+                    moves.put(new TopicPartition(topic, p.partition()), Optional.of(new NewPartitionReassignment(ids(replicas))));
+                }
+                if (moves.isEmpty()) return "{}";
+                admin.alterPartitionReassignments(moves).all().get();
+                // An election fails while the replica is not in sync. The next round tries again.
+                admin.electLeaders(org.apache.kafka.common.ElectionType.PREFERRED, moves.keySet()).partitions().get();
+            }
+        }
+        throw new IllegalStateException("not elected after 20 s");
     }
 
     /** A consumer in the background that writes each record to a file. */

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::common::events::{OpenFile, assert_descriptors_given_back, inode};
-use crate::common::kafka::{Broker, Kafka, TwoBrokers};
+use crate::common::kafka::{Broker, Brokers, Kafka};
 use crate::common::mounted::{Mounted, wait_until};
 use crate::common::shown::{self, ShownRecord};
 use base64::Engine as _;
@@ -315,7 +315,7 @@ fn a_mount_follows_the_recovery_of_a_killed_broker() {
 #[test]
 fn a_mount_follows_the_truncation_of_a_follower() {
     let Some(mut kafka) = Kafka::start() else { return };
-    let cluster = TwoBrokers::with(&mut kafka, FAST_BROKER);
+    let cluster = Brokers::with(&mut kafka, 2, FAST_BROKER);
     for node in ["100", "1", "2"] {
         cluster.start(&mut kafka, node);
     }

@@ -9,7 +9,7 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::topic_options::TopicOptions;
 use topicfs::fs::options::{Isolation, Options};
 
-use crate::common::kafka::{Broker, Kafka, TwoBrokers};
+use crate::common::kafka::{Broker, Brokers, Kafka};
 use crate::common::mounted::{has, run, wait_until};
 use crate::common::shown;
 
@@ -146,7 +146,7 @@ fn read_through_a_crash(kafka: Kafka, broker: &Broker) {
 #[test]
 fn single_replicas_can_be_read_compared_and_verified() {
     let Some(mut kafka) = Kafka::start() else { return };
-    let cluster = TwoBrokers::with(&mut kafka, "broker.session.timeout.ms=20000\n");
+    let cluster = Brokers::with(&mut kafka, 2, "broker.session.timeout.ms=20000\n");
     for node in ["100", "1", "2"] {
         cluster.start(&mut kafka, node);
     }

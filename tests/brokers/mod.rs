@@ -7,6 +7,7 @@ mod cluster;
 mod compact;
 mod coordinators;
 mod events;
+mod exact;
 mod formatters;
 mod groups;
 mod hanging_transactions;

@@ -15,6 +15,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::mounted::{has, skip};
+use super::relay::Relay;
 
 /// The same version as the newest fixtures in `tests/data`.
 const VERSION: &str = "4.4.0";
@@ -151,30 +152,57 @@ impl Broker {
     }
 }
 
-/// A cluster with one controller and two brokers.
-pub struct TwoBrokers {
+/// A cluster with the controller "100" and the brokers "1", "2" and so on.
+pub struct Brokers {
     scratch: TempDir,
-    boots: [String; 2],
+    nodes: Vec<Node>,
 }
 
-impl TwoBrokers {
+/// The two addresses of a broker. A client that begins at a relay reaches all brokers through their relays.
+struct Node {
+    boot: String,
+    relay: Relay,
+    behind_relay: String,
+}
+
+impl Node {
+    /// The lines of `server.properties` that make a broker with these addresses.
+    fn properties(&self) -> String {
+        let Self { boot, relay, behind_relay } = self;
+        format!(
+            "process.roles=broker\nlisteners=PLAINTEXT://{boot},RELAYED://{behind_relay}\n\
+             advertised.listeners=PLAINTEXT://{boot},RELAYED://{}\n\
+             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,RELAYED:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            relay.address
+        )
+    }
+}
+
+impl Brokers {
     /// `more` has additional lines for `server.properties`.
-    pub fn with(kafka: &mut Kafka, more: &str) -> Self {
+    pub fn with(kafka: &mut Kafka, count: usize, more: &str) -> Self {
         let scratch = tempfile::tempdir().expect("temporary directory");
-        let [controller, first, second] = free_ports();
-        let boots = [first, second].map(|port| format!("127.0.0.1:{port}"));
-        let cluster = Self { scratch, boots };
-        for node in ["100", "1", "2"] {
-            let roles = match node {
-                "100" => format!("process.roles=controller\nlisteners=CONTROLLER://127.0.0.1:{controller}"),
-                _ => {
-                    let listener = format!("PLAINTEXT://{}", cluster.boot(node));
-                    format!("process.roles=broker\nlisteners={listener}\nadvertised.listeners={listener}")
-                }
+        // The ports stay taken until all are chosen, so that no two are the same.
+        let mut taken = Vec::new();
+        let mut address = || {
+            taken.push(TcpListener::bind("127.0.0.1:0").expect("a port"));
+            taken[taken.len() - 1].local_addr().expect("its address").to_string()
+        };
+        let controller = address();
+        let nodes = (0..count).map(|_| {
+            let (boot, behind_relay) = (address(), address());
+            Node { boot, relay: Relay::to(&behind_relay), behind_relay }
+        });
+        let cluster = Self { scratch, nodes: nodes.collect() };
+        for node in (1..=count).chain([100]) {
+            let node = &node.to_string();
+            let roles = match node.as_str() {
+                "100" => format!("process.roles=controller\nlisteners=CONTROLLER://{controller}"),
+                _ => cluster.node(node).properties(),
             };
             let properties = format!(
                 "{roles}\nnode.id={node}\ncontroller.listener.names=CONTROLLER\n\
-                 controller.quorum.voters=100@127.0.0.1:{controller}\nlog.dirs={}\n\
+                 controller.quorum.voters=100@{controller}\nlog.dirs={}\n\
                  auto.create.topics.enable=false\nlog.cleaner.dedupe.buffer.size=4194304\n\
                  broker.heartbeat.interval.ms=300\nbroker.session.timeout.ms=2000\n\
                  replica.fetch.wait.max.ms=100\n{more}",
@@ -189,7 +217,15 @@ impl TwoBrokers {
     }
 
     pub fn boot(&self, node: &str) -> &str {
-        &self.boots[usize::from(node == "2")]
+        &self.node(node).boot
+    }
+
+    pub fn relay(&self, node: &str) -> &Relay {
+        &self.node(node).relay
+    }
+
+    fn node(&self, node: &str) -> &Node {
+        &self.nodes[node.parse::<usize>().expect("a broker's id") - 1]
     }
 
     pub fn data(&self, node: &str) -> PathBuf {

@@ -1,0 +1,103 @@
+//! Cases in which a topic is compacted, gets more partitions, or has records out of the order of their times.
+
+use std::time::{Duration, Instant};
+
+use super::{Client, Cluster, assert_prints, lines};
+use crate::brokers::live::send;
+use crate::common::mounted::{Mounted, wait_until};
+use crate::common::readers::Program;
+
+/// After a minute, topicfs fetches the records of a compacted topic again.
+const CACHE_EXPIRY: Duration = Duration::from_secs(62);
+
+pub(super) fn followers_survive_the_cleaner_and_later_readers(cluster: &Cluster) {
+    let configs = ["cleanup.policy=compact", "segment.ms=1000", "min.cleanable.dirty.ratio=0.01"];
+    cluster.run("create", &[&["compacted", "1"], &configs[..]].concat());
+    let client = Client::new(cluster.source(), "1m");
+    let files = [
+        (Program::Cat, "0/follow"),
+        (Program::Cat, "all/follow"),
+        (Program::Tail, "0/tail"),
+        (Program::Tail, "0/log"),
+    ];
+    let mut readers = files.map(|(program, name)| client.reader(program, &format!("compacted/{name}")));
+    let mut count = 0;
+    let mut append = || {
+        // Every fifth record has a key of its own, and survives.
+        let key = if count % 5 == 1 { count } else { 0 };
+        cluster.produce("compacted", 0, &format!("{key}:record {count}\n"));
+        count += 1;
+        readers.iter_mut().for_each(|reader| assert_prints(reader, &lines("record", count)));
+    };
+    (0..3).for_each(|_| append());
+    let first_fetched = Instant::now();
+    while first_fetched.elapsed() < CACHE_EXPIRY {
+        std::thread::sleep(Duration::from_secs(2));
+        append();
+        assert_has_survivors(cluster, || client.read("compacted/0/by-offset/0...txt").unwrap());
+    }
+    assert_has_survivors(cluster, || client.read("compacted/0/log").unwrap());
+    assert!(cluster.consume("compacted", 0).starts_with("record 1\nrecord 6\n"), "the cleaner has run");
+    assert_eq!(client.cat("compacted/0/by-offset/0..3.txt"), (0, "record 1\n".to_owned(), String::new()));
+    (0..3).for_each(|_| append());
+}
+
+/// Checks that a new reader gets the records that the cluster still has, each once and in order.
+fn assert_has_survivors(cluster: &Cluster, read: impl Fn() -> String) {
+    let numbers = |text: String| -> Vec<u32> {
+        text.lines().map(|line| line.strip_prefix("record ").unwrap().parse().unwrap()).collect()
+    };
+    // The cleaner may run in between, so kcat reads last.
+    let (read, survivors) = (numbers(read()), numbers(cluster.consume("compacted", 0)));
+    assert!(read.is_sorted_by(|one, next| one < next), "{read:?}");
+    assert!(survivors.iter().all(|number| read.contains(number)), "{read:?} lacks some of {survivors:?}");
+}
+
+pub(super) fn readers_of_all_partitions_get_those_that_are_added(cluster: &Cluster) {
+    cluster.run("create", &["widened", "1,2"]);
+    let client = Client::new(cluster.source(), "1m");
+    let mut readers = [(Program::Cat, "follow"), (Program::Tail, "log")]
+        .map(|(program, name)| client.reader(program, &format!("widened/all/{name}")));
+    let mut expected = String::new();
+    for partition in 0..4 {
+        if partition >= 2 {
+            cluster.run("partitions", &["widened", &(partition + 1).to_string()]);
+        }
+        cluster.produce("widened", partition, &lines(&format!("in {partition}"), 3));
+        expected += &cluster.consume("widened", partition);
+        readers.iter_mut().for_each(|reader| assert_prints(reader, &expected));
+    }
+    assert_eq!(expected.lines().count(), 12);
+}
+
+pub(super) fn a_period_has_its_late_records_or_says_what_was_not_searched(cluster: &Cluster) {
+    const PERIOD: &str = "late/0/by-time/2023.txt";
+    cluster.run("create", &["late", "3"]);
+    // The driver's records are of 2023. Between them lie 12 MB of today.
+    cluster.run("produce", &["late", "3"]);
+    send(cluster.boot(), "late", "none", 70_000);
+    cluster.run("produce", &["late", "2"]);
+    let timed = cluster.consume_as("late", 0, "%T:%s\n");
+    let of_2023 = timed.split_inclusive('\n').filter(|line| line.starts_with("17000000000"));
+    let expected: String = of_2023.map(|line| line.split_once(':').unwrap().1).collect();
+    assert_eq!(expected.lines().count(), 5);
+
+    let exact = Mounted::with(cluster.source(), "by_time=exact").unwrap();
+    assert_eq!(std::fs::read_to_string(exact.path(PERIOD)).unwrap(), expected);
+    assert_eq!(std::fs::read_to_string(exact.path("late/0/problems")).unwrap(), "");
+
+    let client = Client::new(cluster.source(), "1m");
+    let (code, early, errors) = client.cat(PERIOD);
+    assert_eq!((code, &early), (0, &lines("more", 3)), "{errors}");
+    assert_eq!(errors.lines().filter(|line| line.contains("not searched")).count(), 1, "{errors}");
+    assert_eq!(client.read(PERIOD).unwrap(), early);
+    wait_until("`problems` has the note", || {
+        client.read("late/0/problems").unwrap().contains("not searched")
+    });
+    assert_eq!(client.cat(&format!("-o by_time=exact {PERIOD}")), (0, expected, String::new()));
+    // The whole log is in the cache now, and that changes nothing.
+    let (code, again, later_errors) = client.cat(PERIOD);
+    assert_eq!((code, again), (0, early));
+    let without_time = |message: &str| message.split_once(' ').map(|(_, rest)| rest.to_owned());
+    assert_eq!(without_time(&later_errors), without_time(&errors));
+}

@@ -1,0 +1,157 @@
+//! What readers cost a cluster: requests, bytes and connections.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::{open, text};
+use crate::common::mounted::{Mounted, bash, wait_until};
+use crate::common::reader::Reader;
+use crate::common::simulated::{BROKERS, Log, SimulatedCluster, Traffic, line, record};
+
+const PARTITIONS: usize = 1000;
+const RECORDS: i64 = 3;
+const PADDING: usize = 200;
+
+/// The requests for a job, whatever the number of partitions is.
+const REQUESTS: usize = 30 * BROKERS;
+/// Offsets and metadata expire, so a job may ask for them again while it runs.
+const REQUESTS_PER_SECOND: usize = 5 * BROKERS;
+/// The bytes that a reader may download beyond twice of what it needs.
+const SPARE_BYTES: usize = 256_000;
+
+fn wide_cluster() -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(PARTITIONS, 0);
+    for partition in 0..PARTITIONS {
+        cluster.fill(partition, 0..RECORDS, PADDING);
+    }
+    cluster
+}
+
+fn size(cluster: &SimulatedCluster) -> usize {
+    cluster.with(|state| state.logs.iter().map(Log::size).sum())
+}
+
+/// Runs a script, and checks that it takes few requests. Returns its output and its traffic.
+fn run_cheaply(cluster: &SimulatedCluster, directory: &Path, script: &str) -> (String, Traffic) {
+    cluster.take_traffic();
+    let begun = Instant::now();
+    let (code, output, errors) = bash(directory, script);
+    let (traffic, seconds) = (cluster.take_traffic(), begun.elapsed().as_secs() as usize);
+    assert_eq!(code, 0, "{script}: {errors}");
+    let limit = (REQUESTS + seconds * REQUESTS_PER_SECOND).min(PARTITIONS / 2);
+    assert!(traffic.requests <= limit, "{script}: {traffic:?} in {seconds} s");
+    (output, traffic)
+}
+
+/// Checks that a script prints so many lines, and downloads each batch about once.
+fn check_download(cluster: &SimulatedCluster, directory: &Path, script: &str, lines: usize) {
+    let (output, traffic) = run_cheaply(cluster, directory, script);
+    assert_eq!(output.lines().count(), lines, "{script}");
+    assert!(
+        traffic.batch_bytes <= size(cluster) * 5 / 4,
+        "{script}: {traffic:?} for {} bytes",
+        size(cluster)
+    );
+}
+
+fn check_command(path: &str, lines: usize) {
+    let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
+    check_download(
+        &cluster,
+        directory.path(),
+        &format!("topicfs cat -o cache_dir=$PWD/cache {} '{path}'", cluster.spec()),
+        lines,
+    );
+}
+
+#[test]
+fn merged_partitions_share_their_fetches() {
+    check_command("t/all/log", PARTITIONS * RECORDS as usize);
+}
+
+#[test]
+fn the_partitions_of_a_pattern_share_their_fetches() {
+    check_command("t/*/log", PARTITIONS * RECORDS as usize);
+}
+
+#[test]
+fn the_tails_of_all_partitions_share_their_fetches() {
+    check_command("t/all/tail-10.txt", 10);
+}
+
+#[test]
+fn a_program_that_reads_one_partition_after_the_other_takes_few_requests() {
+    let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let script = format!("cat {}/t/*/log", mounted.point().display());
+    check_download(&cluster, directory.path(), &script, PARTITIONS * RECORDS as usize);
+}
+
+#[test]
+fn the_overview_takes_few_requests_and_no_records() {
+    let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
+    let script = format!("topicfs cat -o cache_dir=$PWD/cache {} topics.tsv", cluster.spec());
+    let (output, traffic) = run_cheaply(&cluster, directory.path(), &script);
+    assert_eq!(output.matches(&format!("\t0\t{RECORDS}\t")).count(), PARTITIONS);
+    assert_eq!(traffic.batch_bytes, 0);
+}
+
+#[test]
+fn a_walk_takes_few_requests_and_no_records() {
+    let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let script = format!("find {} -name log", mounted.point().display());
+    let (output, traffic) = run_cheaply(&cluster, directory.path(), &script);
+    assert_eq!((output.lines().count(), traffic.batch_bytes), (PARTITIONS, 0));
+}
+
+#[test]
+fn followers_share_their_connections_and_requests() {
+    const IDLE_SECONDS: usize = 2;
+    let cluster = wide_cluster();
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    // This connects the mount to each broker.
+    std::fs::read(mounted.path("topics.tsv")).unwrap();
+    cluster.take_traffic();
+    let follower = Reader::start(&["cat"], &mounted.path("t/all/follow.tsv"));
+    wait_until("the follower waits", || follower.is_waiting());
+    let mut expected = String::new();
+    for partition in [0, 1, 2, PARTITIONS - 1] {
+        expected += &cluster.fill(partition, RECORDS..RECORDS + 1, PADDING);
+        wait_until("the follower prints the record", || follower.has_printed(expected.as_bytes()));
+    }
+    let traffic = cluster.take_traffic();
+    assert!(traffic.new_connections <= 2 * BROKERS, "{traffic:?}");
+
+    let begun = Instant::now();
+    std::thread::sleep(Duration::from_secs(IDLE_SECONDS as u64));
+    let (idle, seconds) = (cluster.take_traffic(), begun.elapsed().as_secs() as usize);
+    assert!(idle.requests <= seconds * REQUESTS_PER_SECOND, "{idle:?} in {seconds} s");
+    assert_eq!((idle.new_connections, idle.batch_bytes), (0, 0));
+}
+
+#[test]
+fn gaps_in_a_log_cost_nothing() {
+    let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let expected = cluster.fill(0, (0..2000).map(|number| number * 10_000), 10);
+    assert!(text(&open(&cluster, cache.path()), "t/0/log.tsv") == expected);
+    let traffic = cluster.take_traffic();
+    assert!(traffic.requests <= 30 && traffic.batch_bytes <= 2 * size(&cluster) + SPARE_BYTES, "{traffic:?}");
+}
+
+#[test]
+fn one_large_record_is_read_without_the_others() {
+    const LARGE: usize = 100_000;
+    let cluster = SimulatedCluster::start(1, 0);
+    cluster.fill(0, 0..200, LARGE);
+    // kcat downloads 1 MiB for a record that has others behind it.
+    for (name, offset, needed) in
+        [("tail-1", 199, LARGE), ("head-1", 0, 1 << 20), ("by-offset/77", 77, 1 << 20)]
+    {
+        let cache = tempfile::tempdir().unwrap();
+        let read = text(&open(&cluster, cache.path()), &format!("t/0/{name}.tsv"));
+        assert!(read == line(&record(0, offset, LARGE)), "{name}");
+        let traffic = cluster.take_traffic();
+        assert!(traffic.batch_bytes <= 2 * needed + SPARE_BYTES, "{name}: {traffic:?}");
+    }
+}

@@ -1,0 +1,72 @@
+//! Single faults of a cluster, each with the result that a reader must get.
+
+use std::time::{Duration, Instant};
+
+use topicfs::fs::options::Options;
+
+use super::{open, text};
+use crate::common::shown::{self, ReadError};
+use crate::common::simulated::{Damage, Fault, SimulatedCluster};
+
+#[test]
+fn a_batch_that_was_damaged_on_its_way_is_fetched_again_and_not_cached() {
+    for damage in [Damage::UnderChecksum, Damage::Length, Damage::BaseOffset] {
+        for seed in 0..6 {
+            let (cluster, cache) = (SimulatedCluster::start(1, seed), tempfile::tempdir().unwrap());
+            let expected = cluster.fill(0, 0..5, 10);
+            cluster.with(|state| state.faults.push(Fault::Damage(damage)));
+            for process in ["first", "second"] {
+                let fs = open(&cluster, cache.path());
+                assert_eq!(text(&fs, "t/0/log.tsv"), expected, "{damage:?}, seed {seed}, {process} process");
+                assert_eq!(text(&fs, "t/0/problems"), "", "{damage:?}, seed {seed}, {process} process");
+            }
+            assert_eq!(cluster.with(|state| state.faults.clone()), [], "the broker has sent the damage");
+        }
+    }
+}
+
+#[test]
+fn a_log_that_ends_in_offsets_without_a_batch_can_be_read() {
+    let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let expected = cluster.fill(0, 0..3, 10);
+    cluster.fill(0, 3..5, 10);
+    cluster.with(|state| state.logs[0].compact(|record| record.offset >= 3));
+    let fs = open(&cluster, cache.path());
+    for name in ["log.tsv", "tail-3.tsv", "by-offset/0...tsv"] {
+        assert_eq!(text(&fs, &format!("t/0/{name}")), expected, "{name}");
+    }
+    assert_eq!(text(&fs, "t/0/offsets/latest"), "5\n");
+    let more = cluster.fill(0, 5..7, 10);
+    assert_eq!(text(&open(&cluster, cache.path()), "t/0/log.tsv"), expected + &more);
+}
+
+#[test]
+fn empty_answers_are_not_the_end_of_a_log() {
+    let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let expected = cluster.fill(0, 0..5, 10);
+    cluster.with(|state| state.faults = vec![Fault::EmptyAnswer; 3]);
+    assert_eq!(text(&open(&cluster, cache.path()), "t/0/log.tsv"), expected);
+}
+
+#[test]
+fn a_reader_of_all_partitions_waits_for_silent_brokers_only_once() {
+    const PARTITIONS: usize = 12;
+    const LIMIT: Duration = Duration::from_secs(1);
+    let cluster = SimulatedCluster::start(PARTITIONS, 0);
+    for partition in 0..PARTITIONS {
+        cluster.fill(partition, 0..3, 10);
+    }
+    let fs = shown::open(&cluster.spec(), Options { cluster_timeout: Some(LIMIT), ..Options::default() });
+    // With old offsets and records to fall back on, a reader could wait for each partition and go on to the next.
+    assert_eq!(text(&fs, "t/all/tail-1.txt").lines().count(), 1);
+    cluster.with(|state| state.is_silent = true);
+    // A partition's end is kept for up to a second.
+    std::thread::sleep(Duration::from_millis(1100));
+    let begun = Instant::now();
+    match shown::try_read(&fs, "t/all/tail-1.txt") {
+        Err(ReadError::Fs(error)) => assert_eq!(error.errno(), libc::ETIMEDOUT, "{error}"),
+        other => panic!("{other:?}"),
+    }
+    // Finding the name and reading the file are two requests. The rest is room for a busy machine.
+    assert!(begun.elapsed() < 5 * LIMIT, "{:?}", begun.elapsed());
+}

@@ -1,0 +1,23 @@
+//! A simulated cluster of three brokers: readers stay exact whatever it does, and cost it little.
+
+mod costs;
+mod faults;
+mod history;
+mod model;
+mod reader;
+
+use std::path::Path;
+
+use topicfs::fs::mounted::Fs;
+use topicfs::fs::options::Options;
+
+use crate::common::shown;
+use crate::common::simulated::SimulatedCluster;
+
+fn open(cluster: &SimulatedCluster, cache: &Path) -> Fs {
+    shown::open(&cluster.spec(), Options { cache_dir: Some(cache.to_owned()), ..Options::default() })
+}
+
+fn text(fs: &Fs, path: &str) -> String {
+    String::from_utf8(shown::read(fs, path)).unwrap()
+}
