@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how topicfs reads a live cluster, beside kcat on the same broker.
+"""Measures how topicfs reads a live cluster, beside a tuned kcat on the same broker.
 
   benches/live.py DIR [TOPIC [ROUNDS]]
 
@@ -20,6 +20,10 @@ import time
 TOPICFS = os.environ.get("TOPICFS", "topicfs")
 BOOT = "127.0.0.1:" + os.environ.get("PORT", "29392")
 SOURCE = f"kafka://{BOOT}"
+# With its defaults, kcat sleeps for much of the time.
+TUNED_KCAT = ["kcat", "-q", "-X", "fetch.wait.max.ms=10", "-X", "fetch.error.backoff.ms=5", "-X", "queued.min.messages=1000000"]
+# These make kcat faster on one long partition.
+LARGE_FETCHES = ["-X", "max.partition.fetch.bytes=8388608", "-X", "queued.max.messages.kbytes=1048576"]
 READERS = 32
 WARM_UP_ROUNDS = 10
 IDLE_SECONDS = 3
@@ -40,7 +44,7 @@ def main(directory, topic="kib", rounds="9"):
     log = f"{topic}/0/log"
     warm_up(directory, topic)
     for _ in range(int(rounds)):
-        timed("kcat", "kcat", "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e", "-q")
+        timed("tuned kcat", *kcat_reading(topic))
         # Some virtual machines hand idle memory back to their host, and take long to get it again. The cache needs
         # as much page cache as a copy of the log, so both are measured with idle memory and with memory just freed.
         time.sleep(IDLE_SECONDS)
@@ -61,7 +65,7 @@ def main(directory, topic="kib", rounds="9"):
         with mounted(directory, f"{directory}/data") as (point, _):
             timed("cat log of the directory, first", "cat", f"{point}/{log}")
             timed("cat log of the directory, again", "cat", f"{point}/{log}")
-    kcat = statistics.median(times["kcat"])
+    kcat = statistics.median(times["tuned kcat"])
     print("| command | median s | fastest | slowest | times as fast as kcat |\n|---|---|---|---|---|")
     for name, seconds in times.items():
         median = statistics.median(seconds)
@@ -69,10 +73,20 @@ def main(directory, topic="kib", rounds="9"):
     read_side_by_side(directory, spread(directory, topic))
 
 
+def kcat_reading(topic):
+    return [*TUNED_KCAT, *LARGE_FETCHES, "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e"]
+
+
+def process_status(process, name):
+    """Returns a number from /proc/PID/status, such as Threads, or VmHWM in KiB."""
+    with open(f"/proc/{process}/status") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith(f"{name}:"))
+
+
 def warm_up(directory, topic):
     """Lets the broker compile its code for both clients. Until then its compiler takes one of the processors."""
     for _ in range(WARM_UP_ROUNDS):
-        subprocess.run(["kcat", "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e", "-q"], stdout=subprocess.DEVNULL, check=True)
+        subprocess.run(kcat_reading(topic), stdout=subprocess.DEVNULL, check=True)
         with tempfile.TemporaryDirectory(dir=directory) as cache:
             subprocess.run([TOPICFS, "cat", "-o", f"cache_dir={cache}", SOURCE, f"{topic}/0/log"], stdout=subprocess.DEVNULL, check=True)
 
@@ -89,7 +103,7 @@ def mounted(directory, source=SOURCE):
         try:
             yield point, server.pid
         finally:
-            subprocess.run([TOPICFS, "umount", point], check=True)
+            subprocess.run([TOPICFS, "umount", "--lazy", point], check=True)
             server.wait()
 
 
@@ -99,7 +113,7 @@ def spread(directory, topic):
     if not os.path.isdir(f"{directory}/data/{name}-0"):
         create = ["org.apache.kafka.tools.TopicCommand", "--bootstrap-server", BOOT, "--create", "--topic", name, "--partitions", str(READERS)]
         subprocess.run([os.path.join(os.path.dirname(__file__), "broker.sh"), "java", *create], stdout=subprocess.DEVNULL, check=True)
-        lines = subprocess.check_output(["kcat", "-C", "-b", BOOT, "-t", topic, "-p", "0", "-e", "-q", "-c", "32768"])
+        lines = subprocess.check_output([*kcat_reading(topic), "-c", "32768"])
         for number in range(READERS):
             subprocess.run(["kcat", "-P", "-b", BOOT, "-t", name, "-p", str(number), "-X", "batch.size=16384"], input=lines, check=True)
     return name
@@ -110,8 +124,7 @@ def read_side_by_side(directory, topic):
         cats = [subprocess.Popen(["cat", f"{point}/{topic}/{number}/log"], stdout=subprocess.DEVNULL) for number in range(READERS)]
         if any([cat.wait() for cat in cats]):
             sys.exit("cat failed")
-        with open(f"/proc/{process}/status") as status:
-            peak = next(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
+        peak = process_status(process, "VmHWM")
     print(f"{READERS} readers through a mount: at most {peak / 1024:.0f} MiB of resident memory")
 
 
