@@ -250,7 +250,11 @@ impl Passing {
         let Some(block) = block else {
             // The active segment may still grow, so the walk stays in it.
             if stop == Offset(i64::MAX) {
-                return Ok(Step::Done);
+                // A cluster's new records may be in another segment, which only a new listing shows.
+                let partition = &self.view.partition;
+                let is_sealed =
+                    partition.is_live() && partition.segments().map(|_| !map.segment.is_active())?;
+                return Ok(if is_sealed { Step::On } else { Step::Done });
             }
             self.leave_map(walk, stop);
             return Ok(Step::On);
