@@ -77,13 +77,19 @@ impl Pauses {
         Self { next: FIRST_PAUSE }
     }
 
+    /// Returns the next pause, for a caller that waits in its own way.
+    pub(crate) fn take(&mut self) -> Duration {
+        let pause = self.next;
+        self.next = LONGEST_PAUSE.min(pause * 2);
+        pause
+    }
+
     /// Sleeps and returns true, unless no time would be left for another attempt.
     pub(crate) fn sleep_before(&mut self, deadline: Instant) -> bool {
         if Instant::now() + self.next >= deadline {
             return false;
         }
-        std::thread::sleep(self.next);
-        self.next = LONGEST_PAUSE.min(self.next * 2);
+        std::thread::sleep(self.take());
         true
     }
 }

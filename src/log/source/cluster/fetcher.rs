@@ -16,12 +16,12 @@ use crate::log::source::cluster::wants::{Silence, Want};
 use crate::units::Offset;
 
 /// The largest size of an answer.
-pub(super) const MAX_ANSWER_BYTES: u64 = 16 << 20;
+const MAX_ANSWER_BYTES: u64 = 16 << 20;
 /// The memory for the answers of all brokers that are under way. Many brokers get smaller answers.
 const ALL_ANSWERS_BYTES: u64 = 96 << 20;
 const MIN_ANSWER_BYTES: u64 = 2 << 20;
 /// How long the broker may wait for records that exist. It needs some time to read a tiered segment.
-const FETCH_WAIT: Duration = Duration::from_millis(500);
+pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 /// An empty answer proves nothing. So it takes this many in a row, and this long, until offsets count as having no batch.
 const SILENT_ANSWERS: u32 = 4;
 const SILENT_TIME: Duration = Duration::from_secs(2);

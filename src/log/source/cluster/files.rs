@@ -3,21 +3,18 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
-use crate::client::FetchOptions;
+use crate::client::{FetchOptions, Pauses};
 use crate::log::files::ReadAt;
 use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::check::{Expected, check, fingerprint};
 use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::fetcher::FETCH_WAIT;
 use crate::log::source::cluster::partition::ClusterPartition;
-use crate::log::source::cluster::queues::FIRST_PAUSE;
 use crate::log::source::cluster::runs::{Extent, Run, Stored};
 use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::units::{Offset, Timestamp};
-
-/// Fetching a run again ends after this many answers in a row without a usable batch. The pauses between them double.
-const FUTILE_ANSWERS: u32 = 7;
 
 /// Returns the state of a file whose newest record has this time.
 pub(super) fn file_state(len: u64, newest: Option<Timestamp>) -> FileState {
@@ -78,27 +75,24 @@ impl OpenRun {
     fn fetch_again(&self, extent: Extent) -> Result<Vec<u8>, Failure> {
         let log_start = self.partition.state.lock().offsets().start;
         let mut expected = Expected::within(self.run.from.max(log_start)..extent.next, self.shared.limits);
-        let (mut bytes, mut futile) = (Vec::new(), 0);
+        let (mut bytes, mut pauses, mut progressed) = (Vec::new(), Pauses::new(), Instant::now());
         while expected.from < extent.next && (bytes.len() as u64) < extent.len {
             let max_bytes = i32::try_from(extent.len - bytes.len() as u64).unwrap_or(i32::MAX);
-            let options =
-                FetchOptions { max_bytes, wait: FIRST_PAUSE * 10, min_bytes: 1, ..FetchOptions::default() };
+            let options = FetchOptions { max_bytes, ..self.shared.fetch_options(FETCH_WAIT) };
             let fetched = self.shared.cluster.fetch(&self.partition.info.name, expected.from, options);
             let fetched = fetched.map_err(|error| Failure::from(&error))?;
             let checked = check(&fetched.records, &expected);
             bytes.extend_from_slice(fetched.records.get(checked.bytes).unwrap_or_default());
             (expected.from, expected.doubted) = (checked.offsets.end, checked.doubt);
-            futile = if checked.offsets.is_empty() { futile + 1 } else { 0 };
-            match futile {
-                _ if checked.conflict.is_some() => break,
-                0 => {}
-                FUTILE_ANSWERS => {
-                    return Err(Failure::new(
-                        io::ErrorKind::TimedOut,
-                        "the broker has records, but doesn't send them",
-                    ));
-                }
-                _ => std::thread::sleep(FIRST_PAUSE * (1 << (futile - 1))),
+            if checked.conflict.is_some() {
+                break;
+            } else if !checked.offsets.is_empty() {
+                progressed = Instant::now();
+            } else if !pauses.sleep_before(progressed + self.shared.cluster.settings().timeout) {
+                return Err(Failure::new(
+                    io::ErrorKind::TimedOut,
+                    "the broker has records, but doesn't send them",
+                ));
             }
         }
         Ok(bytes)

@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::{BrokerId, ClientError, FetchSession, Fetched, Metadata};
+use crate::client::{BrokerId, ClientError, FetchSession, Fetched, Metadata, Pauses};
 use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::answers::Need;
 use crate::log::source::cluster::fetcher::is_out_of_range;
 use crate::log::source::cluster::intake::{Keep, Position};
 use crate::log::source::cluster::partition::ClusterPartition;
-use crate::log::source::cluster::queues::{FIRST_PAUSE, LONGEST_PAUSE, Work};
+use crate::log::source::cluster::queues::Work;
 use crate::log::watch::{Watch, Watched};
 use crate::units::Offset;
 
@@ -74,8 +74,8 @@ struct Member {
     watched: Weak<Watched>,
     /// What its readers were told last.
     reported: Option<Report>,
-    /// After an error the partition is left out until then, for a pause of this length. The broker would answer at once.
-    paused: Option<(Instant, Duration)>,
+    /// After an error the partition is left out until then, since the broker would answer at once.
+    paused: Option<(Instant, Pauses)>,
     /// The number of answers since the last one with records.
     idle_waits: u8,
 }
@@ -150,7 +150,8 @@ impl BrokerFollower {
 
     /// Returns the time until the next pause ends. Without one, partitions are about to join.
     fn short_wait(&self) -> Duration {
-        let next = self.members.iter().filter_map(|member| member.paused).map(|(until, _)| until).min();
+        let next =
+            self.members.iter().filter_map(|member| member.paused.as_ref()).map(|(until, _)| *until).min();
         next.map_or(SHORT_WAIT, |next| next.saturating_duration_since(Instant::now()).clamp(SHORT_WAIT, WAIT))
     }
 
@@ -207,7 +208,7 @@ impl BrokerFollower {
         let (metadata, now) = (self.shared.cluster.last_metadata(), Instant::now());
         let (mut positions, mut unknown) = (Vec::new(), Vec::new());
         for (index, member) in self.members.iter_mut().enumerate() {
-            if member.paused.is_some_and(|(until, _)| now < until) {
+            if member.paused.as_ref().is_some_and(|(until, _)| now < *until) {
                 continue;
             }
             let (partition, term) = (&member.partition, member.partition.term_in(&metadata));
@@ -296,8 +297,8 @@ impl Member {
     }
 
     fn pause(&mut self) -> Arc<ClusterPartition> {
-        let pause = self.paused.map_or(FIRST_PAUSE, |(_, last)| LONGEST_PAUSE.min(last * 2));
-        self.paused = Some((Instant::now() + pause, pause));
+        let mut pauses = self.paused.take().map_or_else(Pauses::new, |(_, pauses)| pauses);
+        self.paused = Some((Instant::now() + pauses.take(), pauses));
         self.leave();
         self.partition.clone()
     }

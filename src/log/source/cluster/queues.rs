@@ -13,15 +13,12 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::client::{BrokerId, reuse_buffers};
+use crate::client::{BrokerId, Pauses, reuse_buffers};
 use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::partition::ClusterPartition;
 
 /// How long a thread waits for more work before it ends.
 const IDLE_TIME: Duration = Duration::from_millis(500);
-/// The pause before a request is repeated. It doubles each time, up to the longest one.
-pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(50);
-pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The kinds of requests. Each has its own threads, so that a listing never waits behind a download.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -99,11 +96,10 @@ impl Shared {
 
     fn serve(self: &Arc<Self>, lane: Lane) {
         reuse_buffers();
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = Pauses::new();
         while let Some(partitions) = self.take(lane) {
             let (work, Some(broker)) = lane else {
-                self.retry(lane.0, partitions, pause);
-                pause = LONGEST_PAUSE.min(pause * 2);
+                self.retry(lane.0, partitions, pauses.take());
                 continue;
             };
             let (own, moved): (Vec<_>, Vec<_>) = partitions
