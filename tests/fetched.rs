@@ -351,7 +351,8 @@ fn processes_that_begin_at_different_offsets_share_their_runs() {
     let (cluster, cache) = (FakeCluster::start(&log(0..100)), tempfile::tempdir().unwrap());
     let running = open(&cluster, Some(cache.path()));
     assert_eq!(text(&running, "t/0/by-offset/53..70.txt"), lines(53..70));
-    std::fs::remove_dir_all(cache.path().join("clusters")).unwrap();
+    // The last run is written after its reader has got it.
+    wait_until("the cache is deleted", || std::fs::remove_dir_all(cache.path().join("clusters")).is_ok());
     for first in [50, 3, 97, 0, 21] {
         let other = open(&cluster, Some(cache.path()));
         assert_eq!(text(&other, "t/0/by-offset/60.txt"), lines([60]));
