@@ -15,7 +15,7 @@ times (default 5), alternately. It prints medians, ranges and ratios. "Null" is 
   first     the first measurement of partitions, in bytes of source
   readers   32 simultaneous readers of `log`, of one file and of 12 partitions. Compared with one reader.
   grep      `grep -c` and `rg -c -j2` over a topic of 12 partitions. Compared with plain files that contain the same lines, and with null.
-  rivals    `kcat -C`, kafka-dump-log and kafka-console-consumer, with a broker on the same machine. Compared with `topicfs cat`, the mount, and null with the same
+  rivals    a tuned `kcat -C`, kafka-dump-log and kafka-console-consumer, with a broker on the same machine. Compared with `topicfs cat`, the mount, and null with the same
             number of bytes. The Java tools only run in every third round.
 
 Needs root, kcat, ripgrep, and a JDK for `rivals`. TOPICFS is the program (default `topicfs` in PATH). EXAMPLES is the directory of the built examples (default
@@ -30,6 +30,8 @@ import subprocess
 import sys
 import tempfile
 import time
+
+from live import LARGE_FETCHES, TUNED_KCAT
 
 here = os.path.dirname(os.path.abspath(__file__))
 topicfs = os.environ.get("TOPICFS", "topicfs")
@@ -320,7 +322,7 @@ def rivals(ground):
             size = ground.size(name)
             records = int(subprocess.run(f"{topicfs} cat {ground.data} {name}/0/log | wc -l", shell=True, check=True, capture_output=True, text=True).stdout)
             jvm = dict(os.environ, HEAP="2g")
-            kcat = ["kcat", "-C", "-b", f"127.0.0.1:{PORT}", "-t", name, "-p", "0", "-o", "beginning", "-e", "-q"]
+            kcat = [*TUNED_KCAT, *LARGE_FETCHES, "-C", "-b", f"127.0.0.1:{PORT}", "-t", name, "-p", "0", "-o", "beginning", "-e"]
             console = [broker, "java", "org.apache.kafka.tools.consumer.ConsoleConsumer", "--bootstrap-server", f"127.0.0.1:{PORT}", "--topic", name,
                        "--partition", "0", "--offset", "earliest", "--max-messages", str(records)]
             dump = [broker, "java", "org.apache.kafka.tools.DumpLogSegments", "--print-data-log", "--files", ",".join(ground.logs(name))]

@@ -6,7 +6,7 @@
 # median, the range, the processor time of the reader (without the broker or the mount), and the ratio to kcat's median.
 #
 #   cat             the segment files, without parsing records: the upper limit of this machine
-#   kcat            kcat -C -e -q from a broker on DIR/data
+#   kcat            a tuned kcat -C -e -q from a broker on DIR/data
 #   console         kafka-console-consumer from that broker (not by default)
 #   dump            kafka-dump-log --print-data-log on the segments
 #   topicfs-first   cat MNT/SET/0/log for the first time: FRESH runs before each round, and its time doesn't count
@@ -52,7 +52,9 @@ logs=("$dir/data/$set-0/"*.log)
 reader() { # NAME: prints the topic with this reader
     case $1 in
         cat) cat "${logs[@]}" ;;
-        kcat) kcat -C -b "$boot" -t "$set" -p 0 -o beginning -e -q ;;
+        # The settings are those of live.py.
+        kcat) kcat -C -b "$boot" -t "$set" -p 0 -o beginning -e -q -X fetch.wait.max.ms=10 -X fetch.error.backoff.ms=5 \
+            -X queued.min.messages=1000000 -X max.partition.fetch.bytes=8388608 -X queued.max.messages.kbytes=1048576 ;;
         # Without --max-messages it would wait for more records.
         console) "$here/broker.sh" java org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server "$boot" \
             --topic "$set" --partition 0 --offset earliest --max-messages "$records" ;;
