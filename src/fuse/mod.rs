@@ -467,13 +467,16 @@ impl Filesystem for Adapter {
         });
     }
 
-    fn readdir(&self, _: &Request, ino: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
+    fn readdir(&self, by: &Request, ino: INodeNo, open: FileHandle, offset: u64, mut reply: ReplyDirectory) {
         count_request(Operation::Readdir);
+        if ino == INodeNo::ROOT && offset == 0 {
+            self.fs.note_root_read(by.pid());
+        }
         let add = |cookie: u64, entry: &Entry| {
             let kind = if entry.is_dir { FileType::Directory } else { FileType::RegularFile };
             reply.add(INodeNo(entry.ino), cookie, kind, &entry.name)
         };
-        match call("readdir", ino.0, || self.fs.read_directory(handle.0, offset, add)) {
+        match call("readdir", ino.0, || self.fs.read_directory(open.0, offset, add)) {
             Ok(()) => reply.ok(),
             Err(errno) => reply.error(errno),
         }

@@ -5,12 +5,21 @@
 //! new file. Programs that have the old file open keep it.
 
 use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
 use crate::fs::names::all::stamp;
 use crate::fs::names::node::{AllItem, Item, Node, Number, PartitionKey, Records, RecordsKind};
 use crate::fs::names::tails::TailStart;
 use crate::fs::request::Request;
-use crate::log::source::on_demand::Visit;
+use crate::log::source::on_demand::{Visit, set_caller};
 use crate::units::Offset;
+
+impl Fs {
+    /// Notes that the thread `caller` reads the names of the topics, so that it may walk through all of them.
+    pub(crate) fn note_root_read(&self, caller: u32) {
+        set_caller(caller);
+        self.request().note_visit(Visit::Root);
+    }
+}
 
 impl Request<'_> {
     /// Whether a new look-up could return the same node: its segments are still the same, and its first record is not

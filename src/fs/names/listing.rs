@@ -31,11 +31,13 @@ impl Request<'_> {
     /// # Errors
     /// [`FsError::NotADirectory`], or if the source can't be read.
     pub fn list(&self, ino: u64, node: &Node) -> Result<Vec<Entry>, FsError> {
-        self.note_visit(match node {
-            Node::Root => Visit::Root,
-            Node::Topic(topic) => Visit::Topic(topic, self.names.inodes.number(node)),
-            _ => Visit::Below(self.names.inodes.number(node)),
-        });
+        match node {
+            // In a mount, `find` and `du` open the current directory without reading it: see `Fs::note_root_read`.
+            Node::Root if ino != 0 => {}
+            Node::Root => self.note_visit(Visit::Root),
+            Node::Topic(topic) => self.note_visit(Visit::Topic(topic, self.names.inodes.number(node))),
+            _ => self.note_visit(Visit::Below(self.names.inodes.number(node))),
+        }
         let dot = |name: &str, ino| Entry { ino, name: name.into(), is_dir: true };
         let mut entries = vec![dot(".", ino), dot("..", ROOT_INO)];
         for (name, child) in self.names(node)? {
