@@ -12,7 +12,7 @@ use crate::log::source::cluster::check::{Expected, check, fingerprint};
 use crate::log::source::cluster::failures::Failure;
 use crate::log::source::cluster::fetcher::FETCH_WAIT;
 use crate::log::source::cluster::partition::ClusterPartition;
-use crate::log::source::cluster::runs::{Extent, Run, Stored};
+use crate::log::source::cluster::runs::{Extent, Run, Stored, copy_from};
 use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::units::{Offset, Timestamp};
 
@@ -32,22 +32,10 @@ pub(super) struct OpenRun {
 }
 
 impl OpenRun {
-    /// Reads stored batches. Returns false if they are gone.
-    fn read_stored(&self, buffer: &mut [u8], position: u64) -> io::Result<bool> {
-        match self.run.stored() {
-            Stored::InMemory(bytes) => copy_from(&bytes, buffer, position).map(|()| true),
-            Stored::Cached(entry, start) => {
-                let place = self.shared.cache.open(&entry);
-                place.map_or(Ok(false), |place| place.read(buffer, start + position))
-            }
-            Stored::Nowhere => Ok(false),
-        }
-    }
-
     /// Fetches the batches again, saves them, and reads from them.
     fn restore(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         let _one_at_a_time = self.run.restoring.lock();
-        if self.read_stored(buffer, position)? {
+        if self.run.read(&self.shared.cache, buffer, position)? {
             return Ok(());
         }
         let bytes = self.same_batches(self.run.extent())?;
@@ -99,16 +87,11 @@ impl OpenRun {
     }
 }
 
-fn copy_from(bytes: &[u8], buffer: &mut [u8], position: u64) -> io::Result<()> {
-    let mut rest = usize::try_from(position).ok().and_then(|at| bytes.get(at..)).unwrap_or_default();
-    io::Read::read_exact(&mut rest, buffer)
-}
-
 impl ReadAt for OpenRun {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let left = self.run.extent().len.saturating_sub(position);
         let len = usize::try_from(left).unwrap_or(usize::MAX).min(buffer.len());
-        if len > 0 && !self.read_stored(&mut buffer[..len], position)? {
+        if len > 0 && !self.run.read(&self.shared.cache, &mut buffer[..len], position)? {
             self.restore(&mut buffer[..len], position)?;
         }
         Ok(len)

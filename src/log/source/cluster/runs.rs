@@ -12,7 +12,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::log::cache::Entry;
+use crate::log::cache::{DiskCache, Entry};
 use crate::log::source::cluster::check::{Checked, LastBatch, fingerprint};
 use crate::units::Offset;
 
@@ -114,6 +114,17 @@ impl Run {
         }
     }
 
+    /// Fills `buffer` with the batches from `position` on. Returns false if the cache has lost them.
+    pub(super) fn read(&self, cache: &DiskCache, buffer: &mut [u8], position: u64) -> io::Result<bool> {
+        match self.stored() {
+            Stored::InMemory(bytes) => copy_from(&bytes, buffer, position).map(|()| true),
+            Stored::Cached(entry, start) => {
+                cache.open(&entry).map_or(Ok(false), |place| place.read(buffer, start + position))
+            }
+            Stored::Nowhere => Ok(false),
+        }
+    }
+
     /// Whether the batches can be read without fetching them again.
     pub(super) fn is_local(&self) -> bool {
         match self.stored() {
@@ -122,6 +133,12 @@ impl Run {
             Stored::Nowhere => false,
         }
     }
+}
+
+/// Fills `buffer` with `bytes` from `position` on.
+pub(super) fn copy_from(bytes: &[u8], buffer: &mut [u8], position: u64) -> io::Result<()> {
+    let mut rest = usize::try_from(position).ok().and_then(|at| bytes.get(at..)).unwrap_or_default();
+    io::Read::read_exact(&mut rest, buffer)
 }
 
 /// The runs of one partition. They never overlap.

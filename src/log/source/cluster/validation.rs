@@ -9,6 +9,7 @@ use std::io;
 use std::time::Duration;
 
 use crate::client::{At, BrokerId, ClientError, EpochEnd, FetchPosition, Fetched};
+use crate::format::batch::Header;
 use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::check::{LastBatch, entries, fingerprint};
 use crate::log::source::cluster::failures::Failure;
@@ -65,6 +66,7 @@ impl Shared {
         let mut verdicts = verdicts.into_iter();
         asked.retain_mut(|one| match verdicts.next().flatten() {
             Some(Ok(Some(offset))) => {
+                let offset = self.end_of_common_epoch(one).unwrap_or(offset);
                 tracing::info!(partition = %one.partition.info.name, %offset, "the cluster has replaced records");
                 one.partition.state.lock().truncate(offset);
                 true
@@ -76,6 +78,24 @@ impl Shared {
             Some(Ok(None)) | None => false,
         });
         asked
+    }
+
+    /// If the leader lacks the whole last epoch of the last run, returns where an epoch of both ends within that run. Readers
+    /// of the records before it can go on.
+    fn end_of_common_epoch(&self, asked: &Asked) -> Option<Offset> {
+        let state = asked.partition.state.lock();
+        let (run, last) = state.runs.iter().rev().find_map(|run| Some((run.clone(), run.extent().last?)))?;
+        let common = *state
+            .epoch_ends
+            .get(&(asked.term.epoch, last.epoch?))
+            .filter(|found| Some(found.epoch) < last.epoch)?;
+        drop(state);
+        let mut bytes = vec![0; usize::try_from(run.extent().len).ok()?];
+        run.read(&self.cache, &mut bytes, 0).ok().filter(|is_read| *is_read)?;
+        let headers = entries(&bytes).filter_map(|entry| Header::peek(entry).ok());
+        let own = headers
+            .filter(|header| header.leader_epoch == Some(common.epoch) && header.first_known() < common.end);
+        Some(own.last()?.last_offset.next().min(common.end))
     }
 
     /// Tests claims about different partitions of one broker.
