@@ -49,6 +49,24 @@ fn empty_answers_are_not_the_end_of_a_log() {
 }
 
 #[test]
+fn empty_answers_skip_no_records_while_a_producer_writes() {
+    // The pauses between this many answers are long enough for a log to seem to end without batches.
+    const EMPTY: usize = 10;
+    let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    let expected = cluster.fill(0, 0..5, 10);
+    cluster.with(|state| state.faults = vec![Fault::EmptyAnswer; EMPTY]);
+    std::thread::scope(|scope| {
+        let reader = scope.spawn(|| text(&open(&cluster, cache.path()), "t/0/log.tsv"));
+        crate::common::mounted::wait_until("two empty answers", || {
+            cluster.with(|state| state.faults.len() <= EMPTY - 2)
+        });
+        let more = cluster.fill(0, 5..7, 10);
+        let read = reader.join().unwrap();
+        assert!(read == expected || read == expected + &more, "{read}");
+    });
+}
+
+#[test]
 fn a_reader_of_all_partitions_waits_for_silent_brokers_only_once() {
     const PARTITIONS: usize = 12;
     const LIMIT: Duration = Duration::from_secs(1);

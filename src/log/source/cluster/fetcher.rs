@@ -45,7 +45,7 @@ enum Next {
     Pause,
 }
 
-/// What an answer has held before the part of a partition.
+/// The space that earlier partitions have taken in a Fetch answer.
 #[derive(Debug, Clone, Copy)]
 struct Before {
     bytes: u64,
@@ -238,7 +238,8 @@ impl Shared {
         let partition = &at.partition;
         let newest = self.cluster.with_timeout(SILENT_TIME).offset(&partition.info.name, At::MaxTimestamp);
         let may_have_records = match newest {
-            Ok(newest) => newest.is_some_and(|(offset, _)| (at.from..until).contains(&offset)),
+            // A record beyond `until` counts too: the broker would have sent it if the offsets before it had no batch.
+            Ok(newest) => newest.is_some_and(|(offset, _)| offset >= at.from),
             Err(error) => error.kind() != ErrorKind::Unsupported,
         };
         !may_have_records && at.add_gap(until)

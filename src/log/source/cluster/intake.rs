@@ -61,10 +61,8 @@ impl Position {
     /// Adds a run without batches, unless a later batch is known: the broker would have sent that one.
     pub(super) fn add_gap(&self, until: Offset) -> bool {
         let state = self.partition.state.lock();
-        let is_followed = state
-            .runs
-            .iter()
-            .any(|run| run.extent().last.is_some_and(|last| (self.from..until).contains(&last.offset)));
+        let is_followed =
+            state.runs.iter().any(|run| run.extent().last.is_some_and(|last| last.offset >= self.from));
         let Some(hole) = state.runs.hole_around(self.from).filter(|_| !is_followed) else { return false };
         drop(state);
         self.add(Run::new(
