@@ -24,7 +24,7 @@ use crate::log::files::disk::DiskFile;
 use crate::log::files::read_full;
 use crate::log::files::unpacked::{Room, UnpackedFiles};
 
-/// Only files with this extension are ever deleted, since the directory may hold the user's data too.
+/// The directory may hold the user's data too. So eviction deletes only these files, and the marked cache of an earlier release.
 const EXTENSION: &str = "cached";
 /// The size of the cache is checked this many times while as many bytes as its limit are added.
 const CHECKS: u64 = 32;

@@ -43,7 +43,7 @@ pub(super) fn trim(root: &Path, limit: u64) -> u64 {
 /// Adds the entries below a directory, and deletes the segments that earlier releases have cached there. Returns whether it
 /// has deleted the directory with them.
 fn find_files(directory: &Path, found: &mut Vec<CachedFile>) -> bool {
-    let is_old = directory.join(OLD_MARKER).is_file();
+    let is_old = fs::metadata(directory.join(OLD_MARKER)).is_ok_and(|file| file.is_file() && file.len() == 0);
     let mut has_deleted = is_old;
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let (path, Ok(metadata)) = (entry.path(), entry.metadata()) else { continue };
