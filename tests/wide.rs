@@ -233,7 +233,7 @@ struct Counting {
 }
 
 impl Counting {
-    /// Each of `count` partitions has 20 records. Those of the next partition are later.
+    /// Makes `count` partitions of 20 records. Timestamps rise from each partition to the next.
     fn shown(count: i64) -> (Arc<Self>, Fs) {
         let partition = |number: i64| {
             let data = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What all connections to a cluster share.
+//! The state that all connections to a cluster share.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -43,8 +43,8 @@ impl Context {
         )))
     }
 
-    /// Gives up the connections to all brokers that are idle now. What has killed one connection, such as a change of
-    /// the network, has probably killed the others too.
+    /// Stops the reuse of all idle connections. A network change that broke one connection has probably broken the
+    /// others too.
     pub(super) fn retire_idle(&self) {
         *self.found_dead.lock() = uptime();
     }

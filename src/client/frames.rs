@@ -31,7 +31,7 @@ pub(super) struct Frames {
     correlation_id: i32,
 }
 
-/// What is needed to read the answer to a request.
+/// A sent request. Its correlation id and version are needed to decode the answer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ticket {
     correlation_id: i32,

@@ -18,7 +18,7 @@ use crate::units::{LeaderEpoch, Offset, TopicPartition};
 /// Keeps the answers small if groups read many partitions.
 const GROUPS_PER_REQUEST: usize = 250;
 
-/// What a coordinator has answered about groups, by their names.
+/// A coordinator's result for each group, by group name.
 pub(super) type ByGroup<T> = HashMap<String, Result<T, ClientError>>;
 
 /// A group as its coordinator lists it.

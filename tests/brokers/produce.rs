@@ -2,7 +2,7 @@
 //! order, whatever happens to the broker meanwhile. This tests the promises of `docs/cluster.md`.
 
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -25,6 +25,7 @@ use topicfs::view::lines::writer::LineWriter;
 
 use crate::common::kafka::{Broker, Kafka, dump, reported_damage};
 use crate::common::mounted::{Mounted, has, interruptible, names, topicfs, wait_until};
+use crate::common::relay::read_frame;
 
 /// A record as a consumer of Kafka reads it: timestamp, key and value.
 type Consumed = (i64, Option<String>, Option<String>);
@@ -236,16 +237,6 @@ fn pass_on(mut client: &TcpStream, mut broker: &TcpStream, to_lose: &AtomicUsize
         }
         client.write_all(&answer)?;
     }
-}
-
-/// Reads a request or an answer, with its length in front.
-fn read_frame(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
-    let mut frame = vec![0; 4];
-    stream.read_exact(&mut frame)?;
-    let len = u32::from_be_bytes(frame[..4].try_into().unwrap());
-    frame.resize(4 + usize::try_from(len).unwrap(), 0);
-    stream.read_exact(&mut frame[4..])?;
-    Ok(frame)
 }
 
 /// A cluster whose calls end after a short time.

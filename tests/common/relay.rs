@@ -78,7 +78,7 @@ impl Shared {
 }
 
 /// Reads a request or an answer, with its length in front.
-fn read_frame(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
+pub fn read_frame(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
     let mut frame = vec![0; 4];
     stream.read_exact(&mut frame)?;
     let len = u32::from_be_bytes(frame[..4].try_into().unwrap());

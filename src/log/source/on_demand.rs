@@ -46,7 +46,7 @@ pub trait OnDemand {
     fn note_visit(&self, visit: Visit<'_>);
 }
 
-/// What a reader of many partitions needs to know of each.
+/// The values to request for each partition when many are read together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
     /// The start and the end.

@@ -38,7 +38,7 @@ struct SessionPartition {
     reported: Option<(i64, i64)>,
 }
 
-/// What a log has for a request.
+/// One partition's result for a Fetch request.
 enum Outcome {
     /// The indexes of batches.
     Batches(Range<usize>),

@@ -53,7 +53,7 @@ pub struct State {
     numbers: Numbers,
 }
 
-/// What all brokers together have received and sent.
+/// Traffic counters, summed over all brokers.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Traffic {
     pub requests: usize,

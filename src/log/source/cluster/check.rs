@@ -15,7 +15,7 @@ use crate::units::{LeaderEpoch, Offset, Timestamp};
 /// The bytes at the beginning of a batch that hold its base offset, length, leader epoch and checksum.
 const HEAD_LEN: usize = 21;
 
-/// What is known about an answer before it is checked.
+/// The conditions that the batches of a Fetch answer are checked against.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Expected {
     /// The offset that was requested.

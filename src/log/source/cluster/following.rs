@@ -72,7 +72,7 @@ struct BrokerFollower {
 struct Member {
     partition: Arc<ClusterPartition>,
     watched: Weak<Watched>,
-    /// What its readers were told last.
+    /// The last report to the partition's readers.
     reported: Option<Report>,
     /// After an error the partition is left out until then, since the broker would answer at once.
     paused: Option<(Instant, Pauses)>,

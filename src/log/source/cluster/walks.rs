@@ -38,7 +38,7 @@ struct Progress {
     listed: HashSet<u64>,
 }
 
-/// What is known of a walk.
+/// A directory walk in progress, such as that of `find` or `du`.
 #[derive(Debug, Clone)]
 pub(super) struct Walk {
     pub(super) began: Instant,

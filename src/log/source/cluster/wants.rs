@@ -42,7 +42,7 @@ pub(super) struct Wants {
     refusal: Option<(Instant, Failure)>,
 }
 
-/// What has gone wrong with the fetches at one offset.
+/// The failed fetches at one offset.
 #[derive(Debug, Default)]
 pub(super) struct Trouble {
     from: Offset,
