@@ -30,3 +30,6 @@ pub mod options;
 pub mod request;
 mod silence;
 mod views;
+
+#[doc(hidden)]
+pub use {error::FsError, mounted::Fs, names::node::Node};
