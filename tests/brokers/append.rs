@@ -95,7 +95,7 @@ fn copies_with_kcat(kafka: &mut Kafka, broker: &Broker) {
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir(directory.path().join("data")).unwrap();
     fs::write(directory.path().join("lines"), lines).unwrap();
-    let copy = crate::cookbook::copy_command().replace("localhost:9092", &broker.boot);
+    let copy = crate::cli::cookbook::copy_command().replace("localhost:9092", &broker.boot);
     let script = format!("set -e\ntopicfs append --create data orders/0.jsonl < lines\n{copy}");
     let output = sample::shell(&script, directory.path()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -43,7 +43,7 @@ fn len(path: &Path) -> u64 {
     fs::metadata(path).expect("a file").len()
 }
 
-/// Leaves out what the formatters print as base64. `internal_topics.rs` compares it with the output of kafka-dump-log, which decodes it.
+/// Leaves out what the formatters print as base64. `formats/internal_topics.rs` compares it with the output of kafka-dump-log, which decodes it.
 fn without_bytes(mut record: Value) -> Value {
     let members = record.pointer_mut("/value/data/members").and_then(Value::as_array_mut);
     for member in members.into_iter().flatten().filter_map(Value::as_object_mut) {

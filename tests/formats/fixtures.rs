@@ -8,7 +8,7 @@ use std::thread;
 
 use crate::common::fixtures::{self, DumpKind, Reading, TimestampType};
 
-const README: &str = include_str!("data/README.md");
+const README: &str = include_str!("../data/README.md");
 
 /// The numbers of cases, partitions and records of each archive, from the table in `tests/data/README.md`.
 fn documented() -> BTreeMap<String, [usize; 3]> {
@@ -29,7 +29,7 @@ fn archives_are_the_documented_ones() {
     let mut expected: Vec<_> = documented().into_keys().map(|name| name + ".tar.zst").collect();
     expected.sort();
     assert_eq!(names, expected);
-    let sums: Vec<_> = include_str!("data/SHA256SUMS").lines().map(|line| &line[66..]).collect();
+    let sums: Vec<_> = include_str!("../data/SHA256SUMS").lines().map(|line| &line[66..]).collect();
     assert_eq!(names, sums);
 }
 

@@ -3,7 +3,7 @@
 //! Each case changes the permissions of a source, and compares which users can read the log in the source and
 //! in the mount.
 
-use crate::access::{MOUNTER, Namespace, OWNER, ROOT, STRANGER, mount};
+use super::access::{MOUNTER, Namespace, OWNER, ROOT, STRANGER, mount};
 use crate::common::fixtures;
 use crate::common::metadata::{self, MetadataDirectory};
 use crate::common::mounted::has;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use crate::append_mount::AppendMount;
+use super::mount::AppendMount;
 use crate::common::mounted::topicfs;
 
 const TSV: &str = "k1\tone\nk2\ttwo\n";

@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use crate::append_mount::AppendMount;
+use super::mount::AppendMount;
 use crate::common::fixtures;
 use crate::common::mounted::{self, Mounted, is_root, topicfs, wait_until};
 use topicfs::format::batch::Codec;

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use crate::append_guards::{assert_appended, numbers, signal, stderr_of, umount, values};
-use crate::append_mount::AppendMount;
+use super::guards::{assert_appended, numbers, signal, stderr_of, umount, values};
+use super::mount::AppendMount;
 use crate::common::mounted::{Mounted, Volume, can_mount, has, is_root, topicfs, wait_until};
 
 /// A program that writes, whether it fails, and the cause that `topicfs umount` names. Only the value `one` is stored.

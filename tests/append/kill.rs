@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::append_guards::signal;
+use super::guards::signal;
 use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, topicfs};
 use crate::common::story;

@@ -1,0 +1,8 @@
+//! Reading and following logs while a broker appends, rolls, compacts and deletes.
+
+mod churn;
+mod events;
+mod follow;
+mod load;
+mod race;
+mod running_broker;

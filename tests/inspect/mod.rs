@@ -1,0 +1,6 @@
+//! Commands that examine a source and change nothing: `verify`, `diff` and `manifest`.
+
+mod diff;
+mod manifest;
+mod verify;
+mod verify_sources;

@@ -1,0 +1,8 @@
+//! Files and attributes that describe partitions, topics, groups and transactions.
+
+mod cluster_metadata;
+mod groups;
+mod hanging_transactions;
+mod info;
+mod overview;
+mod xattrs;

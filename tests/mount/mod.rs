@@ -1,0 +1,8 @@
+//! Reading through a mount: contents, sizes, read-ahead, and slow or remote sources.
+
+mod ahead;
+mod files;
+mod hanging;
+mod sizes;
+mod tiered;
+mod whole_copies;

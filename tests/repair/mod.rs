@@ -1,0 +1,10 @@
+//! Commands that repair a data directory or copy its intact records.
+
+mod broker_epoch;
+mod dry_runs;
+mod recover;
+mod recover_files;
+mod reindex;
+mod salvage;
+mod truncate;
+mod truncate_crash;

@@ -1,0 +1,8 @@
+//! Who may read what, and what topicfs must not reveal or leave behind.
+
+mod access;
+mod access_times;
+mod created_rights;
+mod printable;
+mod rights;
+mod secrets;

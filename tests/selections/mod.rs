@@ -1,0 +1,7 @@
+//! Files that select or merge records: by time, by key, by transaction, and across partitions.
+
+mod all;
+mod by_key;
+mod times;
+mod transactions;
+mod wide;
