@@ -1,7 +1,7 @@
 //! Puts a real broker under load while many kinds of readers use one mount. Each of them must get the same
 //! records as a real consumer.
 //!
-//! The load lasts one minute. `TOPICFS_LOAD_SECONDS` sets another time. See `docs/live.md`.
+//! The load lasts one minute. `TOPICFS_LOAD_SECONDS` sets another time. See `CONTRIBUTING.md`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
