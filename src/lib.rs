@@ -3,12 +3,14 @@
 //! The layers. Each imports only from the layers to its right, which `tests/tidy.rs` checks:
 //!
 //! ```text
-//! main -> cli -> config, mount -> fuse -> fs -> view -> log -> client -> format -> units
+//! main -> cli -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> format -> units
 //! ```
 
 pub mod cli;
 pub mod client;
 pub mod config;
+#[doc(hidden)]
+pub mod decode;
 pub mod format;
 pub mod fs;
 pub mod fuse;

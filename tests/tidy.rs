@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 10] =
-    ["cli", "config", "mount", "fuse", "fs", "view", "log", "client", "format", "units"];
+const LAYERS: [&str; 11] =
+    ["cli", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "format", "units"];
 
 /// Layers at the same level, which may not import from each other.
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];

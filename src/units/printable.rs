@@ -66,6 +66,22 @@ pub(crate) fn is_printable(c: char) -> bool {
     !(c.is_control() || is_bidirectional || is_line_end)
 }
 
+/// Escapes DEL and U+0080 to U+009F, which can control terminals. The JSON library doesn't escape them.
+pub(crate) fn escape_controls(json: &mut Vec<u8>) {
+    if !json.iter().any(|byte| matches!(byte, 0x7f | 0xc2)) {
+        return;
+    }
+    let text = String::from_utf8_lossy(json);
+    let mut out = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '\u{7f}'..='\u{9f}' => out.push_str(&format!("\\u{:04x}", u32::from(character))),
+            _ => out.push(character),
+        }
+    }
+    *json = out.into_bytes();
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,7 +16,7 @@ use crate::log::bounded;
 use crate::log::problem::{Kind, Problem};
 use crate::units::Position;
 use crate::view::format::Format;
-use crate::view::table_text::{self, Field};
+use crate::view::formats::table_text::{self, Field};
 
 /// The number of files whose warning is kept. A file that was dropped is reported again.
 const KEPT_FILES: usize = 256;

@@ -1,11 +1,11 @@
 //! Renders the content of control records, which comes at the end of their line: the type of a transaction
 //! marker, or a KRaft record as JSON.
 
+use crate::decode::jackson::push_json_string;
 use crate::format::batch::RecordFault;
 use crate::format::control::{ControlError, ControlType, EndTxnMarker};
 use crate::format::kraft_control::{KraftVersion, KraftVoters, LeaderChange, SnapshotFooter, SnapshotHeader};
-use crate::view::dump::json::push_json_string;
-use crate::view::dump::push_integer;
+use crate::view::formats::json::push_integer;
 
 /// Why a control record can't be shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -1,10 +1,11 @@
 //! Renders records of internal topics like the decoders of kafka-dump-log.
 
+use crate::decode::internal::type_name;
+use crate::decode::jackson::{push_json, push_json_string};
+use crate::decode::java::push_text;
 use crate::format::schema::{
     Decoded, InternalTopic, SchemaFault, Value, decode_framed, decode_key, decode_value,
 };
-use crate::view::dump::java::push_text;
-use crate::view::dump::json::{push_json, push_json_string};
 
 /// The states of a segment in tiered storage. The index is Kafka's number for the state.
 const SEGMENT_STATES: [&str; 4] =
@@ -84,19 +85,6 @@ fn push_framed(topic: InternalTopic, value: Option<&[u8]>, out: &mut Vec<u8>) ->
     push_json(&decoded.data, out);
     out.push(b'}');
     Ok(())
-}
-
-/// Returns Kafka's name for the type of a KRaft record. For example, `FeatureLevel` becomes
-/// `FEATURE_LEVEL_RECORD`.
-pub(crate) fn type_name(name: &str) -> String {
-    let mut text = String::with_capacity(name.len() + 12);
-    for letter in name.chars() {
-        if letter.is_ascii_uppercase() && !text.is_empty() {
-            text.push('_');
-        }
-        text.push(letter.to_ascii_uppercase());
-    }
-    text + "_RECORD"
 }
 
 /// Appends a record of `__remote_log_metadata` like `toString` of its Java class. Returns `None` if a field

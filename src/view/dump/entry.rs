@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::decode::java::push_text;
 use crate::format::batch::{BatchError, Codec, Decoder, HEADER_V2_LEN, Limits};
 use crate::format::crc32c::crc32c;
 use crate::format::record::{Headers, TimestampType};
@@ -21,8 +22,7 @@ use crate::format::unchecked::{
 use crate::log::files::memory;
 use crate::view::dump::control::{self, ControlFault};
 use crate::view::dump::decoded;
-use crate::view::dump::java::push_text;
-use crate::view::dump::push_integer;
+use crate::view::formats::json::push_integer;
 
 /// How much of each entry is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -8,14 +8,14 @@ use crate::format::batch::Limits;
 use crate::log::LogError;
 use crate::log::segment::Segment;
 use crate::log::segment::beside::WholeFile;
+use crate::view::caches::layout::to_index;
+use crate::view::caches::shared::Shared;
 use crate::view::dump::entry::ShownParts;
 use crate::view::dump::index::{IndexFile, Mode};
 use crate::view::dump::kind::Kind;
 use crate::view::dump::measured::MeasuredLog;
 use crate::view::dump::whole;
-use crate::view::layout::to_index;
-use crate::view::record_file::Effort;
-use crate::view::shared::Shared;
+use crate::view::scope::Effort;
 
 /// The dump of a log, an index or another file of a data directory.
 #[derive(Debug)]

@@ -15,7 +15,8 @@ use crate::log::batches::index_check::{Verdict, judge_offset};
 use crate::log::files::ReadAt;
 use crate::units::{Offset, Position};
 use crate::view::dump::kind::{Base, stem};
-use crate::view::dump::{DumpOutput, push_dumping, push_integer, push_mark};
+use crate::view::dump::output::{DumpOutput, push_dumping, push_mark};
+use crate::view::formats::json::push_integer;
 
 /// An index file.
 #[derive(Debug, Clone, Copy)]

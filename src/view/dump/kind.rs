@@ -6,6 +6,7 @@
 
 use crate::format::names::{self, KraftSnapshot};
 use crate::format::uuid::Uuid;
+use crate::view::dump::output::push_mark;
 
 /// The kind of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -120,12 +121,12 @@ pub fn push_heading(name: &str, kind: Kind, out: &mut Vec<u8>) {
             Some(snapshot) => {
                 format!("Snapshot end offset: {}, epoch: {}", snapshot.end_offset, snapshot.epoch.0)
             }
-            None => return super::push_mark(format_args!("{name:?} has no end offset and epoch"), out),
+            None => return push_mark(format_args!("{name:?} has no end offset and epoch"), out),
         },
         _ => {
             let (base, note) = Base::of(name).resolve(name);
             if let Some(note) = note {
-                super::push_mark(note, out);
+                push_mark(note, out);
             }
             let Some(base) = base else { return };
             format!("Log starting offset: {base}")

@@ -8,12 +8,11 @@ use std::io;
 use crate::format::batch::{Decoder, Limits};
 use crate::log::batches::entries::{Entries, Resume, Step};
 use crate::log::batches::scan::Tail;
-use crate::log::files::ReadAt;
-use crate::log::files::memory;
+use crate::log::files::{ReadAt, memory};
 use crate::units::Position;
 use crate::units::printable::Printable;
 use crate::view::dump::entry::{self, EntryInFile, EntryProblems, ShownParts, Tools};
-use crate::view::dump::push_mark;
+use crate::view::dump::output::push_mark;
 
 /// A dump that is being made.
 #[derive(Debug)]

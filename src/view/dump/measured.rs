@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 use crate::log::LogError;
 use crate::log::segment::{LogFile, Segment};
 use crate::units::Position;
+use crate::view::caches::layout::to_index;
 use crate::view::dump::entry::ShownParts;
 use crate::view::dump::kind::{self, Kind};
 use crate::view::dump::log::LogDump;
-use crate::view::dump::push_dumping;
-use crate::view::layout::to_index;
+use crate::view::dump::output::push_dumping;
 
 /// A block ends after this many bytes of output.
 pub const BLOCK_BYTES: usize = 128 * 1024;

@@ -2,7 +2,7 @@
 
 use crate::format::index::TxnIndex;
 use crate::format::snapshot::{self, ProducerEntry, SnapshotError};
-use crate::view::dump::{DumpOutput, push_dumping};
+use crate::view::dump::output::{DumpOutput, push_dumping};
 
 /// Dumps a transaction index. Like in Kafka, an incomplete entry at the end is left out.
 pub fn txn_index(path: &str, bytes: &[u8]) -> DumpOutput {

@@ -4,12 +4,11 @@
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 
-use crate::format::checkpoint;
-use crate::format::partition_metadata;
 use crate::format::properties::Properties;
+use crate::format::{checkpoint, partition_metadata};
 use crate::units::printable::Printable;
 use crate::view::dump::kind::Kind;
-use crate::view::dump::{DumpOutput, push_dumping};
+use crate::view::dump::output::{DumpOutput, push_dumping};
 
 /// Dumps a text file. If it can't be parsed, a line says why, and the file's content follows.
 pub fn dump(path: &str, kind: Kind, bytes: &[u8]) -> DumpOutput {

@@ -16,7 +16,8 @@ use crate::log::files::ReadAt;
 use crate::units::{Offset, Position, Timestamp};
 use crate::view::dump::index::{IndexFile, LogBeside, Mode, check_sanity};
 use crate::view::dump::kind::stem;
-use crate::view::dump::{DumpOutput, push_dumping, push_integer};
+use crate::view::dump::output::{DumpOutput, push_dumping};
+use crate::view::formats::json::push_integer;
 
 /// Dumps a time index. `offsets` are the entries of the offset index beside it.
 ///

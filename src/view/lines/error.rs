@@ -76,7 +76,7 @@ pub enum LineError {
         cause: String,
     },
     /// The JSON object has a member that records don't have.
-    #[error("`{name}` is no member of a record: there are {}", super::jsonl::NAMES.join(", "))]
+    #[error("`{name}` is no member of a record: there are {}", NAMES.join(", "))]
     UnknownMember {
         /// The name of the member.
         name: String,
@@ -228,6 +228,10 @@ pub(super) fn quote(data: &[u8]) -> String {
 
 /// The largest number of characters that a message quotes.
 const MOST_QUOTED: usize = 60;
+
+/// The members, in the order of [`Members::values`].
+pub(super) const NAMES: [&str; 9] =
+    ["topic", "partition", "offset", "timestamp", "key", "key_json", "value", "value_json", "headers"];
 
 #[cfg(test)]
 mod tests {

@@ -21,13 +21,9 @@ use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::units::Timestamp;
-use crate::view::encoding::Encoding;
-use crate::view::lines::error::{LineError, RecordPart, quote};
-use crate::view::lines::{LineHeader, LineRecord, some_time};
-
-/// The members, in the order of [`Members::values`].
-pub(super) const NAMES: [&str; 9] =
-    ["topic", "partition", "offset", "timestamp", "key", "key_json", "value", "value_json", "headers"];
+use crate::view::formats::encoding::Encoding;
+use crate::view::lines::error::{LineError, NAMES, RecordPart, quote};
+use crate::view::lines::record::{LineHeader, LineRecord, some_time};
 
 /// Reads a line.
 ///
@@ -152,7 +148,7 @@ fn payload<'a>(
     }
 }
 
-/// Whether this JSON has the form of a decoded key or value of an internal topic, see [`view::internal`](crate::view::internal).
+/// Whether this JSON has the form of a decoded key or value of an internal topic, see `decode::internal`.
 fn is_decoded(json: &RawValue) -> bool {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]

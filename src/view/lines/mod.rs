@@ -8,7 +8,7 @@
 //! | `append.tsv` | newline | a line of `.tsv`: key and value, or all four columns (see [`tsv`]) |
 //! | `append.jsonl` | newline | a line of `.jsonl` (see [`jsonl`]) |
 //!
-//! A line that [`crate::view::tsv`] or [`crate::view::jsonl`] has rendered is read as the same record, with
+//! A line that [`crate::view::formats::tsv`] or [`crate::view::formats::jsonl`] has rendered is read as the same record, with
 //! two exceptions:
 //!
 //! - `.tsv` doesn't say whether a column is text, Base64 or hexadecimal. It is read as text.
@@ -23,14 +23,14 @@ pub mod assembler;
 pub mod error;
 pub mod input;
 pub mod jsonl;
+mod record;
 pub mod tsv;
 pub mod writer;
 
+pub use record::{LineHeader, LineRecord};
+
 use std::borrow::Cow;
 
-use crate::format::batch_builder::NewRecord;
-use crate::format::record::Header;
-use crate::units::Timestamp;
 use crate::view::lines::error::LineError;
 
 /// The format of an append file: how its bytes are split into records, and how each record is read.
@@ -79,41 +79,6 @@ impl LineFormat {
     }
 }
 
-/// A header's name and value.
-pub type LineHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);
-
-/// A record as it was read from its line.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LineRecord<'a> {
-    /// In milliseconds since 1970. `None` stands for the time of appending.
-    pub timestamp: Option<Timestamp>,
-    /// The key.
-    pub key: Option<Cow<'a, [u8]>>,
-    /// The value. `None` makes the record a tombstone.
-    pub value: Option<Cow<'a, [u8]>>,
-    /// The headers, in order.
-    pub headers: Vec<LineHeader<'a>>,
-}
-
-impl LineRecord<'_> {
-    /// Returns the headers in the form that [`Self::as_new`] needs.
-    pub fn headers(&self) -> Vec<Header<'_>> {
-        let headers = self.headers.iter();
-        headers.map(|(name, value)| Header { name, value: value.as_deref() }).collect()
-    }
-
-    /// Converts the record, so that it can be added to a batch. `headers` are those of [`Self::headers`], and
-    /// `now` is the time of appending.
-    pub fn as_new<'b>(&'b self, headers: &'b [Header<'b>], now: Timestamp) -> NewRecord<'b> {
-        NewRecord {
-            timestamp: self.timestamp.unwrap_or(now),
-            key: self.key.as_deref(),
-            value: self.value.as_deref(),
-            headers,
-        }
-    }
-}
-
 /// Reads one line, which must not include its terminator. Formats in which a line is only a value need no
 /// copy and no allocation.
 ///
@@ -128,11 +93,6 @@ pub fn parse(format: LineFormat, line: &[u8]) -> Result<LineRecord<'_>, LineErro
         LineFormat::Tsv => tsv::parse(input::bare(line)),
         LineFormat::Jsonl => jsonl::parse(input::bare(line)),
     }
-}
-
-/// Converts milliseconds to a timestamp. Returns `None` for -1, which means no timestamp.
-fn some_time(ms: i64) -> Option<Timestamp> {
-    Some(Timestamp(ms)).filter(|timestamp| !timestamp.is_none())
 }
 
 #[cfg(test)]

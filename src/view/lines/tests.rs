@@ -5,12 +5,16 @@ use proptest::prelude::*;
 use super::*;
 use crate::format::batch::{Batch, Codec, Limits};
 use crate::format::batch_builder::BatchBuilder;
+use crate::format::batch_builder::NewRecord;
 use crate::format::compression::Decoder;
 use crate::format::compression::encoder::Compression;
+use crate::format::record::Header;
+use crate::units::Timestamp;
 use crate::units::{LeaderEpoch, Offset, TopicPartition};
-use crate::view::encoding::{Encoding, Encodings};
-use crate::view::format::{Format, Renderer, Rendering};
-use crate::view::jsonl::{as_json, push_minified};
+use crate::view::formats::encoding::{Encoding, Encodings};
+use crate::view::formats::format::Format;
+use crate::view::formats::json::{as_json, push_minified};
+use crate::view::formats::renderer::{Renderer, Rendering};
 
 type Bytes = Option<Vec<u8>>;
 

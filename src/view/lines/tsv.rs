@@ -20,7 +20,7 @@
 use std::borrow::Cow;
 
 use crate::view::lines::error::{Column, LineError, quote};
-use crate::view::lines::{LineRecord, some_time};
+use crate::view::lines::record::{LineRecord, some_time};
 
 /// A column with this text is null.
 const NULL: &[u8] = b"\\N";

@@ -15,7 +15,8 @@ use crate::units::Timestamp;
 use crate::view::lines::assembler::{LineAssembler, LineEnd, PendingWrite};
 use crate::view::lines::error::LineError;
 use crate::view::lines::input::{self, LineWarning};
-use crate::view::lines::{LineFormat, LineRecord, parse};
+use crate::view::lines::record::LineRecord;
+use crate::view::lines::{LineFormat, parse};
 
 /// A line of `.tsv` or `.jsonl` may be this many times as long as the largest batch, because an escape can
 /// have six bytes for one.

@@ -1,0 +1,26 @@
+//! The errors of reading records.
+
+use crate::log::LogError;
+use crate::log::segment::Segment;
+use crate::units::Offset;
+
+/// The reason why records can't be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ViewError {
+    /// The log can't be read, or was replaced.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// There is damage, and the user has asked for an error in this case.
+    #[error("{file}: damage before offset {offset}, and on_damage is error")]
+    Damaged {
+        /// The segment's name.
+        file: String,
+        /// The first offset after the damage.
+        offset: Offset,
+    },
+}
+
+/// Returns the error for damage before `offset`.
+pub(super) fn damaged(segment: &Segment, offset: Offset) -> ViewError {
+    ViewError::Damaged { file: segment.file_name(), offset }
+}

@@ -1,0 +1,309 @@
+//! Renders blocks ahead of programs that read sequentially.
+//!
+//! A few threads do that for all readers. The thread that serves a request renders too: it renders its own block if no
+//! other thread has begun to, and while it waits for a block that another thread is making, it makes the next one. So
+//! there is one thread less here than there are processors. The memory for blocks that were rendered ahead is limited,
+//! for each reader and for all together.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+use crate::log::segment::SegmentUid;
+use crate::view::caches::rendered_blocks::RenderedKey;
+use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
+use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::scope::Isolation;
+
+/// How many bytes ahead of a reader are rendered, at least. Larger reads raise this number.
+const WINDOW: u64 = 1024 * 1024;
+/// How many bytes ahead are rendered at most, unless blocks are larger.
+const MAX_WINDOW: u64 = 4 * 1024 * 1024;
+/// How many blocks are rendered ahead, however large they are: one can be read while the next is made.
+const MIN_BLOCKS: usize = 2;
+/// How many sequential reads it takes until blocks are rendered ahead.
+const READS_IN_A_ROW: u32 = 2;
+/// The memory for blocks that are rendered ahead of all readers.
+const MAX_BYTES: usize = 16 * 1024 * 1024;
+/// More threads than this would have nothing to do.
+const MAX_THREADS: usize = 8;
+/// A thread that needs longer for a block is probably waiting for its disk. Then another thread takes its place.
+const STUCK_AFTER: Duration = Duration::from_secs(1);
+/// How many threads may wait for their disks at the same time.
+const MAX_STUCK: usize = 32;
+
+/// The threads that render ahead, and their queue.
+#[derive(Debug)]
+pub struct Ahead {
+    queue: Arc<Queue>,
+}
+
+#[derive(Debug)]
+struct Queue {
+    state: Mutex<QueueState>,
+    added: Condvar,
+    most_threads: usize,
+    /// The size of all blocks that are queued or rendered, but not read yet.
+    bytes: AtomicUsize,
+}
+
+#[derive(Debug, Default)]
+struct QueueState {
+    waiting: VecDeque<Task>,
+    threads: usize,
+    idle: usize,
+    /// When each busy thread began with its block.
+    begun: Vec<Instant>,
+    closed: bool,
+}
+
+/// A block that is to be rendered.
+#[derive(Debug)]
+pub(super) struct BlockToRender {
+    pub(in crate::view) view: Arc<PartitionView>,
+    pub(in crate::view) map: Arc<SegmentMap>,
+    pub(in crate::view) isolation: Isolation,
+    pub(in crate::view) format: Format,
+    pub(in crate::view) in_file: BlockInFile,
+}
+
+#[derive(Debug)]
+struct Task {
+    wanted: BlockToRender,
+    is_wanted: Arc<AtomicBool>,
+}
+
+/// A block that was rendered ahead, or will be. It is dropped when it has been read, or when the reader continues
+/// elsewhere.
+#[derive(Debug)]
+struct BlockAhead {
+    /// The position in the file at which the block ends.
+    end: u64,
+    key: RenderedKey,
+    len: usize,
+    is_wanted: Arc<AtomicBool>,
+    view: Arc<PartitionView>,
+    queue: Arc<Queue>,
+}
+
+/// A program that reads a file, and the blocks that are rendered ahead of it.
+#[derive(Debug, Default)]
+pub struct Reader {
+    pattern: Mutex<ReadPattern>,
+    /// Locked while a thread reads ahead. Threads of later reads would only wait for the same measurement.
+    pub(super) reading_ahead: Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct ReadPattern {
+    /// The position at which the next read is expected.
+    next: u64,
+    /// The number of sequential reads so far.
+    streak: u32,
+    /// The position up to which blocks are rendered ahead.
+    until: u64,
+    made: VecDeque<BlockAhead>,
+    /// The time of the last read.
+    last: Option<Instant>,
+}
+
+impl Default for Ahead {
+    /// Uses one thread less than there are processors. They start when there is something to render.
+    fn default() -> Self {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let most_threads = processors.saturating_sub(1).clamp(1, MAX_THREADS);
+        let (state, added, bytes) = (Mutex::default(), Condvar::new(), AtomicUsize::new(0));
+        Self { queue: Arc::new(Queue { state, added, most_threads, bytes }) }
+    }
+}
+
+impl Ahead {
+    /// Queues a block that ends at position `end` of its file. Returns `None` if there is no memory left for it.
+    fn make(&self, wanted: BlockToRender, end: u64) -> Option<BlockAhead> {
+        let queue = &self.queue;
+        let key = wanted.map.rendered_key(wanted.format, &wanted.in_file.block);
+        let len = usize::try_from(wanted.in_file.end - wanted.in_file.start).ok()?;
+        let reserve = |bytes: usize| bytes.checked_add(len).filter(|all| *all <= MAX_BYTES);
+        queue.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
+        let (is_wanted, view) = (Arc::new(AtomicBool::new(true)), wanted.view.clone());
+        let made = BlockAhead { end, key, len, is_wanted: is_wanted.clone(), view, queue: queue.clone() };
+        (made.view.shared.blocks.contains(&key) || queue.add(Task { wanted, is_wanted })).then_some(made)
+    }
+
+    /// Renders the next queued block of `segment`. Returns whether there was one. Blocks of other segments may be on a
+    /// disk that doesn't answer.
+    pub(in crate::view) fn help(&self, segment: SegmentUid) -> bool {
+        let mut state = self.queue.state.lock();
+        let next = state.waiting.iter().position(|task| task.wanted.map.segment.uid == segment);
+        let next = next.and_then(|index| state.waiting.remove(index));
+        drop(state);
+        next.map(Task::run).is_some()
+    }
+}
+
+impl Drop for Ahead {
+    fn drop(&mut self) {
+        let mut state = self.queue.state.lock();
+        state.closed = true;
+        let waiting = std::mem::take(&mut state.waiting);
+        drop(state);
+        drop(waiting);
+        self.queue.added.notify_all();
+    }
+}
+
+impl Drop for BlockAhead {
+    fn drop(&mut self) {
+        self.is_wanted.store(false, Ordering::Relaxed);
+        self.view.shared.blocks.forget_unread(&self.key);
+        self.queue.bytes.fetch_sub(self.len, Ordering::Relaxed);
+    }
+}
+
+impl Queue {
+    /// Adds a task. Returns whether there is a thread for it.
+    fn add(self: &Arc<Self>, task: Task) -> bool {
+        let mut state = self.state.lock();
+        state.waiting.push_back(task);
+        if state.idle > 0 {
+            drop(state);
+            self.added.notify_one();
+            return true;
+        }
+        let stuck = state.begun.iter().filter(|begun| begun.elapsed() > STUCK_AFTER).count();
+        if state.threads < self.most_threads + stuck.min(MAX_STUCK) {
+            let queue = self.clone();
+            let spawned = std::thread::Builder::new().name("ahead".into()).spawn(move || queue.work());
+            state.threads += usize::from(spawned.is_ok());
+        }
+        let has_thread = state.threads > 0;
+        if !has_thread {
+            state.waiting.pop_back();
+        }
+        has_thread
+    }
+
+    fn work(&self) {
+        while let Some((task, begun)) = self.next() {
+            task.run();
+            let mut state = self.state.lock();
+            let own = state.begun.iter().position(|other| *other == begun);
+            own.map(|own| state.begun.swap_remove(own));
+        }
+    }
+
+    fn next(&self) -> Option<(Task, Instant)> {
+        let mut state = self.state.lock();
+        loop {
+            if state.closed {
+                return None;
+            }
+            if let Some(next) = state.waiting.pop_front() {
+                let now = Instant::now();
+                state.begun.push(now);
+                return Some((next, now));
+            }
+            state.idle += 1;
+            self.added.wait(&mut state);
+            state.idle -= 1;
+        }
+    }
+}
+
+impl Task {
+    /// Renders the block if it is still needed. A panic doesn't reach the caller, which may be a thread that serves
+    /// another request.
+    fn run(self) {
+        let is_wanted = self.is_wanted.load(Ordering::Relaxed);
+        if is_wanted && catch_unwind(AssertUnwindSafe(|| self.wanted.render())).is_err() {
+            tracing::error!("rendering ahead panicked; this is a bug in topicfs, readers go on without it");
+        }
+    }
+}
+
+impl BlockToRender {
+    /// Renders the block unless it exists already. The reader will meet any error itself, and report it.
+    fn render(&self) {
+        let snapshot = self.view.snapshot(self.isolation);
+        let rendered =
+            snapshot.and_then(|snapshot| self.map.render_ahead(&snapshot, self.format, &self.in_file));
+        if let Err(error) = rendered {
+            tracing::debug!(%error, "nothing is rendered ahead");
+        }
+    }
+}
+
+impl Reader {
+    /// Records a read of `len` bytes at `at`. Returns the range of the file that has to be rendered ahead now.
+    pub(super) fn record_read(&self, at: u64, len: usize) -> Option<Range<u64>> {
+        let len = len as u64;
+        let window = len.saturating_mul(4).clamp(WINDOW, MAX_WINDOW);
+        let mut pattern = self.pattern.lock();
+        // The kernel may send several reads at once, and they may arrive in another order.
+        let is_near = at <= pattern.next.saturating_add(window) && at.saturating_add(window) >= pattern.next;
+        let last = Some(Instant::now());
+        if !is_near || len == 0 {
+            *pattern = ReadPattern { next: at.saturating_add(len), last, ..ReadPattern::default() };
+            return None;
+        }
+        pattern.last = last;
+        pattern.streak = pattern.streak.saturating_add(1);
+        pattern.next = pattern.next.max(at.saturating_add(len));
+        let next = pattern.next;
+        while pattern.made.front().is_some_and(|made| made.end <= next) {
+            pattern.made.pop_front();
+        }
+        pattern.until = pattern.until.max(next);
+        let is_short = pattern.until - next <= window / 2 || pattern.made.len() < MIN_BLOCKS;
+        let end = next.saturating_add(window).max(pattern.until.saturating_add(1));
+        (pattern.streak >= READS_IN_A_ROW && is_short).then_some(pattern.until..end)
+    }
+
+    /// Drops the blocks ahead of a program that has not read for this time, so that others can use the memory.
+    pub fn expire(&self, idle: Duration) {
+        let mut pattern = self.pattern.lock();
+        if !pattern.made.is_empty() && pattern.last.is_some_and(|last| last.elapsed() >= idle) {
+            *pattern = ReadPattern { next: pattern.next, last: pattern.last, ..ReadPattern::default() };
+        }
+    }
+
+    /// Queues a block that ends at position `end` of the file. Returns whether there was memory for it.
+    pub(super) fn make(&self, ahead: &Ahead, wanted: BlockToRender, end: u64) -> bool {
+        let made = ahead.make(wanted, end);
+        let mut pattern = self.pattern.lock();
+        let is_made = made.is_some();
+        if is_made && pattern.until < end {
+            pattern.until = end;
+            pattern.made.extend(made);
+        }
+        is_made
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_reader_that_goes_on_is_read_ahead_of() {
+        const KIB: usize = 1024;
+        let reader = Reader::default();
+        assert_eq!(reader.record_read(0, 128 * KIB), None, "it may be `head`");
+        assert_eq!(reader.record_read(128 * 1024, 128 * KIB), Some(256 * 1024..256 * 1024 + WINDOW));
+        // No block was made of the last range, so it is returned again.
+        assert_eq!(reader.record_read(256 * 1024, 128 * KIB), Some(384 * 1024..384 * 1024 + WINDOW));
+        let (gib, mib) = (1 << 30, 1024 * KIB);
+        assert_eq!(reader.record_read(gib, mib), None, "it went elsewhere");
+        assert_eq!(reader.record_read(gib + 2 * WINDOW, mib), None, "and may be looking for something");
+        let next = gib + 3 * WINDOW;
+        assert_eq!(reader.record_read(gib + WINDOW, mib), Some(next..next + MAX_WINDOW), "out of order");
+        reader.expire(Duration::ZERO);
+        assert_eq!(reader.record_read(next, mib), Some(next + WINDOW..next + WINDOW + MAX_WINDOW));
+    }
+}

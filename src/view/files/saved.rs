@@ -1,0 +1,127 @@
+//! Saves complete segment maps in the cache directory, and loads them.
+
+use crate::format::crc32c::crc32c;
+use crate::log::batches::scan::Start;
+use crate::log::sidecar::WORTH_SAVING;
+use crate::units::{Offset, Position};
+use crate::view::caches::layout::{Block, Layout};
+use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
+use crate::view::caches::summary::Summary;
+use crate::view::records::snapshot::Snapshot;
+
+impl SegmentMap {
+    /// Loads the map from the cache, if it was saved for the current content of the file.
+    pub fn load(&self, snapshot: &Snapshot) {
+        let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| !self.segment.is_fetched()) else {
+            return;
+        };
+        let Ok((file, len)) = self.segment.open() else { return };
+        let Some(payload) = sidecars.load(&file, &self.kind(snapshot)) else { return };
+        let fingerprints = snapshot.renderer.fingerprints();
+        let Some((layout, source_len)) = Layout::decode(payload.bytes(), &fingerprints) else { return };
+        let summaries = sidecars.load(&file, &format!("summary-{}", self.kind(snapshot)));
+        let Some((summary, last)) = summaries.and_then(|payload| decode_summaries(payload.bytes(), len))
+        else {
+            return;
+        };
+        if source_len != len {
+            return;
+        }
+        snapshot.shared.counts.measurements_loaded.add(1);
+        if let Some(last) = layout.blocks.last() {
+            let (from, to) = last.span();
+            self.segment.take_as_read(Position(from), Position(to));
+        }
+        let saved_columns = Some(layout.complete_columns());
+        let position = layout.blocks.last().map_or(self.start.position, |block| Position(block.span().1));
+        let expected = layout.blocks.last().map_or(self.start.expected, |block| block.last().next());
+        let start = Start::new(position, expected, self.segment.next_segment_offset());
+        let version = self.segment.version();
+        let ended = Some(MeasuredEnd { len, bound: snapshot.bound(), at: start, unreadable: false, version });
+        // The last block may grow, unless there is damage behind it. Then its summary was merged into the other.
+        let open = last.batches > 0;
+        let (at, after_damage, summarized) = (Some(start), false, layout.blocks.len());
+        *self.measured.write() = MeasuredBlocks {
+            layout,
+            at,
+            open,
+            after_damage,
+            ended,
+            saved_columns,
+            summary,
+            last,
+            summarized,
+        };
+    }
+
+    /// Saves the map in the cache if it is complete and the segment is large.
+    pub(in crate::view) fn save(&self, snapshot: &Snapshot) {
+        let Some(sidecars) = &snapshot.shared.sidecars else { return };
+        // An unpacked segment is a new file each time, so the cache would never recognise it.
+        if !self.is_whole() || self.segment.is_fetched() {
+            return;
+        }
+        let Ok((file, len)) = self.segment.open() else { return };
+        let (payload, summaries) = {
+            let mut measured = self.measured.write();
+            let complete = measured.ended.is_some_and(|ended| {
+                ended.len == len && !ended.unreadable && ended.bound > self.last(&measured)
+            });
+            let spotless = !measured.layout.blocks.iter().any(Block::is_after_damage);
+            let columns = measured.layout.complete_columns();
+            let is_news = measured.saved_columns.is_none_or(|saved| columns > saved);
+            if len < WORTH_SAVING || !complete || !spotless || !is_news {
+                return;
+            }
+            measured.saved_columns = Some(columns);
+            let summaries = encode_summaries(&measured.summary, &measured.last, len);
+            (measured.layout.encode(len, &snapshot.renderer.fingerprints()), summaries)
+        };
+        let kind = self.kind(snapshot);
+        let saved = sidecars
+            .save(&file, &format!("summary-{kind}"), &summaries)
+            .and_then(|()| sidecars.save(&file, &kind, &payload));
+        match saved {
+            Ok(()) => snapshot.shared.counts.measurements_saved.add(1),
+            Err(error) => {
+                tracing::debug!(file = %self.segment.path.display(), %error, "a measurement could not be saved");
+            }
+        }
+    }
+
+    fn last(&self, measured: &MeasuredBlocks) -> Offset {
+        measured.layout.blocks.last().map_or(self.start.expected, Block::last)
+    }
+
+    /// The name of the cache entry. Under `read_committed` it depends on the aborted transactions.
+    fn kind(&self, snapshot: &Snapshot) -> String {
+        match snapshot.transactions() {
+            None => "all".to_owned(),
+            Some(outcomes) => {
+                let aborted =
+                    outcomes.aborted_between(self.segment.min_offset(), self.segment.next_segment_offset());
+                let mut bytes =
+                    snapshot.bound().min(self.segment.next_segment_offset()).0.to_be_bytes().to_vec();
+                for txn in aborted {
+                    for number in [txn.producer.0, txn.first.0, txn.last.0] {
+                        bytes.extend_from_slice(&number.to_be_bytes());
+                    }
+                }
+                format!("committed-{:08x}", crc32c(&bytes))
+            }
+        }
+    }
+}
+
+/// Returns the bytes to save: the length of the file, then both summaries.
+fn encode_summaries(summary: &Summary, last: &Summary, len: u64) -> Vec<u8> {
+    [len.to_be_bytes().as_slice(), &summary.encode(), &last.encode()].concat()
+}
+
+/// Reads the result of [`encode_summaries`]. `None` if the file had another length.
+fn decode_summaries(bytes: &[u8], len: u64) -> Option<(Summary, Summary)> {
+    let (saved, bytes) = bytes.split_first_chunk()?;
+    let (summary, bytes) = Summary::decode(bytes).filter(|_| u64::from_be_bytes(*saved) == len)?;
+    let (last, rest) = Summary::decode(bytes)?;
+    rest.is_empty().then_some((summary, last))
+}

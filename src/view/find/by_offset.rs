@@ -1,0 +1,79 @@
+//! Finds one record by its offset, and damage in a range of offsets.
+
+use crate::format::record::Record;
+use crate::log::LogError;
+use crate::units::Offset;
+use crate::view::error::{ViewError, damaged};
+use crate::view::files::measuring::Goal;
+use crate::view::formats::record_json::RecordPlace;
+use crate::view::records::snapshot::Snapshot;
+
+impl Snapshot {
+    /// Calls `visit` with the record at `offset`. Returns `None` if there is no visible record: the offset is outside
+    /// of the log, or belongs to a control record or to a record that compaction has removed.
+    ///
+    /// # Errors
+    /// If the log can't be read. [`ViewError::Damaged`] if damage may have destroyed the record, and the user has asked
+    /// for an error in this case.
+    pub fn record<T>(
+        &self,
+        offset: Offset,
+        visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, ViewError> {
+        if offset < self.start()? || offset >= self.limit() || offset >= self.bound() {
+            return Ok(None);
+        }
+        let shown = self.record_at(offset, visit)?;
+        if shown.is_none() {
+            self.fail_at_damage(offset, offset.next())?;
+        }
+        Ok(shown)
+    }
+
+    /// Like [`Self::record`], without checking bounds and damage.
+    pub(in crate::view) fn record_at<T>(
+        &self,
+        offset: Offset,
+        visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, LogError> {
+        let Some(found) = self.partition.find_among(self.segments()?, offset)? else { return Ok(None) };
+        let shown = self.with_records(&found, |records, place| {
+            let (mut visit, mut shown) = (Some(visit), None);
+            for record in records {
+                // A batch shows no record unless all of its records can be read.
+                let record = record.ok()?;
+                if record.offset == offset {
+                    shown = visit.take().map(|visit| visit(&record, place));
+                }
+            }
+            shown
+        })?;
+        Ok(shown.flatten())
+    }
+
+    /// Fails if there is damage between the offsets `from` and `to`, and the user has asked for an error in this case.
+    ///
+    /// # Errors
+    /// [`ViewError::Damaged`], or if the log can't be read.
+    pub fn fail_at_damage(&self, from: Offset, to: Offset) -> Result<(), ViewError> {
+        if !self.scope.fail_on_damage {
+            return Ok(());
+        }
+        for segment in self.segments_in(from..to)? {
+            let segment = &segment?;
+            let map = self.segment_map_near(segment, None, from)?;
+            map.measure_until(self, None, Goal::Offset(to))?;
+            let mut next = Offset(i64::MIN);
+            for block in map.blocks() {
+                if block.is_after_damage() && block.base() > from && next < to {
+                    return Err(damaged(&map.segment, block.base()));
+                }
+                next = block.last().next();
+            }
+            if map.ends_damaged() && next < to && segment.next_segment_offset() > from {
+                return Err(damaged(&map.segment, segment.next_segment_offset()));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,223 @@
+//! All records of a key as one file, including tombstones.
+//!
+//! The index finds the batches with such records, and they are read one by one. So a key with few records is cheap to
+//! read, however large the log is. Marks at regular distances let a read begin in the middle of the file.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::log::LogError;
+use crate::log::keys::{self, Entries, Entry};
+use crate::units::Offset;
+use crate::view::caches::layout::to_index;
+use crate::view::error::ViewError;
+use crate::view::find::keys::{Bounds, Failure, number};
+use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::{Effort, Isolation};
+
+/// The distance between two marks, in bytes of output.
+const MARK_BYTES: u64 = 32 * 1024;
+
+/// The records of one key in a range of offsets, rendered in one format.
+#[derive(Debug)]
+pub struct KeyHistory {
+    view: Arc<PartitionView>,
+    isolation: Isolation,
+    format: Format,
+    key: Arc<[u8]>,
+    hash: u64,
+    bounds: Bounds,
+    generation: u64,
+    measured: Mutex<Measured>,
+    /// The last rendered batch, with the offset of its index entry.
+    rendered: Mutex<Option<(Offset, Arc<Vec<u8>>)>>,
+}
+
+/// The known part of the file.
+#[derive(Debug)]
+struct Measured {
+    marks: Vec<Mark>,
+    reached: Mark,
+    is_done: bool,
+}
+
+/// A position between two batches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Mark {
+    /// The position in the file.
+    output: u64,
+    /// The index entry of the next batch has this offset or a larger one.
+    next: Offset,
+}
+
+impl KeyHistory {
+    /// Creates the file with the records of `view` that have this `key`. The first one is at the start of `range`. If
+    /// the partition's generation changes, reads fail.
+    pub fn new(
+        view: Arc<PartitionView>,
+        isolation: Isolation,
+        format: Format,
+        key: Arc<[u8]>,
+        range: Range<Offset>,
+        generation: u64,
+    ) -> Self {
+        let reached = Mark { output: 0, next: range.start };
+        let measured = Mutex::new(Measured { marks: vec![reached], reached, is_done: false });
+        let (hash, bounds) = (number(&key), Bounds { start: range.start, end: range.end });
+        Self { view, isolation, format, key, hash, bounds, generation, measured, rendered: Mutex::default() }
+    }
+
+    /// Returns the size in bytes; `None` if measuring it needs more than `effort`.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
+        let limit = match effort {
+            Effort::Bytes(bytes) => bytes,
+            Effort::All | Effort::Background => u64::MAX,
+        };
+        self.with_entries(|snapshot, entries| {
+            let mut read = 0;
+            loop {
+                let (at, is_done) = {
+                    let measured = self.measured.lock();
+                    (measured.reached, measured.is_done)
+                };
+                if is_done {
+                    return Ok(Some(at.output + self.format.header().len() as u64));
+                }
+                if read > limit {
+                    return Ok(None);
+                }
+                let cost = self.step(snapshot, entries, at)?.map_or(0, |step| step.cost);
+                read += cost;
+                if effort == Effort::Background {
+                    snapshot.shared.pace(cost);
+                }
+            }
+        })
+    }
+
+    /// Appends up to `len` bytes at position `at` to `out`. Fewer only at the end.
+    ///
+    /// # Errors
+    /// If the log can't be read. [`ViewError::Damaged`] at damage, if the mount is configured to report it.
+    pub fn read(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
+        let (at, len) = self.format.read_header(at, len, out);
+        let (begun, goal) = (out.len(), out.len().saturating_add(len));
+        self.with_entries(|snapshot, entries| {
+            out.truncate(begun);
+            let mut mark = self.measured.lock().floor(at);
+            while out.len() < goal {
+                let Some(step) = self.step(snapshot, entries, mark)? else { break };
+                let next = at + (out.len() - begun) as u64;
+                if step.after.output > next {
+                    let from = to_index(next - mark.output);
+                    let to = step.bytes.len().min(from.saturating_add(goal - out.len()));
+                    out.extend_from_slice(step.bytes.get(from..to).unwrap_or_default());
+                }
+                mark = step.after;
+            }
+            Ok(())
+        })
+    }
+
+    /// Calls `work` with the index. Fails if the records in the range have changed.
+    fn with_entries<T>(
+        &self,
+        mut work: impl FnMut(&Snapshot, &Entries) -> Result<T, Failure>,
+    ) -> Result<T, ViewError> {
+        self.view.snapshot(self.isolation)?.with_keys(|snapshot, entries| {
+            snapshot.fail_at_damage(self.bounds.start, self.bounds.end)?;
+            let result = work(snapshot, entries);
+            // Checked last, since `work` skips records that are deleted while it runs.
+            let now = Snapshot::new(self.view.clone());
+            if now.generation()? != self.generation || now.start()? > self.bounds.start {
+                return Err(now.partition.stale().into());
+            }
+            result
+        })
+    }
+
+    /// Returns the next batch after `mark`; `None` at the end.
+    fn step(&self, snapshot: &Snapshot, entries: &Entries, mark: Mark) -> Result<Option<Step>, Failure> {
+        let is_over = mark.next >= self.bounds.end;
+        let entry = if is_over { None } else { entries.first_from(self.hash, mark.next)? };
+        let Some(entry) = entry else {
+            self.measured.lock().is_done = true;
+            return Ok(None);
+        };
+        let (bytes, cost) = self.rendered(snapshot, &entry)?;
+        let after = Mark { output: mark.output + bytes.len() as u64, next: entry.offset().next() };
+        self.measured.lock().pass(mark, after);
+        Ok(Some(Step { bytes, after, cost }))
+    }
+
+    /// Renders the records of a batch. Also returns how many bytes of the source were read.
+    fn rendered(&self, snapshot: &Snapshot, entry: &Entry) -> Result<(Arc<Vec<u8>>, u64), LogError> {
+        let kept = self.rendered.lock().clone();
+        if let Some((_, bytes)) = kept.filter(|(offset, _)| *offset == entry.offset()) {
+            return Ok((bytes, 0));
+        }
+        let mut out = Vec::new();
+        let found = keys::batch(&self.view.partition, entry)?;
+        let cost = found.as_ref().map_or(0, |found| found.bytes.len() as u64);
+        if let Some(found) = found {
+            let rendered = snapshot.with_records(&found, |records, _| {
+                let mut is_there = false;
+                for record in records {
+                    // If one record of a batch is unreadable, none of them is shown.
+                    let Ok(record) = record else { return Ok(false) };
+                    is_there |= record.offset == entry.offset();
+                    if self.bounds.hold(record.offset) && record.key == Some(&*self.key) {
+                        snapshot.renderer.try_render(self.format, &record, &mut out)?;
+                    }
+                }
+                // If the batch of the entry was removed, this is a later one, which has an entry of its own.
+                Ok(is_there)
+            })?;
+            if rendered.transpose().map_err(|error| found.segment.error(error))? != Some(true) {
+                out.clear();
+            }
+        }
+        snapshot.shared.counts.rendered_bytes.add(out.len() as u64);
+        let out = Arc::new(out);
+        *self.rendered.lock() = Some((entry.offset(), out.clone()));
+        Ok((out, cost))
+    }
+}
+
+/// The part of the file that comes from one batch.
+struct Step {
+    bytes: Arc<Vec<u8>>,
+    after: Mark,
+    /// How many bytes of the source were read for it.
+    cost: u64,
+}
+
+impl Measured {
+    /// Returns the last mark at or before byte `at`.
+    fn floor(&self, at: u64) -> Mark {
+        if self.reached.output <= at {
+            return self.reached;
+        }
+        let index = self.marks.partition_point(|mark| mark.output <= at);
+        let mark = index.checked_sub(1).and_then(|index| self.marks.get(index));
+        mark.or(self.marks.first()).copied().unwrap_or(self.reached)
+    }
+
+    /// Records that the batch between two marks is known.
+    fn pass(&mut self, from: Mark, to: Mark) {
+        if from != self.reached {
+            return;
+        }
+        self.reached = to;
+        if self.marks.last().is_none_or(|last| to.output >= last.output + MARK_BYTES) {
+            self.marks.push(to);
+        }
+    }
+}

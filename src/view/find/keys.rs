@@ -1,0 +1,298 @@
+//! Finds records by key: the latest one, and the batches that have others.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::format::batch::{Batch, Records};
+use crate::format::record::Record;
+use crate::log::LogError;
+use crate::log::files::memory;
+use crate::log::keys::hash::hash;
+use crate::log::keys::{self, BuildOptions, Entries, Entry};
+use crate::log::partition::LocatedBatch;
+use crate::units::Offset;
+use crate::view::error::ViewError;
+use crate::view::formats::record_json::RecordPlace;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+
+/// How often a look-up starts again if segments or index files are deleted meanwhile.
+const ATTEMPTS: u32 = 4;
+
+/// The key to look for.
+#[derive(Clone, Copy)]
+pub struct SearchedKey<'a> {
+    hash: u64,
+    is_match: &'a dyn Fn(&[u8]) -> bool,
+}
+
+impl<'a> SearchedKey<'a> {
+    /// Looks for the key with this `hash` for which `is_match` returns true.
+    pub const fn new(hash: u64, is_match: &'a dyn Fn(&[u8]) -> bool) -> Self {
+        Self { hash, is_match }
+    }
+
+    fn is(&self, record: &Record<'_>) -> bool {
+        record.key.is_some_and(self.is_match)
+    }
+}
+
+/// A key, and the offsets from its first record to the one after its latest record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyRange {
+    /// The key's bytes.
+    pub key: Arc<[u8]>,
+    /// No other record of the key is outside them.
+    pub offsets: Range<Offset>,
+}
+
+/// The reason why a look-up failed: either the index or the log can't be read.
+#[derive(Debug)]
+pub(super) enum Failure {
+    Index(io::Error),
+    View(ViewError),
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Index(error)
+    }
+}
+
+impl From<LogError> for Failure {
+    fn from(error: LogError) -> Self {
+        Self::View(error.into())
+    }
+}
+
+impl From<ViewError> for Failure {
+    fn from(error: ViewError) -> Self {
+        Self::View(error)
+    }
+}
+
+/// A range of offsets. Records outside it are ignored.
+#[derive(Debug, Clone, Copy)]
+pub struct Bounds {
+    /// The first offset.
+    pub start: Offset,
+    /// The offset after the last one.
+    pub end: Offset,
+}
+
+impl Bounds {
+    pub(super) fn hold(&self, offset: Offset) -> bool {
+        offset >= self.start && offset < self.end
+    }
+}
+
+impl PartitionView {
+    /// Builds the index, or adds new records to it.
+    ///
+    /// # Errors
+    /// If the log can't be read, or if the index can't be written.
+    pub fn index_keys(self: &Arc<Self>) -> Result<(), ViewError> {
+        Snapshot::new(self.clone()).with_keys(|_, _| Ok(()))
+    }
+
+    /// Whether updating the index takes long.
+    ///
+    /// # Errors
+    /// If the partition can't be listed.
+    pub fn is_key_index_far(&self) -> Result<bool, ViewError> {
+        Ok(self.keys().is_far(&self.partition)?)
+    }
+
+    /// Returns how many bytes of the source were read and how many have to be read, while the index is being built.
+    pub fn key_progress(&self) -> Option<(u64, u64)> {
+        self.known_keys()?.progress()
+    }
+}
+
+impl Snapshot {
+    /// Calls `visit` with the latest record of a key, which may be a tombstone. Returns `None` if there is none.
+    ///
+    /// # Errors
+    /// If the log can't be read, or if the index can't be built. [`ViewError::Damaged`] if damage may hide a later
+    /// record and the mount is configured to report damage.
+    pub fn latest_of_key<T>(
+        &self,
+        wanted: SearchedKey<'_>,
+        mut visit: impl FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, ViewError> {
+        self.with_keys(|snapshot, entries| {
+            let bounds = snapshot.bounds()?;
+            let found = snapshot.latest(entries, bounds, wanted, &mut |record, place| {
+                (record.offset, visit(record, place))
+            })?;
+            let from = found.as_ref().map_or(bounds.start, |(offset, _)| *offset);
+            snapshot.fail_at_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
+            Ok(found.map(|(_, shown)| shown))
+        })
+    }
+
+    /// Returns a range of offsets that contains all records of a key.
+    ///
+    /// # Errors
+    /// As for [`Self::latest_of_key`].
+    pub fn range_of_key(&self, wanted: SearchedKey<'_>) -> Result<Option<KeyRange>, ViewError> {
+        let latest = self.latest_of_key(wanted, |record, _| {
+            (Arc::<[u8]>::from(record.key.unwrap_or_default()), record.offset.next())
+        })?;
+        let Some((key, end)) = latest else { return Ok(None) };
+        let start = self.with_keys(|snapshot, entries| {
+            let bounds = Bounds { end, ..snapshot.bounds()? };
+            snapshot.first(entries, bounds, &key)
+        })?;
+        Ok(start.map(|start| KeyRange { key, offsets: start..end }))
+    }
+
+    /// Calls `work` with an up-to-date index. Tries again with a new snapshot if the index is damaged, or if a broker
+    /// deletes segments meanwhile.
+    pub(super) fn with_keys<T>(
+        &self,
+        mut work: impl FnMut(&Self, &Entries) -> Result<T, Failure>,
+    ) -> Result<T, ViewError> {
+        let shared = &self.shared;
+        let pace = |bytes| {
+            shared.counts.indexed_bytes.add(bytes);
+            shared.pace(bytes);
+        };
+        let options = BuildOptions { cache: shared.sidecars.as_ref(), pace: &pace };
+        let (mut attempt, mut later) = (1, None);
+        loop {
+            let snapshot = later.as_ref().unwrap_or(self);
+            // Listed first, so that the index covers all records of the snapshot.
+            snapshot.segments()?;
+            let result = self.keys().entries(&self.partition, options).map_err(Failure::from);
+            let error = match result.and_then(|entries| work(snapshot, &entries)) {
+                Ok(done) => return Ok(done),
+                Err(Failure::Index(error)) => {
+                    let partition = &self.partition.name;
+                    tracing::warn!(%partition, %error, "the index by key is built again");
+                    self.keys().reset();
+                    keys::index_error(&self.partition, error).into()
+                }
+                Err(Failure::View(error @ ViewError::Log(LogError::Stale { .. }))) => error,
+                Err(Failure::View(error)) => return Err(error),
+            };
+            if attempt == ATTEMPTS {
+                return Err(error);
+            }
+            attempt += 1;
+            later = Some(self.view().snapshot(self.isolation())?);
+        }
+    }
+
+    pub(in crate::view) fn bounds(&self) -> Result<Bounds, LogError> {
+        Ok(Bounds { start: self.start()?, end: self.bound().min(self.limit()) })
+    }
+
+    /// Returns the latest record of a key within `bounds`.
+    pub(super) fn latest<T>(
+        &self,
+        entries: &Entries,
+        bounds: Bounds,
+        wanted: SearchedKey<'_>,
+        visit: &mut dyn FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, Failure> {
+        // If a batch begins before the end and finishes after it, its entry has an offset after the end. It may still
+        // have earlier records of the key.
+        let mut next = match bounds.end {
+            Offset(i64::MAX) => None,
+            end => entries.first_from(wanted.hash, end)?,
+        };
+        let mut below = bounds.end;
+        loop {
+            let entry = match next.take() {
+                Some(entry) => entry,
+                None => match entries.last_before(wanted.hash, below)? {
+                    Some(entry) if entry.offset() >= bounds.start => {
+                        below = entry.offset();
+                        entry
+                    }
+                    _ => return Ok(None),
+                },
+            };
+            if let Some(shown) = self.last_in_batch(&entry, bounds, wanted, visit)? {
+                return Ok(Some(shown));
+            }
+        }
+    }
+
+    /// Returns the offset of the first record of a key within `bounds`.
+    fn first(&self, entries: &Entries, bounds: Bounds, key: &[u8]) -> Result<Option<Offset>, Failure> {
+        let mut from = bounds.start;
+        while let Some(entry) = entries.first_from(hash(key), from)? {
+            if let Some(found) = keys::batch(&self.partition, &entry)? {
+                let first = self.with_records(&found, |records, _| {
+                    let mut first = None;
+                    for record in records {
+                        let Ok(record) = record else { return None };
+                        if first.is_none() && bounds.hold(record.offset) && record.key == Some(key) {
+                            first = Some(record.offset);
+                        }
+                    }
+                    first
+                })?;
+                if let Some(first) = first.flatten() {
+                    return Ok(Some(first));
+                }
+            }
+            if entry.offset() >= bounds.end {
+                break;
+            }
+            from = entry.offset().next();
+        }
+        Ok(None)
+    }
+
+    /// Returns the last record of a key in the batch of `entry`.
+    fn last_in_batch<T>(
+        &self,
+        entry: &Entry,
+        bounds: Bounds,
+        wanted: SearchedKey<'_>,
+        visit: &mut dyn FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, LogError> {
+        let Some(found) = keys::batch(&self.partition, entry)? else { return Ok(None) };
+        self.with_records(&found, |records, place| {
+            let mut last = None;
+            for record in records {
+                // If one record of a batch is unreadable, none of them is shown.
+                let Ok(record) = record else { return None };
+                if bounds.hold(record.offset) && wanted.is(&record) {
+                    last = Some(record);
+                }
+            }
+            last.map(|record| visit(&record, place))
+        })
+        .map(Option::flatten)
+    }
+
+    /// Calls `work` with the records of a batch, if they are visible.
+    pub(in crate::view) fn with_records<T>(
+        &self,
+        found: &LocatedBatch,
+        work: impl FnOnce(Records<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, LogError> {
+        let batch = Batch { bytes: &found.bytes, header: found.header };
+        if !self.visibility(&found.segment)?.shows(&batch) {
+            return Ok(None);
+        }
+        let place = RecordPlace { batch: &batch, position: found.position, segment: &found.segment };
+        let _permit = self.shared.permit(&batch, &found.segment.limits());
+        self.shared.with_workspace(|workspace| {
+            let records = batch.readable_records(&mut workspace.decoder, &found.segment.limits());
+            let result = records.ok().map(|records| work(records, &place));
+            memory::check(&mut workspace.decoder).map_err(|error| found.segment.error(error))?;
+            Ok(result)
+        })
+    }
+}
+
+/// Returns the hash by which the index finds a key.
+pub fn number(key: &[u8]) -> u64 {
+    hash(key)
+}

@@ -1,0 +1,303 @@
+//! A file with the records of several partitions, merged by time.
+//!
+//! The merge compares the next record of each partition, and takes the one with the smallest timestamp. If
+//! timestamps are equal, the lower partition comes first. So the order within each partition never changes,
+//! even if its timestamps are not in order.
+//!
+//! If the log grows, the merge continues in rounds. A round covers the records that exist when it begins. So
+//! the bytes of the file never change, even if a record with an older timestamp is appended later. A partition that is
+//! added to the topic joins the next round, and counts as the highest one.
+//!
+//! | module | content |
+//! |---|---|
+//! | `reader` | merges the records of one round, in limited memory |
+//! | `positions` | the places from which a read can continue |
+
+mod positions;
+mod reader;
+mod share;
+
+pub use share::Share;
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Buf;
+use parking_lot::Mutex;
+
+use crate::log::LogError;
+use crate::log::catalog::Tree;
+use crate::log::files::memory;
+use crate::log::known_partitions::KnownPartitions;
+use crate::log::partition::{Partition, look_at_all};
+use crate::log::source::on_demand::Detail;
+use crate::units::Offset;
+use crate::view::caches::layout::to_index;
+use crate::view::error::ViewError;
+use crate::view::find::merged::positions::Positions;
+use crate::view::find::merged::reader::{Reader, Round};
+use crate::view::find::merged::share::announce_shares;
+use crate::view::find::passing::Passing;
+use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::scope::Effort;
+
+/// After the first [`UNLIMITED_ROUNDS`] rounds of a file, at most one round begins in this time.
+const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
+const UNLIMITED_ROUNDS: usize = 1000;
+
+/// A file with the merged records of several partitions.
+#[derive(Debug)]
+pub struct Merged {
+    format: Format,
+    /// New shares are added at the end, so an index always means the same partition.
+    shares: Mutex<Arc<Vec<Arc<Share>>>>,
+    /// The partitions of the shares, if the file grows.
+    known: Option<KnownPartitions>,
+    rounds: Mutex<Rounds>,
+    positions: Mutex<Positions>,
+}
+
+/// The rounds that have begun. All readers go through the same ones.
+#[derive(Debug, Default)]
+struct Rounds {
+    all: Vec<Round>,
+    /// For each share, the offset up to which the rounds cover it.
+    ends: Vec<Offset>,
+    last_added: Option<Instant>,
+}
+
+impl Merged {
+    /// Creates the file. `shares` must be sorted by partition, and `starts` are their first offsets.
+    pub fn new(shares: Vec<Share>, starts: Arc<[Offset]>) -> Self {
+        let known = |first: &Share| {
+            KnownPartitions::new(&first.partition().name.topic, shares.iter().map(Share::partition))
+        };
+        Self {
+            format: shares.first().map_or(Format::Text, |share| share.records.format()),
+            known: shares.first().filter(|first| first.growing.is_some()).map(known),
+            shares: Mutex::new(Arc::new(shares.into_iter().map(Arc::new).collect())),
+            rounds: Mutex::new(Rounds { ends: starts.to_vec(), ..Rounds::default() }),
+            positions: Mutex::new(Positions::new(starts)),
+        }
+    }
+
+    /// If the file grows, adds the partitions that are new in `tree`, from their first records on.
+    ///
+    /// # Errors
+    /// If a new partition can't be listed, or any error of `view_of`.
+    pub(crate) fn add_new_partitions<E: From<LogError>>(
+        &self,
+        tree: impl FnOnce() -> Arc<Tree>,
+        view_of: impl Fn(&Partition) -> Result<Arc<PartitionView>, E>,
+    ) -> Result<(), E> {
+        let (Some(known), Some(first)) = (&self.known, self.shares().first().cloned()) else { return Ok(()) };
+        let Passing { isolation, filter, .. } = first.records.passing();
+        known.add_new(&tree(), |partition| {
+            let view = view_of(partition)?;
+            let range = view.snapshot(*isolation)?.start()?..Offset(i64::MAX);
+            let passing = Passing { view, isolation: *isolation, filter: filter.clone(), range };
+            let share = Arc::new(Share::new(passing, self.format));
+            Arc::make_mut(&mut self.shares.lock()).push(share);
+            Ok(())
+        })
+    }
+
+    /// Returns the partitions in the order in which they were added.
+    pub(crate) fn partitions(&self) -> Vec<Arc<Partition>> {
+        self.shares().iter().map(|share| share.partition().clone()).collect()
+    }
+
+    fn shares(&self) -> Arc<Vec<Arc<Share>>> {
+        self.shares.lock().clone()
+    }
+
+    /// Returns the size in bytes. `None` if measuring it needs more than `effort`.
+    ///
+    /// # Errors
+    /// If a partition can't be read.
+    pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
+        let shares = self.shares();
+        look_at_all(shares.iter().map(|share| &**share.partition()), Detail::Offsets);
+        // It is unknown how much of the effort each partition needs, so all get an equal part.
+        let effort = if let Effort::Bytes(bytes) = effort {
+            Effort::Bytes(bytes / shares.len().max(1) as u64)
+        } else {
+            announce_shares(shares.iter().map(|share| (&**share, share.range().start)))?;
+            effort
+        };
+        // The size of each share includes the header, but the file has only one.
+        let header = self.format.header().len() as u64;
+        let mut size = header;
+        for share in shares.iter() {
+            let part = match &share.growing {
+                Some(record_file) => record_file.size(effort)?,
+                None => share.records.size(effort)?,
+            };
+            let Some(part) = part else { return Ok(None) };
+            size = size.saturating_add(part.saturating_sub(header));
+        }
+        Ok(Some(size))
+    }
+
+    /// Counts the segments that would have to be fetched to measure a growing file, apart from the last one of each partition.
+    ///
+    /// # Errors
+    /// If a partition can't be listed.
+    pub fn segments_to_fetch(&self) -> Result<usize, LogError> {
+        let shares = self.shares();
+        let files = shares.iter().filter_map(|share| share.growing.as_ref());
+        files.map(|file| Ok(file.segments_to_fetch()?.saturating_sub(1))).sum()
+    }
+
+    /// Appends up to `len` bytes at position `at` to `out`. Fewer only at the end of the file or before
+    /// damage.
+    ///
+    /// # Errors
+    /// If a partition can't be read. [`ViewError::Damaged`] at damaged records, if the mount is configured to
+    /// report them.
+    pub fn read(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
+        let (at, len) = self.format.read_header(at, len, out);
+        let begun = out.len();
+        let goal = begun.saturating_add(len);
+        let mut reader = self.reader_at(at);
+        let mut skip = at - reader.position();
+        let rest_len = copy_part(&reader.left, &mut skip, goal, out).len();
+        reader.left.advance(reader.left.len() - rest_len);
+        while out.len() < goal {
+            let mut rest = Vec::new();
+            let put =
+                |bytes: &[u8]| memory::copy(copy_part(bytes, &mut skip, goal, out)).map(|copy| rest = copy);
+            match self.next(&mut reader, put) {
+                Ok(Some(_)) => reader.left = rest.into(),
+                Ok(None) => break,
+                // Return the bytes before the damage first. The next read will fail.
+                Err(ViewError::Damaged { .. }) if out.len() > begun => return Ok(()),
+                Err(error) => {
+                    out.truncate(begun);
+                    return Err(error);
+                }
+            }
+        }
+        self.positions.lock().keep(reader);
+        Ok(())
+    }
+
+    /// Whether position `at` is at most `distance` bytes behind the part that is already merged. The distance
+    /// between checkpoints is always allowed.
+    pub fn is_near(&self, at: u64, distance: u64) -> bool {
+        self.positions.lock().is_near(at, distance)
+    }
+
+    /// Returns the offset in each partition that follows the first `count` records of the file.
+    ///
+    /// # Errors
+    /// If a partition can't be read.
+    pub fn first(&self, count: u64) -> Result<Arc<[Offset]>, ViewError> {
+        let (mut reader, mut left) = (self.reader_at(0), count);
+        while left > 0 && self.next(&mut reader, |_| Ok(()))?.is_some() {
+            left -= 1;
+        }
+        Ok(reader.offsets().collect())
+    }
+
+    /// Returns the offset in each partition at which the last `count` records of the file begin.
+    ///
+    /// # Errors
+    /// If a partition can't be read.
+    pub fn last(&self, count: u64) -> Result<Arc<[Offset]>, ViewError> {
+        let mut reader = self.reader_at(0);
+        let mut last = VecDeque::new();
+        while let Some(given) = self.next(&mut reader, |_| Ok(()))? {
+            last.push_back(given);
+            if last.len() as u64 > count {
+                last.pop_front();
+            }
+        }
+        let mut offsets: Vec<Offset> = reader.offsets().collect();
+        for (index, offset) in last.into_iter().rev() {
+            if let Some(first) = offsets.get_mut(index) {
+                *first = offset;
+            }
+        }
+        Ok(offsets.into())
+    }
+
+    fn reader_at(&self, at: u64) -> Reader {
+        self.positions.lock().reader_at(at, || self.shares())
+    }
+
+    /// Passes the bytes of the next record to `put`. Returns the index of its partition and its offset, or
+    /// `None` at the end of the file.
+    fn next(
+        &self,
+        reader: &mut Reader,
+        put: impl FnOnce(&[u8]) -> io::Result<()>,
+    ) -> Result<Option<(usize, Offset)>, ViewError> {
+        while reader.is_between_rounds() {
+            let Some(round) = self.round(reader.next_round)? else { return Ok(None) };
+            self.positions.lock().note_round_start(reader);
+            reader.begin_round(&round, &self.shares())?;
+        }
+        let taken = reader.take(put)?;
+        if reader.at >= reader.next_checkpoint {
+            self.positions.lock().add_checkpoint(reader);
+        }
+        Ok(Some(taken))
+    }
+
+    /// Returns the round with this index. Begins it if it is the next one. `None` if there are no new records, or if
+    /// the last round is too recent.
+    fn round(&self, index: usize) -> Result<Option<Round>, LogError> {
+        let mut rounds = self.rounds.lock();
+        let is_too_soon = rounds.all.len() > UNLIMITED_ROUNDS
+            && rounds.last_added.is_some_and(|last| last.elapsed() < MIN_ROUND_INTERVAL);
+        if index >= rounds.all.len() && !is_too_soon {
+            rounds.add(&self.shares())?;
+        }
+        Ok(rounds.all.get(index).cloned())
+    }
+}
+
+impl Rounds {
+    /// Adds a round that covers all records up to now, if there are new ones.
+    fn add(&mut self, shares: &[Arc<Share>]) -> Result<(), LogError> {
+        let joined = shares.iter().skip(self.ends.len());
+        self.ends.extend(joined.map(|share| share.range().start));
+        let all = shares.iter().zip(&self.ends).enumerate();
+        let unfinished = all.filter(|(_, (share, covered))| **covered < share.range().end);
+        look_at_all(unfinished.clone().map(|(_, (share, _))| &**share.partition()), Detail::Offsets);
+        let mut grown = Vec::new();
+        for (index, (share, covered)) in unfinished {
+            match share.records.end()? {
+                end if end > *covered => grown.push((index, end)),
+                // A log that was cut must not look like one without new records.
+                _ => share.records.check_from(*covered)?,
+            }
+        }
+        if grown.is_empty() {
+            return Ok(());
+        }
+        for (index, end) in &grown {
+            if let Some(covered) = self.ends.get_mut(*index) {
+                *covered = *end;
+            }
+        }
+        self.all.push(grown.into());
+        self.last_added = Some(Instant::now());
+        Ok(())
+    }
+}
+
+/// Appends `bytes` to `out`, without the first `skip` bytes, until `out` has the length `goal`. Returns the
+/// rest. Reduces `skip` by the number of skipped bytes.
+fn copy_part<'a>(bytes: &'a [u8], skip: &mut u64, goal: usize, out: &mut Vec<u8>) -> &'a [u8] {
+    let from = to_index(*skip).min(bytes.len());
+    *skip -= from as u64;
+    let bytes = bytes.get(from..).unwrap_or_default();
+    let (now, rest) = bytes.split_at(bytes.len().min(goal.saturating_sub(out.len())));
+    out.extend_from_slice(now);
+    rest
+}

@@ -1,0 +1,26 @@
+//! Finds records by offset, time and key, merges partitions, and follows new records.
+//!
+//! | module | content |
+//! |---|---|
+//! | `by_offset`, `counting`, `shown` | one record; the n-th record from any offset; the number of records of a segment |
+//! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
+//! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
+//! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
+//! | `period_end` | decides where to stop reading a live cluster for a period |
+//! | [`merged`] | records of several partitions, merged by time |
+//! | [`following`], `follower` | new records for readers that wait |
+
+mod by_offset;
+mod counting;
+mod epochs;
+pub mod filtered;
+mod follower;
+pub mod following;
+pub mod key_history;
+pub mod key_list;
+pub mod keys;
+pub mod merged;
+pub mod passing;
+mod period_end;
+mod shown;
+mod times;

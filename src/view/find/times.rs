@@ -1,0 +1,208 @@
+//! Finds records by time. The times of segments are kept in memory and in the cache.
+
+use std::sync::Arc;
+
+use crate::log::LogError;
+use crate::log::partition::ALL_OFFSETS;
+use crate::log::segment::times::{TimeMatch, Times};
+use crate::log::segment::{Segment, time_hint};
+use crate::log::sidecar::WORTH_SAVING;
+use crate::log::source::TimeQuery;
+use crate::units::{Offset, Period, Timestamp};
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
+
+/// The kind of these entries in the cache.
+const KIND: &str = "times";
+
+impl Snapshot {
+    /// Returns how many bytes [`Self::times`] would read; `FETCH_COST` if the segment has to be unpacked.
+    pub fn times_cost(&self, segment: &Segment) -> u64 {
+        if segment.known_largest().is_some() {
+            return 0;
+        }
+        if !segment.is_local() {
+            return FETCH_COST;
+        }
+        let Ok((file, len)) = segment.open() else { return 0 };
+        self.shared.times.get(segment.uid, || load(self, segment)).lock().unread(segment, &file, len)
+    }
+
+    /// Returns the times of a whole segment.
+    ///
+    /// # Errors
+    /// If the segment can't be read.
+    pub fn times(&self, segment: &Segment) -> Result<Arc<Times>, LogError> {
+        let known = self.shared.times.get(segment.uid, || load(self, segment));
+        let mut has_worked = false;
+        loop {
+            let mut times = known.lock();
+            // Checked first, since the segment may get more records and be sealed meanwhile.
+            let facts = segment.facts();
+            let (file, len) = segment.open()?;
+            if times.unread(segment, &file, len) == 0 {
+                if let Some(facts) = facts.filter(|_| times.is_all()) {
+                    let _ = facts.largest.set(times.largest());
+                }
+                let times = times.clone();
+                if has_worked {
+                    self.shared.times.grew(segment.uid, &known, &times);
+                    save(self, segment, &times);
+                }
+                return Ok(times);
+            }
+            let read = Arc::make_mut(&mut times).extend(segment)?;
+            drop(times);
+            has_worked = true;
+            if self.is_background() {
+                self.shared.pace(read);
+            }
+        }
+    }
+
+    /// Returns a range of offsets in a segment that contains all its records of a period; `None` if that reads more
+    /// than `left` bytes.
+    ///
+    /// # Errors
+    /// If the segment can't be read.
+    pub(super) fn offsets_of(
+        &self,
+        segment: &Arc<Segment>,
+        period: Period,
+        left: &mut u64,
+    ) -> Result<Option<(Offset, Offset)>, LogError> {
+        let none = (segment.next_segment_offset(), segment.next_segment_offset());
+        if let Some(shown) = self.shown(segment) {
+            let touches = shown.times.is_some_and(|(smallest, largest)| period.overlaps(smallest, largest));
+            return Ok(Some(if touches {
+                (segment.min_offset(), segment.next_segment_offset())
+            } else {
+                none
+            }));
+        }
+        let cost = self.times_cost(segment);
+        if cost > *left {
+            return Ok(None);
+        }
+        *left -= cost;
+        Ok(Some(self.times(segment)?.offsets_of(period).unwrap_or(none)))
+    }
+
+    /// Returns the first record at or after `time`, like a broker that answers ListOffsets. Transaction markers and
+    /// records of aborted transactions count, too. `None` if there is none before the visible end.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub fn first_at(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
+        let found = self.first_in_log(time)?;
+        // The end is read last, so that a record which has just arrived counts.
+        let end = self.end()?;
+        Ok(found.filter(|offset| *offset < end))
+    }
+
+    /// As [`Self::first_at`], but also returns records after the visible end.
+    fn first_in_log(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
+        if let Some(found) = self.partition.find_time(TimeQuery::AtOrAfter(time))? {
+            return Ok(found.map(|(offset, _)| offset));
+        }
+        let start = self.start()?;
+        for segment in self.segments()?.iter().filter(|segment| segment.next_segment_offset() > start) {
+            let is_older = |largest: Option<Timestamp>| largest.is_none_or(|largest| largest < time);
+            if segment.known_largest().is_some_and(is_older) {
+                continue;
+            }
+            let times = self.times(segment)?;
+            if times.largest().is_some_and(|largest| largest >= time)
+                && let Some(found) = times.first_at(segment, time, start)?
+            {
+                return Ok(Some(found.offset));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns how many bytes [`Self::first_at`] has to read to find the times of segments.
+    ///
+    /// # Errors
+    /// If the partition can't be listed.
+    pub fn first_at_cost(&self, time: Timestamp) -> Result<u64, LogError> {
+        if self.partition.find_time(TimeQuery::AtOrAfter(time))?.is_some() {
+            return Ok(0);
+        }
+        let mut cost: u64 = 0;
+        for segment in self.segments()?.iter() {
+            match segment.known_largest() {
+                Some(Some(largest)) if largest >= time => break,
+                Some(_) => {}
+                None => cost = cost.saturating_add(self.times_cost(segment)),
+            }
+        }
+        Ok(cost)
+    }
+
+    /// Returns the first record with the largest timestamp (KIP-734). Like in a broker's answer, it may be below the
+    /// log start.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub fn first_largest(&self) -> Result<Option<Offset>, LogError> {
+        if let Some(found) = self.partition.find_time(TimeQuery::Largest)? {
+            return Ok(found.map(|(offset, _)| offset));
+        }
+        let mut best: Option<(TimeMatch, Arc<Segment>)> = None;
+        for segment in self.segments_in(ALL_OFFSETS)? {
+            let segment = &segment?;
+            let times = self.times(segment)?;
+            let Some(largest) = times.largest() else { continue };
+            if best.as_ref().is_some_and(|(best, _)| best.timestamp >= largest) {
+                continue;
+            }
+            if let Some(found) = times.first_largest(segment)? {
+                best = Some((found, segment.clone()));
+            }
+        }
+        // Read last, as in `first_at`.
+        let end = self.end()?;
+        Ok(best.map(|(found, _)| found.offset).filter(|offset| *offset < end))
+    }
+
+    /// Returns the first time at or after `time` at which there may be records. That is cheap but not exact: a large
+    /// segment that was not read counts for all times from its first batch to the last entry of its time index.
+    ///
+    /// # Errors
+    /// If the partition can't be listed.
+    pub fn next_time(&self, time: Timestamp) -> Result<Option<Timestamp>, LogError> {
+        if let Some(found) = self.partition.find_time(TimeQuery::AtOrAfter(time))? {
+            return Ok(found.map(|(_, time)| time));
+        }
+        let start = self.start()?;
+        let mut next: Option<Timestamp> = None;
+        for segment in self.segments()?.iter().filter(|segment| segment.next_segment_offset() > start) {
+            let found = if self.times_cost(segment) <= CHEAP_BYTES {
+                self.times(segment)?.next_time(time)
+            } else {
+                time_hint::next_time(segment, time)
+            };
+            next = [next, found].into_iter().flatten().min();
+        }
+        Ok(next)
+    }
+}
+
+fn load(snapshot: &Snapshot, segment: &Segment) -> Option<Times> {
+    let sidecars = snapshot.shared.sidecars.as_ref().filter(|_| !segment.is_fetched())?;
+    let (file, len) = segment.open().ok()?;
+    Times::decode(sidecars.load(&file, KIND)?.bytes(), len)
+}
+
+/// Saves the times of a sealed segment, if it is large enough.
+fn save(snapshot: &Snapshot, segment: &Segment, times: &Times) {
+    let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| !segment.is_fetched()) else { return };
+    let Ok((file, len)) = segment.open() else { return };
+    let Some(payload) = times.encode().filter(|_| len >= WORTH_SAVING && !segment.is_active()) else {
+        return;
+    };
+    if let Err(error) = sidecars.save(&file, KIND, &payload) {
+        tracing::debug!(file = %segment.path.display(), %error, "times could not be saved");
+    }
+}

@@ -1,0 +1,132 @@
+//! Renders and measures a record in any format.
+
+use std::io;
+
+use crate::format::record::Record;
+use crate::log::files::memory;
+use crate::view::formats::format::Format;
+use crate::view::formats::renderer::Renderer;
+use crate::view::formats::{csv, jsonl, text, tsv};
+
+/// Memory for the output of a record with more bytes than this is reserved first, which may fail.
+const LARGE_RECORD_BYTES: usize = 1024 * 1024;
+
+#[inline]
+fn is_large(record: &Record<'_>) -> bool {
+    record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) > LARGE_RECORD_BYTES
+}
+
+impl Renderer {
+    /// Appends `record` in `format` to `out`. Appends nothing if the format shows whole batches
+    /// ([`Format::is_of_batches`]).
+    pub fn render(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) {
+        match self.decodes_text {
+            true => self.render_decoded(format, record, out),
+            false => self.render_as_stored(format, record, out),
+        }
+    }
+
+    /// Like [`Self::render`], but fails if a large record or a large `out` gets no memory.
+    #[inline]
+    pub(crate) fn try_render(
+        &self,
+        format: Format,
+        record: &Record<'_>,
+        out: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        if is_large(record)
+            || out.len() > LARGE_RECORD_BYTES && out.capacity() - out.len() < LARGE_RECORD_BYTES
+        {
+            self.reserve(format, record, out)?;
+        }
+        self.render(format, record, out);
+        Ok(())
+    }
+
+    #[cold]
+    fn reserve(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) -> io::Result<()> {
+        /// Escaping JSON writes whole vectors, and so a little beyond its output.
+        const SLACK: usize = 64;
+        let len = usize::try_from(self.measure(format, record, &mut Vec::new())).unwrap_or(usize::MAX);
+        memory::reserve(out, len.saturating_add(SLACK).max(LARGE_RECORD_BYTES))
+    }
+
+    /// Returns the record's value if its output is just that value and a newline.
+    #[inline]
+    pub(in crate::view) fn unchanged_line<'a>(
+        &self,
+        format: Format,
+        record: &Record<'a>,
+    ) -> Option<&'a [u8]> {
+        let is_unchanged = format == Format::Text && !self.decodes_text && !self.encodings.value.is_plain();
+        record.value.filter(|_| is_unchanged)
+    }
+
+    // Not inlined, since that would slow down the rendering of all other topics.
+    #[cold]
+    #[inline(never)]
+    fn render_decoded(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) {
+        // `.jsonl` shows the decoded parts beside the stored ones.
+        let [key, value] = if format == Format::Jsonl { [None, None] } else { self.decode(format, record) };
+        let (key, value) = (key.as_deref().or(record.key), value.as_deref().or(record.value));
+        self.render_as_stored(format, &Record { key, value, ..*record }, out);
+    }
+
+    // A call would cost as much as a tenth of the rendering of a short text.
+    #[inline(always)]
+    fn render_as_stored(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) {
+        match format {
+            Format::Text => text::render(self.encodings.value, record, out),
+            Format::Jsonl => jsonl::render(self, record, out),
+            Format::Tsv => tsv::render(self.encodings, record, out),
+            Format::Csv => csv::render(self, record, out),
+            Format::Log | Format::Dump => {}
+            Format::Template(id) => {
+                if let Some(template) = self.formats.template(id) {
+                    template.render(self, record, out);
+                }
+            }
+        }
+    }
+
+    /// Returns the number of bytes that [`Self::render`] appends. Overwrites `scratch`.
+    pub fn measure(&self, format: Format, record: &Record<'_>, scratch: &mut Vec<u8>) -> u64 {
+        match format {
+            Format::Text if !self.decodes_text => text::len(self.encodings.value, record),
+            Format::Log | Format::Dump => 0,
+            Format::Template(id) => {
+                self.formats.template(id).map_or(0, |template| template.len(self, record))
+            }
+            Format::Text | Format::Jsonl | Format::Tsv | Format::Csv => {
+                self.measure_rendered(format, record, scratch)
+            }
+        }
+    }
+
+    // Not inlined, since that would slow down the measuring of text.
+    #[inline(never)]
+    fn measure_rendered(&self, format: Format, record: &Record<'_>, scratch: &mut Vec<u8>) -> u64 {
+        if format == Format::Jsonl
+            && let Some(len) = jsonl::len(self, record)
+        {
+            return len;
+        }
+        scratch.clear();
+        if matches!(format, Format::Tsv | Format::Csv) && !self.decodes_text {
+            return self.measure_row(format, record, scratch) as u64;
+        }
+        self.render(format, record, scratch);
+        scratch.len() as u64
+    }
+
+    /// Measures a line of `.tsv` or `.csv` without a copy of its key and value, which may be large.
+    fn measure_row(&self, format: Format, record: &Record<'_>, scratch: &mut Vec<u8>) -> usize {
+        self.render(format, &Record { key: None, value: None, ..*record }, scratch);
+        let fields = [(self.encodings.key, record.key), (self.encodings.value, record.value)];
+        let fields = fields.into_iter().filter_map(|(encoding, field)| Some((encoding, field?)));
+        fields.fold(scratch.len(), |len, (encoding, bytes)| match format {
+            Format::Tsv => len - tsv::NULL.len() + tsv::field_len(encoding, bytes),
+            _ => len + csv::field_len(encoding, bytes, self.formulas_as_text),
+        })
+    }
+}

@@ -1,0 +1,155 @@
+//! Collects the damage that reads of a partition find.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::path::PathBuf;
+
+use parking_lot::Mutex;
+
+use crate::format::batch::{BadMessages, BatchError};
+use crate::log::batches::scan::{Damage, Fault, Start, Tail};
+use crate::log::partition::Partition;
+use crate::log::problem::{Kind, Problem};
+use crate::log::segment::Segment;
+use crate::units::{Offset, Period, Position};
+use crate::view::formats::record_json::iso;
+
+/// How many problems of a partition are kept. Others are only counted.
+const MAX_KEPT: usize = 10_000;
+
+/// The damage that was found in one partition.
+#[derive(Debug, Default)]
+pub struct Problems {
+    found: Mutex<KnownProblems>,
+    /// The notes on the periods that were read last. They are no damage.
+    pub(in crate::view) unsearched: Mutex<VecDeque<Problem>>,
+}
+
+/// Sorted by file and position.
+#[derive(Debug, Default)]
+struct KnownProblems {
+    kept: BTreeMap<(PathBuf, Position), Problem>,
+    left_out: u64,
+}
+
+impl Problems {
+    /// Adds bytes between batches that are no batch.
+    pub fn note_damage(&self, segment: &Segment, damage: &Damage) {
+        self.note(&Problem::of_damage(&segment.path, damage, Kind::of_fault(&damage.fault)));
+    }
+
+    /// Adds the damage at the end of a segment, which a scan found at `end`. A clean end is no problem, nor is one that
+    /// a broker may still be writing.
+    pub fn note_tail(&self, segment: &Segment, end: Start, tail: &Tail) {
+        let kind = match tail {
+            Tail::Clean => return,
+            Tail::Torn(_) => Kind::TornTail,
+            Tail::Zero(_) if !end.is_sealed() => Kind::ZeroTail,
+            Tail::Zero(_) => Kind::Zeros,
+            Tail::Bad(damage) => Kind::of_fault(&damage.fault),
+        };
+        if !end.is_sealed() && segment.may_be_written() {
+            return;
+        }
+        if let Some(damage) = tail.damage() {
+            self.note(&Problem::of_damage(&segment.path, damage, kind));
+        }
+    }
+
+    /// Removes the problems of `segment` from `position` on, before it is read again.
+    pub fn forget_from(&self, segment: &Segment, position: Position) {
+        let mut found = self.found.lock();
+        found.kept.retain(|(path, at), _| *path != segment.path || *at < position);
+    }
+
+    /// Whether no problem was found.
+    pub fn is_empty(&self) -> bool {
+        self.found.lock().kept.is_empty()
+    }
+
+    /// Adds a batch whose records can't be read.
+    pub fn note_records(
+        &self,
+        segment: &Segment,
+        position: Position,
+        len: u64,
+        expected: Offset,
+        error: BatchError,
+    ) {
+        let kind = Kind::of_records(&error);
+        let damage = Damage { position, len, expected, fault: Fault::Batch(error) };
+        self.note(&Problem::of_damage(&segment.path, &damage, kind));
+    }
+
+    /// Adds unreadable messages of a compressed set in which others can be read.
+    pub fn note_messages(&self, segment: &Segment, position: Position, len: u64, bad: &BadMessages) {
+        let problem = Problem::of_file(&segment.path, Kind::BadRecords, bad.to_string());
+        self.note(&problem.at(position, len).about(bad.offset));
+    }
+
+    /// Notes offsets that were not searched for late records of a period.
+    pub(in crate::view) fn note_unsearched(
+        &self,
+        partition: &Partition,
+        period: Period,
+        offsets: Range<Offset>,
+    ) {
+        const KEPT_PERIODS: usize = 16;
+        let [from, to] =
+            [period.from, period.to].map(|time| iso(time.0).unwrap_or_else(|| "the start".to_owned()));
+        let cause = format!(
+            "offsets {} to {} were not searched for late records from {from} to {to}; -o by_time=exact reads them",
+            offsets.start,
+            offsets.end.plus(-1)
+        );
+        let note = Problem::of_file(partition.origin.path(), Kind::Unread, cause).about(offsets.start);
+        let mut unsearched = self.unsearched.lock();
+        if !unsearched.contains(&note) {
+            tracing::warn!("{}: {}", note.file.display(), note.cause);
+            unsearched.truncate(KEPT_PERIODS - 1);
+            unsearched.push_front(note);
+        }
+    }
+
+    fn note(&self, problem: &Problem) {
+        let mut found = self.found.lock();
+        let key = (problem.file.clone(), problem.position);
+        if found.kept.len() >= MAX_KEPT && !found.kept.contains_key(&key) {
+            found.left_out += 1;
+            return;
+        }
+        let known = found.kept.insert(key, problem.clone());
+        if known.as_ref() != Some(problem) {
+            let what =
+                if problem.kind == Kind::TooLarge { "a batch is left out" } else { "damage in the source" };
+            tracing::warn!(
+                file = %problem.file.display(), position = %problem.position, len = problem.len,
+                kind = problem.kind.name(), cause = problem.cause, "{what}"
+            );
+        }
+    }
+
+    /// Adds the numbers of problems of each kind to `counts`.
+    pub fn count(&self, counts: &mut BTreeMap<Kind, u64>) {
+        let found = self.found.lock();
+        for problem in found.kept.values() {
+            *counts.entry(problem.kind).or_default() += 1;
+        }
+        if found.left_out > 0 {
+            *counts.entry(Kind::More).or_default() += found.left_out;
+        }
+    }
+
+    /// Returns the problems sorted by file and position.
+    pub fn met(&self) -> Vec<Problem> {
+        let found = self.found.lock();
+        let mut met: Vec<_> = found.kept.values().cloned().collect();
+        if found.left_out > 0
+            && let Some(last) = met.last()
+        {
+            let cause = format!("and {} more places", found.left_out);
+            met.push(Problem::of_file(&last.file.clone(), Kind::More, cause));
+        }
+        met
+    }
+}

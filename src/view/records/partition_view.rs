@@ -1,0 +1,85 @@
+//! The state of a partition that outlives a request: its renderer, its caches, and the damage that was found.
+
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::log::LogError;
+use crate::log::keys::KeyIndex;
+use crate::log::partition::Partition;
+use crate::log::transactions::nearby::NearbyTransactions;
+use crate::log::transactions::{TransactionOutcomes, Transactions};
+use crate::view::caches::shared::Shared;
+use crate::view::caches::suspect_batches::FoundSuspects;
+use crate::view::formats::renderer::{Renderer, Rendering};
+use crate::view::records::damage::Problems;
+use crate::view::scope::Scope;
+
+/// The state of a partition that outlives a request. A request reads the partition through a [`Snapshot`].
+#[derive(Debug)]
+pub struct PartitionView {
+    /// The partition, which has the segments.
+    pub partition: Arc<Partition>,
+    /// The damage that was found.
+    pub problems: Problems,
+    /// Says which records are shown.
+    pub scope: Scope,
+    /// Renders this partition's records.
+    pub renderer: Renderer,
+    /// The memory and the caches that all partitions share.
+    pub(in crate::view) shared: Arc<Shared>,
+    transactions: Transactions,
+    /// Created by the first read under `read_committed`, if the source knows the last stable offset.
+    nearby: OnceLock<Box<NearbyTransactions>>,
+    suspects: Mutex<FoundSuspects>,
+    /// Created by the first look-up of a key, since there may be 10,000 partitions.
+    keys: OnceLock<Box<KeyIndex>>,
+}
+
+impl PartitionView {
+    /// Creates the state of a partition, without reading anything.
+    pub fn new(partition: Arc<Partition>, scope: Scope, rendering: Rendering, shared: Arc<Shared>) -> Self {
+        let renderer = Renderer::new(&partition.name, rendering);
+        let (problems, transactions) = (Problems::default(), Transactions::default());
+        let (suspects, keys) = (Mutex::default(), OnceLock::new());
+        Self {
+            partition,
+            problems,
+            scope,
+            renderer,
+            shared,
+            transactions,
+            nearby: OnceLock::new(),
+            suspects,
+            keys,
+        }
+    }
+
+    /// The index of keys. Creates it if needed.
+    pub(in crate::view) fn keys(&self) -> &KeyIndex {
+        self.keys.get_or_init(|| Box::new(KeyIndex::new(self.shared.key_space.clone())))
+    }
+
+    /// The index of keys, if a key was ever looked up.
+    pub(in crate::view) fn known_keys(&self) -> Option<&KeyIndex> {
+        self.keys.get().map(|keys| &**keys)
+    }
+
+    pub(in crate::view) fn lock_suspects(&self) -> MutexGuard<'_, FoundSuspects> {
+        self.suspects.lock()
+    }
+
+    /// Returns the transactions that have ended. The first call scans the log.
+    pub(super) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
+        self.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())
+    }
+
+    pub(super) fn nearby_transactions(&self) -> &NearbyTransactions {
+        self.nearby.get_or_init(Box::default)
+    }
+
+    /// Whether the log was scanned for transactions before. Then `read_committed` is cheap.
+    pub fn knows_transactions(&self) -> bool {
+        self.transactions.is_known()
+    }
+}

@@ -1,0 +1,224 @@
+//! A partition as one request sees it.
+//!
+//! A snapshot lists the segments when they are first needed, and keeps the list for the rest of the request. Work that
+//! takes long takes a new snapshot from time to time.
+
+use std::cell::OnceCell;
+use std::ops::{Deref, Range};
+use std::sync::Arc;
+
+use crate::log::LogError;
+use crate::log::segment::Segment;
+use crate::log::transactions::TransactionOutcomes;
+use crate::units::Offset;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::visible::Visibility;
+use crate::view::scope::Isolation;
+
+/// Prevents an endless loop on a source whose segments have other ids in each listing.
+const LISTING_ATTEMPTS: usize = 100;
+
+/// The segments of a partition in the order of their offsets.
+type Segments = Arc<[Arc<Segment>]>;
+
+/// A partition as one request sees it. It dereferences to the [`PartitionView`], which outlives the request.
+#[derive(Debug, Clone)]
+pub struct Snapshot {
+    view: Arc<PartitionView>,
+    /// The segments and the partition's generation.
+    segments: OnceCell<(Segments, u64)>,
+    start: OnceCell<Offset>,
+    limit: OnceCell<Offset>,
+    transactions: TransactionState,
+    /// Whether no user waits for the result. Then `max_read_rate` limits reading.
+    is_background: bool,
+}
+
+/// The knowledge about transactions that a snapshot reads with.
+#[derive(Debug, Clone)]
+enum TransactionState {
+    /// `read_uncommitted` needs none.
+    Ignored,
+    /// A scan of the whole log has found all outcomes.
+    Scanned(Arc<TransactionOutcomes>),
+    /// The source has reported this last stable offset. Outcomes are found for each segment that is read.
+    StableBelow(Offset),
+}
+
+impl Deref for Snapshot {
+    type Target = PartitionView;
+
+    fn deref(&self) -> &PartitionView {
+        &self.view
+    }
+}
+
+impl Snapshot {
+    /// Creates a snapshot that shows the records of all transactions.
+    pub fn new(view: Arc<PartitionView>) -> Self {
+        let (segments, start, limit) = (OnceCell::new(), OnceCell::new(), OnceCell::new());
+        Self { view, segments, start, limit, transactions: TransactionState::Ignored, is_background: false }
+    }
+
+    /// Returns the same snapshot with another isolation level. The first `read_committed` snapshot of a partition scans
+    /// the log for transactions.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub fn with_isolation(&self, isolation: Isolation) -> Result<Self, LogError> {
+        let transactions = match isolation {
+            Isolation::ReadUncommitted => TransactionState::Ignored,
+            Isolation::ReadCommitted => match self.partition.known_last_stable()? {
+                Some(offset) => TransactionState::StableBelow(offset),
+                None => TransactionState::Scanned(self.transactions_now()?),
+            },
+        };
+        Ok(Self { transactions, ..self.clone() })
+    }
+
+    /// Says whether no user waits for the result. Then `max_read_rate` limits reading.
+    #[must_use]
+    pub fn in_background(self, is_background: bool) -> Self {
+        Self { is_background, ..self }
+    }
+
+    /// Whether `max_read_rate` limits reading.
+    pub const fn is_background(&self) -> bool {
+        self.is_background
+    }
+
+    /// The state that outlives the request.
+    pub const fn view(&self) -> &Arc<PartitionView> {
+        &self.view
+    }
+
+    /// The isolation level.
+    pub const fn isolation(&self) -> Isolation {
+        match self.transactions {
+            TransactionState::Ignored => Isolation::ReadUncommitted,
+            TransactionState::Scanned(_) | TransactionState::StableBelow(_) => Isolation::ReadCommitted,
+        }
+    }
+
+    /// The transactions of the whole log, if `read_committed` had to scan it.
+    pub const fn transactions(&self) -> Option<&Arc<TransactionOutcomes>> {
+        match &self.transactions {
+            TransactionState::Scanned(outcomes) => Some(outcomes),
+            TransactionState::Ignored | TransactionState::StableBelow(_) => None,
+        }
+    }
+
+    fn listing(&self) -> Result<&(Segments, u64), LogError> {
+        if let Some(listing) = self.segments.get() {
+            return Ok(listing);
+        }
+        // Old segments must not be paired with a generation that another thread's listing has begun.
+        for _ in 0..LISTING_ATTEMPTS {
+            let generation = self.partition.generation();
+            let segments = self.partition.segments()?;
+            if generation == self.partition.generation() {
+                return Ok(self.segments.get_or_init(|| (segments, generation)));
+            }
+        }
+        Err(self.partition.stale())
+    }
+
+    /// The segments, in the order of their offsets.
+    ///
+    /// # Errors
+    /// If the partition's directory can't be listed.
+    pub fn segments(&self) -> Result<&Segments, LogError> {
+        self.listing().map(|(segments, _)| segments)
+    }
+
+    /// Returns the segments with these offsets, see [`Partition::segments_in`](crate::log::partition::Partition::segments_in).
+    pub(crate) fn segments_in(
+        &self,
+        offsets: Range<Offset>,
+    ) -> Result<impl Iterator<Item = Result<Arc<Segment>, LogError>>, LogError> {
+        self.partition.segments_in(self.segments()?.clone(), offsets)
+    }
+
+    /// The partition's generation, see [`Partition::generation`](crate::log::partition::Partition::generation).
+    ///
+    /// # Errors
+    /// If the partition's directory can't be listed.
+    pub fn generation(&self) -> Result<u64, LogError> {
+        self.listing().map(|(_, generation)| *generation)
+    }
+
+    /// Whether segments were deleted or replaced since this snapshot listed them.
+    pub fn has_lost_segments(&self) -> bool {
+        let Some((then, generation)) = self.segments.get() else { return false };
+        let first = |segments: &Segments| segments.first().map(|segment| segment.base);
+        let now = self.partition.segments();
+        now.is_ok_and(|now| first(&now) != first(then) || self.partition.generation() != *generation)
+    }
+
+    /// The first offset that readers see.
+    ///
+    /// # Errors
+    /// If the partition can't be listed, or its last segment read.
+    pub fn start(&self) -> Result<Offset, LogError> {
+        if let Some(start) = self.start.get() {
+            return Ok(*start);
+        }
+        let segments = self.segments()?;
+        // A cluster sends no records below the log start.
+        let start = match self.scope.from_first_segment && !self.partition.is_live() {
+            true => segments.first().map_or(Offset(0), |first| first.min_offset()),
+            false => self.partition.log_start_of(segments)?,
+        };
+        Ok(*self.start.get_or_init(|| start))
+    }
+
+    /// The offset after the last one that readers see. It grows with the log, also during the request.
+    ///
+    /// # Errors
+    /// If the partition can't be listed, or its last segment read.
+    pub fn end(&self) -> Result<Offset, LogError> {
+        let end = self.partition.log_end_of(self.segments()?)?.min(self.limit());
+        Ok(match self.isolation() {
+            // If a transaction began before the log start and is still open, no record is visible.
+            Isolation::ReadCommitted => end.min(self.bound().max(self.start()?)),
+            Isolation::ReadUncommitted => end,
+        })
+    }
+
+    /// The offset before which readers stop, see [`Scope::limit`](crate::view::scope::Scope::limit).
+    pub fn limit(&self) -> Offset {
+        *self.limit.get_or_init(|| self.scope.limit(&self.partition))
+    }
+
+    /// The last stable offset under `read_committed`, otherwise `i64::MAX`.
+    pub fn bound(&self) -> Offset {
+        match &self.transactions {
+            TransactionState::Ignored => Offset(i64::MAX),
+            TransactionState::Scanned(outcomes) => outcomes.last_stable(),
+            TransactionState::StableBelow(offset) => *offset,
+        }
+    }
+
+    /// Returns which batches of `segment` are visible. This may read the source, so the caller must not hold a permit.
+    ///
+    /// # Errors
+    /// If the markers of the segment's transactions can't be read.
+    pub fn visibility(&self, segment: &Segment) -> Result<Visibility, LogError> {
+        Ok(Visibility(match self.transactions {
+            TransactionState::StableBelow(offset) => {
+                Some(self.nearby_transactions().of(&self.partition, segment, offset)?)
+            }
+            _ => self.transactions().cloned(),
+        }))
+    }
+}
+
+impl PartitionView {
+    /// Returns a snapshot for one request.
+    ///
+    /// # Errors
+    /// If `isolation` is `read_committed` and the log can't be read.
+    pub fn snapshot(self: &Arc<Self>, isolation: Isolation) -> Result<Snapshot, LogError> {
+        Snapshot::new(self.clone()).with_isolation(isolation)
+    }
+}
