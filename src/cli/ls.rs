@@ -113,10 +113,7 @@ fn row(
     let is_needed = args.long || args.by_time || args.by_size;
     // A listing never downloads records.
     let effort = if fs.source.live_cluster().is_some() { Effort::Bytes(CHEAP_BYTES) } else { Effort::All };
-    let find = || {
-        let (node, request) = (node()?, fs.request());
-        request.attributes(0, &node, effort).map(|attributes| request.estimated(&node, attributes))
-    };
+    let find = || fs.listed_attributes(&node()?, effort);
     let attributes = is_needed.then(find).transpose()?;
     Ok(Row { name: Printable(name).to_string(), attributes })
 }

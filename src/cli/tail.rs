@@ -95,11 +95,11 @@ fn follow(
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let mut last = files.last().map(|(file, ..)| file.path.clone());
-    let watches: Vec<_> = files.iter().filter_map(|(file, ..)| Watches::of(fs, &file.node)).collect();
+    let watches: Vec<_> = files.iter().filter_map(|(file, ..)| Watches::of(&fs.call(), &file.node)).collect();
     let limit = if watches.len() == files.len() { FALLBACK_INTERVAL } else { POLL_INTERVAL };
     while !files.is_empty() {
         let count = fs.signal.count();
-        watches.iter().for_each(|watches| watches.watch_new_partitions(fs));
+        watches.iter().for_each(|watches| watches.watch_new_partitions(&fs.call()));
         let mut write_error = None;
         files.retain_mut(|(file, content, end)| {
             if write_error.is_some() {

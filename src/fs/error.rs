@@ -126,6 +126,16 @@ impl FsError {
         Self::BadName { name: name.to_owned(), grammar }
     }
 
+    /// Whether the source can't be read: a file fails, a broker is down, or the user lacks the right.
+    pub(crate) const fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Source { .. } | Self::View(ViewError::Log(LogError::Io { .. })))
+    }
+
+    /// Makes the error for an operation that is not allowed.
+    pub(super) fn refused(reason: &str) -> Self {
+        Self::Refused { reason: reason.to_owned() }
+    }
+
     /// Returns the errno that the program gets.
     pub fn errno(&self) -> i32 {
         match self {

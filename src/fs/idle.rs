@@ -24,8 +24,8 @@ impl Fs {
                 fs.open_files.handles.expire_readers(IDLE);
                 fs.views.shared.give_up_idle();
                 fs.coordinators.expire(IDLE_COORDINATORS);
-                fs.names.forget_oldest();
-                fs.names.drop_forgotten_directories();
+                fs.names.forgetting.forget_oldest();
+                fs.names.deferred.drop_forgotten_directories(&fs.names.inodes);
                 let tree = fs.source.tree();
                 if !Arc::ptr_eq(&tree, &known) {
                     fs.forget_gone(&tree);

@@ -18,14 +18,17 @@
 
 pub mod appending;
 pub mod attributes;
+mod call;
 pub mod content;
 pub mod coordinators;
 pub mod error;
 mod idle;
+mod metadata;
 pub mod metrics;
 pub mod mounted;
 pub mod names;
 pub mod open_files;
+mod operations;
 pub mod options;
 pub mod request;
 mod silence;

@@ -19,7 +19,7 @@ pub(super) type PartitionName = (Arc<str>, Arc<str>);
 
 /// The state of topics and partitions that outlives a request.
 #[derive(Debug)]
-pub(super) struct Views {
+pub(crate) struct Views {
     topics: Mutex<HashMap<Arc<str>, Arc<OfTopic>>>,
     /// If both are locked, this is locked before `topics`.
     partitions: Mutex<HashMap<PartitionName, Arc<PartitionView>>>,

@@ -166,7 +166,7 @@ impl Shared {
             }
             FollowRequest::Poll { handle, notifier } => {
                 let changes = file.changes();
-                if let Ok(false) = call("poll", 0, || Ok(self.fs.is_follow_ready(&file))) {
+                if let Ok(false) = call("poll", 0, || Ok(file.is_ready_or_new(&self.fs.call()))) {
                     let is_open = self.fs.open_files.follow_file(handle.0).is_some();
                     return is_open.then_some(Follower {
                         request: FollowRequest::Poll { handle, notifier },

@@ -543,7 +543,7 @@ impl Filesystem for Adapter {
             let ready = call("poll", ino.0, || {
                 let Some(file) = fs.open_files.follow_file(handle.0) else { return Ok(true) };
                 let changes = file.changes();
-                let is_ready = fs.is_follow_ready(&file);
+                let is_ready = file.is_ready_or_new(&fs.call());
                 if !is_ready && wants_notification {
                     followers.poll(handle, notifier, file, changes, fs.data_directory_of(ino.0));
                 }

@@ -18,7 +18,7 @@ pub fn begin(fs: Arc<Fs>, root: OwnedFd) {
     let body = move || {
         while !fs.open_files.is_ending() {
             let count = fs.signal.count();
-            fs.open_files.growing.watch_new_partitions(&fs);
+            fs.open_files.growing.watch_new_partitions(&fs.call());
             let (grown, wait) = fs.open_files.take_grown();
             for path in grown {
                 touch(&root, &path);

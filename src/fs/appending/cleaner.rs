@@ -15,16 +15,17 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
-use crate::fs::metrics::RemovalCounts;
 use crate::fs::metrics::requests::Requests;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::cluster::Cluster;
+use crate::log::counter::Counter;
 use crate::log::files::sys;
+use crate::log::upkeep::compaction::Compacted;
 use crate::log::upkeep::removal;
-use crate::log::upkeep::work::Job;
+use crate::log::upkeep::work::{Job, RetentionResult};
 use crate::units::TopicPartition;
 
 /// How often the thread checks whether retention or compaction is due.
@@ -32,16 +33,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The running thread. Without a policy for any topic there is none.
 #[derive(Debug)]
-pub(in crate::fs) struct Cleaner {
+pub(crate) struct Cleaner {
     directories: Vec<Arc<OwnedDirectory>>,
     /// Counts the records and segments that were deleted or compacted.
-    pub(in crate::fs) removed: Arc<RemovalCounts>,
+    pub(crate) removed: Arc<RemovalCounts>,
     thread: Mutex<Option<(Sender<()>, JoinHandle<()>)>>,
 }
 
 impl Cleaner {
     /// Starts the thread if the options name a policy for any topic.
-    pub(in crate::fs) fn start(
+    pub(crate) fn start(
         directories: Vec<Arc<OwnedDirectory>>,
         options: &Options,
         cluster: &Arc<Cluster>,
@@ -69,12 +70,12 @@ impl Cleaner {
     }
 
     /// Has nothing to delete or compact, since the brokers of a live cluster do that.
-    pub(in crate::fs) fn idle() -> Self {
+    pub(crate) fn idle() -> Self {
         Self { directories: Vec::new(), removed: Arc::default(), thread: Mutex::default() }
     }
 
     /// Stops the thread, even during a compaction. The next mount begins that compaction again.
-    pub(in crate::fs) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         for directory in &self.directories {
             directory.upkeep_stop().store(true, Ordering::Relaxed);
         }
@@ -220,4 +221,35 @@ impl CleanerThread {
 
 fn is_running(stopped: &Receiver<()>) -> bool {
     stopped.try_recv() == Err(TryRecvError::Empty)
+}
+
+/// Counts what a mount for appending has deleted from logs.
+#[derive(Debug, Default)]
+pub struct RemovalCounts {
+    /// Segments deleted by retention.
+    pub retention_segments: Counter,
+    /// Bytes in the logs of those segments.
+    pub retention_bytes: Counter,
+    /// Completed compactions.
+    pub compactions: Counter,
+    /// Records deleted by compaction.
+    pub compaction_records: Counter,
+    /// Bytes that compaction has freed.
+    pub compaction_bytes: Counter,
+}
+
+impl RemovalCounts {
+    /// Adds the result of retention in one partition.
+    fn retained(&self, retained: &RetentionResult) {
+        self.retention_segments.add(retained.segments);
+        self.retention_bytes.add(retained.bytes);
+    }
+
+    /// Adds the result of one compaction.
+    fn compacted(&self, compacted: &Compacted) {
+        let taken = |(before, after): (u64, u64)| before.saturating_sub(after);
+        self.compactions.add(1);
+        self.compaction_records.add(taken(compacted.records));
+        self.compaction_bytes.add(taken(compacted.bytes));
+    }
 }

@@ -11,153 +11,19 @@
 //! writer has gone on with other bytes after a short write, or it has exited after a refusal without closing the file.
 //! C programs ignore errors of the write that `exit` makes.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::fs::appending::refusals::Fingerprint;
-use crate::fs::appending::{AppendFile, Appending, Writing, append_name};
+use crate::fs::appending::Writing;
+use crate::fs::appending::file::{AppendFile, MAX_CLOSE_WAIT, not_stored};
+use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::metrics::topics::TopicCounts;
-use crate::fs::mounted::Fs;
+use crate::fs::metrics::topics::{TopicCounts, Topics};
 use crate::fs::names::node::{Node, PartitionKey};
-use crate::fs::open_files::handles::Content;
+use crate::fs::open_files::handles::{Content, Handle};
 use crate::log::append::appender::AppendError;
 use crate::log::append::now;
-use crate::view::lines::writer::{WriteError, Written};
-
-/// How long after a close a sync waits for the file's last record. After that time the file counts as open through
-/// another descriptor, such as that of a shell.
-const MAX_CLOSE_WAIT: Duration = Duration::from_secs(2);
-
-/// The state of an append file that can be read while a write waits.
-#[derive(Debug, Default)]
-pub(super) struct Progress {
-    has_unfinished: bool,
-    /// When a descriptor was closed, if nothing was written since. It may have been the last one.
-    closed: Option<Instant>,
-    /// Whether the last descriptor is closed, and the last record is being appended.
-    is_released: bool,
-    /// Whether the last write was refused, wholly or in part.
-    pub(super) is_refused: bool,
-    skipped: Option<SkippedInput>,
-    callers: Callers,
-    last_caller: u32,
-}
-
-/// Refused input after a short write, or the refused continuation of a record whose beginning was accepted.
-#[derive(Debug)]
-struct SkippedInput {
-    line: Fingerprint,
-    cause: String,
-    /// Whether `write` has returned an error for it.
-    has_failed: bool,
-}
-
-/// The threads that have opened a file and written to it.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Callers {
-    #[default]
-    Nobody,
-    One(u32),
-    Several,
-}
-
-impl AppendFile {
-    /// Notes a thread that opens the file or writes to it. 0 stands for one in another container.
-    pub(in crate::fs) fn note_caller(&self, thread: u32) {
-        let Progress { callers, last_caller, .. } = &mut *self.progress.lock();
-        *last_caller = thread;
-        let is_alone = thread != 0 && [Callers::Nobody, Callers::One(thread)].contains(callers);
-        *callers = if is_alone { Callers::One(thread) } else { Callers::Several };
-    }
-
-    /// Notes the result of writing `bytes`. Returns whether the program has ignored a short write.
-    pub(super) fn note_write(&self, bytes: &[u8], written: &Written, has_unfinished: bool) -> bool {
-        let mut progress = self.progress.lock();
-        let was_begun = std::mem::replace(&mut progress.has_unfinished, has_unfinished);
-        progress.skipped.take_if(|skipped| skipped.has_failed || skipped.line.begins(bytes));
-        let is_ignored = progress.skipped.is_some();
-        (progress.closed, progress.is_refused) = (None, written.refused.is_some());
-        let has_failed = written.bytes == 0;
-        if let Some(error) = written.refused.as_ref().filter(|_| was_begun || !has_failed) {
-            let line = Fingerprint::of(self.format, bytes.get(written.bytes..).unwrap_or_default());
-            progress.skipped.get_or_insert(SkippedInput { line, cause: error.to_string(), has_failed });
-        }
-        is_ignored
-    }
-
-    /// Whether the file has a record that is neither stored nor refused.
-    fn is_pending(&self) -> bool {
-        self.progress.lock().has_unfinished
-    }
-
-    fn is_closing(&self) -> bool {
-        let progress = self.progress.lock();
-        progress.is_released || progress.closed.is_some_and(|closed| closed.elapsed() < MAX_CLOSE_WAIT)
-    }
-
-    fn check_skipped(&self) -> Result<(), FsError> {
-        let cause = self.progress.lock().skipped.as_ref().map(|skipped| skipped.cause.clone());
-        cause.map_or(Ok(()), |cause| Err(not_stored(&cause)))
-    }
-
-    /// Whether `thread` has closed the last descriptor. The kernel doesn't tell. It is assumed if no other thread has
-    /// used the file, and if this one has no other descriptor for it.
-    fn is_last_close(&self, thread: u32) -> bool {
-        let name = append_name(self.format);
-        let has_none = move || {
-            let descriptors = std::fs::read_dir(format!("/proc/{thread}/fd")).ok()?;
-            let mut files = descriptors.flatten().filter_map(|entry| std::fs::read_link(entry.path()).ok());
-            Some(!files.any(|file| file.to_string_lossy().contains(&name)))
-        };
-        let is_alone = self.progress.lock().callers == Callers::One(thread);
-        is_alone && proc_says(has_none)
-    }
-
-    /// Whether the last write was one of `thread` and was refused, and the thread now exits without having closed the file.
-    fn is_abandoned_by(&self, thread: u32) -> bool {
-        /// `PF_EXITING`, see proc_pid_stat(5).
-        const EXITING: u32 = 4;
-        let is_exiting = move || {
-            let stat = std::fs::read_to_string(format!("/proc/{thread}/stat")).ok()?;
-            let flags = stat.rsplit_once(") ")?.1.split(' ').nth(6)?;
-            Some(flags.parse::<u32>().ok()? & EXITING != 0)
-        };
-        let Progress { is_refused, last_caller, .. } = *self.progress.lock();
-        is_refused && last_caller == thread && proc_says(is_exiting)
-    }
-}
-
-/// Whether `ask` returns true in time. `/proc` may not answer about a thread that closes its files in `exec`.
-fn proc_says(ask: impl FnOnce() -> Option<bool> + Send + 'static) -> bool {
-    const TIMEOUT: Duration = Duration::from_secs(1);
-    let (sender, answer) = mpsc::channel();
-    let _ = std::thread::Builder::new().name("closing".into()).spawn(move || sender.send(ask()));
-    answer.recv_timeout(TIMEOUT) == Ok(Some(true))
-}
-
-fn not_stored(cause: &str) -> FsError {
-    FsError::Unknown { reason: format!("input is not stored: {cause}") }
-}
-
-impl Appending {
-    /// Appends the unfinished line of a handle after the last close, when no program waits for an answer.
-    pub(in crate::fs) fn finish(&self, file: &AppendFile, counts: &TopicCounts) {
-        let Some(writing) = self.writing() else { return };
-        file.progress.lock().is_released = true;
-        // The lock is held to the end, so that unmounting waits for the record.
-        let mut slot = file.writer.lock();
-        let Some(mut writer) = slot.take() else { return };
-        let before = writer.records();
-        if let Err(error) = writer.end_record(now()) {
-            self.report_refusal(&writer, &error);
-            writing.refusals.note_loss(&file.key);
-        }
-        writer.drop_unfinished();
-        counts.appended_records.add(writer.records() - before);
-        writing.written.lock().retain(|(other, _)| !std::ptr::eq(&**other, file));
-    }
-}
+use crate::view::lines::writer::WriteError;
 
 impl Writing {
     /// Waits until files that were just closed have appended their last records.
@@ -199,22 +65,28 @@ impl Writing {
         }
         Ok(())
     }
-}
 
-impl Fs {
-    /// Makes everything durable that was written to the file's partition, through any descriptor. For a file outside of
-    /// partitions, that is its topic or the whole mount. An unfinished line of this handle becomes a record. Unfinished
-    /// lines of other handles stay as they are, since ending them here would cut a record in two.
-    ///
-    /// # Errors
-    /// If input is not stored, or if a log can't be synced.
-    pub fn fsync(&self, handle: u64) -> Result<(), FsError> {
-        let open = self.open_files.handles.get(handle)?;
-        let Some(writing) = self.appending.writing() else { return Ok(()) };
-        let Content::Append(file) = &open.content else { return writing.sync(&open.node) };
-        let ended = self.end_record(file, &open.counts);
+    /// Appends the last records of closed files, and closes all logs.
+    pub(super) fn stop(&self, topic_counts: &Topics) -> Result<(), AppendError> {
+        self.finish_closed_files(topic_counts);
+        self.stop_while_open()
+    }
+
+    /// Closes all logs. The unfinished records of open files are lost.
+    pub(super) fn stop_while_open(&self) -> Result<(), AppendError> {
+        self.give_up_open_files();
+        let closed = self.close();
+        // A program may have begun a record while the logs were being closed.
+        self.give_up_open_files();
+        closed
+    }
+
+    /// Ends the unfinished record of a handle, and syncs.
+    pub(super) fn fsync(&self, call: &Call<'_>, handle: &Handle) -> Result<(), FsError> {
+        let Content::Append(file) = &handle.content else { return self.sync(&handle.node) };
+        let ended = self.end_record(file, &handle.counts);
         // The records before a refused one are synced all the same.
-        ended.and(writing.sync(&open.node)).and(self.sync_written(handle))
+        ended.and(self.sync(&handle.node)).and(self.sync_written(call, handle))
     }
 
     fn end_record(&self, file: &AppendFile, counts: &TopicCounts) -> Result<(), FsError> {
@@ -227,46 +99,34 @@ impl Fs {
         drop(progress);
         if let Err(error) = ended {
             // The record is kept, and a later write may complete it.
-            self.appending.report_refusal(writer, &error);
+            self.refusals.report(writer, &error);
             return Err(error.into());
         }
         file.check_skipped()
     }
 
-    /// Makes everything durable that was written below a directory of the mount, and checks that this process still
-    /// holds the locks of the data directories. `.topicfs` stands for the whole mount.
-    ///
-    /// # Errors
-    /// The first error. For `.topicfs`, also if any input of this mount is lost or still unfinished.
-    pub fn fsync_directory(&self, ino: u64) -> Result<(), FsError> {
-        let Some(writing) = self.appending.writing() else { return Ok(()) };
-        let node = self.names.inodes.get(ino)?;
-        writing.sync(&node)?;
-        if let Some(path) = writing.directories.iter().find_map(|directory| directory.lock().lost()) {
+    /// Syncs the logs below a directory, and checks the locks.
+    pub(super) fn fsync_directory(&self, node: &Node) -> Result<(), FsError> {
+        self.sync(node)?;
+        if let Some(path) = self.directories.iter().find_map(|directory| directory.lock().lost()) {
             return Err(WriteError::from(AppendError::LockLost { path: path.to_owned() }).into());
         }
         if *node != Node::Control {
             return Ok(());
         }
         // An unfinished record may become a lost one meanwhile, so they are checked in this order.
-        if writing.written.lock().iter().any(|(file, _)| file.is_pending()) {
+        if self.written.lock().iter().any(|(file, _)| file.is_pending()) {
             return Err(not_stored("an open file has an unfinished record"));
         }
-        if self.has_lost_input() { Err(not_stored("see .topicfs/problems")) } else { Ok(()) }
+        if self.refusals.has_losses() { Err(not_stored("see .topicfs/problems")) } else { Ok(()) }
     }
 
-    /// Notes that a descriptor of the handle was closed, perhaps the last one.
-    pub fn flush(&self, handle: u64) {
-        let _ = self.close_descriptor(handle, 0);
-    }
-
-    /// Like [`Self::flush`], for a descriptor that `thread` closes. Fails if it is certain that input won't be stored.
-    pub(crate) fn close_descriptor(&self, handle: u64, thread: u32) -> Result<(), FsError> {
-        let Ok(handle) = self.open_files.handles.get(handle) else { return Ok(()) };
+    /// Notes that `thread` closes a descriptor.
+    pub(super) fn close_descriptor(&self, handle: &Handle, thread: u32) -> Result<(), FsError> {
         let Content::Append(file) = &handle.content else { return Ok(()) };
         file.progress.lock().closed = Some(Instant::now());
-        if let Some(writing) = self.appending.writing().filter(|_| file.is_abandoned_by(thread)) {
-            writing.refusals.note_loss(&file.key);
+        if file.is_abandoned_by(thread) {
+            self.refusals.note_loss(&file.key);
         }
         file.check_skipped()?;
         // A write may wait for a broker. Closing the file must not wait for it.
@@ -277,30 +137,38 @@ impl Fs {
         }
     }
 
+    /// Appends the unfinished line of a handle after the last close, when no program waits for an answer.
+    pub(crate) fn finish(&self, file: &AppendFile, counts: &TopicCounts) {
+        file.progress.lock().is_released = true;
+        // The lock is held to the end, so that unmounting waits for the record.
+        let mut slot = file.writer.lock();
+        let Some(mut writer) = slot.take() else { return };
+        let before = writer.records();
+        if let Err(error) = writer.end_record(now()) {
+            self.refusals.report(&writer, &error);
+            self.refusals.note_loss(&file.key);
+        }
+        writer.drop_unfinished();
+        counts.appended_records.add(writer.records() - before);
+        self.written.lock().retain(|(other, _)| !std::ptr::eq(&**other, file));
+    }
+
     /// Appends the last records of closed files. The kernel drops releases that it hasn't sent when the mount ends.
-    pub(super) fn finish_closed_files(&self) {
-        let Some(writing) = self.appending.writing() else { return };
-        let written = writing.written.lock().clone();
+    fn finish_closed_files(&self, topic_counts: &Topics) {
+        let written = self.written.lock().clone();
         for (file, _) in written.iter().filter(|(file, _)| file.progress.lock().closed.is_some()) {
-            self.appending.finish(file, &self.topic_counts.of(Some(&file.key.topic)));
+            self.finish(file, &topic_counts.of(Some(&file.key.topic)));
         }
     }
 
     /// Reports the unfinished records of files that are still open as lost. They may be halves, so they aren't appended.
-    pub(super) fn give_up_open_files(&self) {
-        let Some(writing) = self.appending.writing() else { return };
-        let written = writing.written.lock().clone();
+    fn give_up_open_files(&self) {
+        let written = self.written.lock().clone();
         for (file, partition) in &written {
             if std::mem::take(&mut file.progress.lock().has_unfinished) {
-                self.appending
-                    .report_refused(partition, "the mount ended while an open file had an unfinished record");
-                writing.refusals.note_loss(&file.key);
+                self.refusals.add(partition, "the mount ended while an open file had an unfinished record");
+                self.refusals.note_loss(&file.key);
             }
         }
-    }
-
-    /// Whether a writer may take refused input for stored.
-    pub(crate) fn has_lost_input(&self) -> bool {
-        self.appending.writing().is_some_and(|writing| writing.refusals.has_losses())
     }
 }

@@ -11,33 +11,52 @@ use parking_lot::Mutex;
 use crate::fs::names::node::PartitionKey;
 use crate::log::problem::{Kind, Problem};
 use crate::view::lines::LineFormat;
+use crate::view::lines::writer::{LineWriter, WriteError};
 
 /// How many refusals `.topicfs/problems` shows.
 const KEPT_REFUSALS: usize = 100;
 
 /// The refusals of a mount.
 #[derive(Debug, Default)]
-pub(super) struct Refusals(Mutex<RefusalList>);
+pub(crate) struct Refusals(Mutex<RefusalList>);
 
 #[derive(Debug, Default)]
 struct RefusalList {
     recent: VecDeque<Problem>,
+    count: u64,
     has_losses: bool,
     /// Partitions with losses since their last sync.
     unsynced: Vec<PartitionKey>,
 }
 
 impl Refusals {
+    /// Reports in the mount's log and in `.topicfs/problems` why a record isn't appended.
+    pub(super) fn report(&self, writer: &LineWriter, error: &WriteError) {
+        let text = match writer.records() {
+            0 => error.to_string(),
+            records => format!("{error}. Of the same file, {records} records before it were appended"),
+        };
+        self.add(writer.sink().path(), &text);
+    }
+
+    /// Like [`Self::report`], with a text as the cause.
     pub(super) fn add(&self, partition: &Path, cause: &str) {
-        let recent = &mut self.0.lock().recent;
+        tracing::warn!(partition = %partition.display(), "not appended: {cause}");
+        let RefusalList { recent, count, .. } = &mut *self.0.lock();
+        *count += 1;
         if recent.len() == KEPT_REFUSALS {
             recent.pop_front();
         }
         recent.push_back(Problem::of_file(partition, Kind::Refused, cause.to_owned()));
     }
 
+    /// Returns the number of refusals since mounting.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.lock().count
+    }
+
     /// Returns the most recent refusals.
-    pub(super) fn problems(&self) -> Vec<Problem> {
+    pub(crate) fn problems(&self) -> Vec<Problem> {
         self.0.lock().recent.iter().cloned().collect()
     }
 
@@ -51,7 +70,7 @@ impl Refusals {
     }
 
     /// Whether there was any loss since mounting.
-    pub(super) fn has_losses(&self) -> bool {
+    pub(crate) fn has_losses(&self) -> bool {
         self.0.lock().has_losses
     }
 

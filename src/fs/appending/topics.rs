@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use crate::format::names;
 use crate::format::properties::MetaProperties;
-use crate::fs::appending::Writing;
+use crate::fs::appending::{Writing, cluster};
+use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::topics;
+use crate::log::catalog::Tree;
 use crate::log::files;
 use crate::log::partition::Partition;
 use crate::units::TopicPartition;
@@ -26,55 +27,57 @@ pub fn cluster_of(directory: &OwnedDirectory) -> Option<String> {
     MetaProperties::parse(&bytes).ok()?.cluster_id
 }
 
-impl Fs {
-    /// Creates a topic with one partition if `parent` is the root, or a topic's next partition if `parent` is that
-    /// topic. `mode` is the argument of mkdir(2) without the bits of the caller's umask. A new partition is never more
-    /// open than the topic's others.
-    ///
-    /// # Errors
-    /// [`FsError::Refused`] where no directory can be made, [`FsError::Topic`] if the name is not allowed.
-    pub fn make_directory(&self, parent: u64, name: &OsStr, mode: u32) -> Result<(), FsError> {
-        let writing = self.appending.writing().ok_or(FsError::ReadOnly)?;
-        let parent = self.names.inodes.get(parent)?;
+impl Writing {
+    /// Creates a topic or a partition.
+    pub(super) fn make_directory(
+        &self,
+        call: &Call<'_>,
+        parent: &Node,
+        name: &OsStr,
+        mode: u32,
+    ) -> Result<(), FsError> {
         let text = name.to_str().unwrap_or_default();
-        if let Some(cluster) = &writing.cluster {
-            return self.create_in_cluster(cluster, &parent, text);
+        if let Some(cluster) = &self.cluster {
+            return cluster::create_in_cluster(call, cluster, &self.refusals, parent, text);
         }
-        match &*parent {
-            Node::Root => self.create_topic(writing, text, mode),
-            Node::Topic(topic) => self.create_next(writing, topic, text, mode),
-            _ => Err(FsError::Refused {
-                reason: "directories can be made here: topics, and partitions in them".to_owned(),
-            }),
+        match parent {
+            Node::Root => self.create_topic(call, text, mode),
+            Node::Topic(topic) => self.create_next(call, topic, text, mode),
+            _ => Err(FsError::refused("directories can be made here: topics, and partitions in them")),
         }
     }
 
     /// Deletes a topic, or its last partition.
-    ///
-    /// # Errors
-    /// [`FsError::Refused`] where nothing can be deleted.
-    pub fn remove_directory(&self, parent: u64, name: &OsStr) -> Result<(), FsError> {
-        let writing = self.appending.writing().ok_or(FsError::ReadOnly)?;
-        if writing.cluster.is_some() {
-            return Err(refused("topicfs deletes no topics of a live cluster; kafka-topics --delete does"));
+    pub(super) fn remove_directory(
+        &self,
+        call: &Call<'_>,
+        parent: &Node,
+        name: &OsStr,
+    ) -> Result<(), FsError> {
+        if self.cluster.is_some() {
+            return Err(FsError::refused(
+                "topicfs deletes no topics of a live cluster; kafka-topics --delete does",
+            ));
         }
-        let parent = self.names.inodes.get(parent)?;
         let text = name.to_str().ok_or(FsError::NotFound)?;
-        let topic = match &*parent {
+        let topic = match parent {
             Node::Root => text,
             Node::Topic(topic) => topic,
-            _ => return Err(refused("only topics and partitions can be removed")),
+            _ => return Err(FsError::refused("only topics and partitions can be removed")),
         };
-        let partitions = self.current_partitions(topic);
-        if !self.options.allow_delete {
-            return Err(refused("topics are removed with allow_delete=true only"));
+        let partitions = current_partitions(call, topic);
+        if !call.options.allow_delete {
+            return Err(FsError::refused("topics are removed with allow_delete=true only"));
         }
-        self.check_cluster(writing)?;
-        let gone: Vec<_> = match &*parent {
+        self.check_cluster(call)?;
+        let gone: Vec<_> = match parent {
             Node::Root => partitions,
             _ => {
                 let last = partitions.last().filter(|last| last.label == text);
-                vec![last.cloned().ok_or_else(|| refused("only a topic's last partition can be removed"))?]
+                vec![
+                    last.cloned()
+                        .ok_or_else(|| FsError::refused("only a topic's last partition can be removed"))?,
+                ]
             }
         };
         if gone.is_empty() {
@@ -82,29 +85,29 @@ impl Fs {
         }
         for partition in gone.iter().rev() {
             let Some(path) = partition.origin.directory() else { continue };
-            let owned = writing.directory_of(path).ok_or(FsError::ReadOnly)?;
+            let owned = self.directory_of(path).ok_or(FsError::ReadOnly)?;
             owned.delete_partition(&partition.name)?;
         }
-        self.source.look_again();
+        call.source.look_again();
         Ok(())
     }
 
-    fn create_topic(&self, writing: &Writing, topic: &str, mode: u32) -> Result<(), FsError> {
-        let tree = self.source.tree();
+    fn create_topic(&self, call: &Call<'_>, topic: &str, mode: u32) -> Result<(), FsError> {
+        let tree = call.source.tree();
         if tree.topics.contains_key(topic) {
             return Err(FsError::Exists);
         }
         topics::check_name(topic, tree.topics.keys().map(String::as_str))?;
-        self.check_cluster(writing)?;
+        self.check_cluster(call)?;
         let name = TopicPartition { topic: topic.to_owned(), partition: 0 };
-        let directory = emptiest(writing, &self.directories_in_use())?;
+        let directory = emptiest(self, &call.source.tree())?;
         directory.create_partition_with(&name, topics::new_topic_id(), Some(mode))?;
-        self.source.look_again();
+        call.source.look_again();
         Ok(())
     }
 
-    fn create_next(&self, writing: &Writing, topic: &str, label: &str, mode: u32) -> Result<(), FsError> {
-        let partitions = self.current_partitions(topic);
+    fn create_next(&self, call: &Call<'_>, topic: &str, label: &str, mode: u32) -> Result<(), FsError> {
+        let partitions = current_partitions(call, topic);
         let next = partitions.last().map_or(0, |last| last.name.partition.saturating_add(1));
         if partitions.iter().any(|partition| partition.label == label) {
             return Err(FsError::Exists);
@@ -112,10 +115,10 @@ impl Fs {
         if label != next.to_string() {
             return Err(FsError::BadPartition { next });
         }
-        self.check_cluster(writing)?;
+        self.check_cluster(call)?;
         let id = partitions.iter().find_map(|partition| topics::topic_id(partition.origin.path()));
         let name = TopicPartition { topic: topic.to_owned(), partition: next };
-        let directory = emptiest(writing, &self.directories_in_use())?;
+        let directory = emptiest(self, &call.source.tree())?;
         let others: Vec<_> =
             partitions.iter().filter_map(|other| other.origin.directory().map(Path::to_owned)).collect();
         directory.create_partition_beside(
@@ -124,29 +127,16 @@ impl Fs {
             Some(mode),
             &others,
         )?;
-        self.source.look_again();
+        call.source.look_again();
         Ok(())
-    }
-
-    /// Returns a topic's partitions by number, without leftovers such as `0.delete`.
-    fn current_partitions(&self, topic: &str) -> Vec<Arc<Partition>> {
-        let is_current =
-            |partition: &&Arc<Partition>| partition.label == partition.name.partition.to_string();
-        let tree = self.source.tree();
-        tree.topics.get(topic).into_iter().flatten().filter(is_current).cloned().collect()
-    }
-
-    /// Returns the partitions of all topics.
-    fn directories_in_use(&self) -> Vec<Arc<Partition>> {
-        self.source.tree().topics.values().flatten().cloned().collect()
     }
 
     /// Refuses to create or delete topics of a cluster. Its metadata lists the topics, and a KRaft broker sets aside
     /// any others.
-    fn check_cluster(&self, writing: &Writing) -> Result<(), FsError> {
-        let cluster = writing.directories.iter().find_map(|directory| cluster_of(directory));
+    fn check_cluster(&self, call: &Call<'_>) -> Result<(), FsError> {
+        let cluster = self.directories.iter().find_map(|directory| cluster_of(directory));
         match cluster {
-            Some(id) if !self.options.allow_cluster_topics => Err(FsError::Refused {
+            Some(id) if !call.options.allow_cluster_topics => Err(FsError::Refused {
                 reason: format!(
                     "the directory belongs to cluster {id}, whose metadata says which topics there are: a broker sets others aside as \
                      -stray; allow_cluster_topics=true makes and removes them all the same"
@@ -157,18 +147,18 @@ impl Fs {
     }
 }
 
-/// Returns the data directory with the fewest partitions, which is where Kafka puts new ones.
-fn emptiest<'a>(
-    writing: &'a Writing,
-    partitions: &[Arc<Partition>],
-) -> Result<&'a Arc<OwnedDirectory>, FsError> {
-    let count = |directory: &&Arc<OwnedDirectory>| {
-        let is_in = |partition: &&Arc<Partition>| partition.origin.path().parent() == Some(directory.path());
-        partitions.iter().filter(is_in).count()
-    };
-    writing.directories.iter().min_by_key(count).ok_or(FsError::ReadOnly)
+/// Returns a topic's partitions by number, without leftovers such as `0.delete`.
+fn current_partitions(call: &Call<'_>, topic: &str) -> Vec<Arc<Partition>> {
+    let is_current = |partition: &&Arc<Partition>| partition.label == partition.name.partition.to_string();
+    let tree = call.source.tree();
+    tree.topics.get(topic).into_iter().flatten().filter(is_current).cloned().collect()
 }
 
-pub(super) fn refused(reason: &str) -> FsError {
-    FsError::Refused { reason: reason.to_owned() }
+/// Returns the data directory with the fewest partitions, which is where Kafka puts new ones.
+fn emptiest<'a>(writing: &'a Writing, tree: &Tree) -> Result<&'a Arc<OwnedDirectory>, FsError> {
+    let count = |directory: &&Arc<OwnedDirectory>| {
+        let is_in = |partition: &&Arc<Partition>| partition.origin.path().parent() == Some(directory.path());
+        tree.topics.values().flatten().filter(is_in).count()
+    };
+    writing.directories.iter().min_by_key(count).ok_or(FsError::ReadOnly)
 }

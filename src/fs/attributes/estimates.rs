@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::sizes::PAGE;
+use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
-use crate::fs::names::tails::AT_OPENING;
-use crate::fs::request::Request;
+use crate::fs::names::node::{AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
+use crate::fs::names::source_files;
 use crate::units::Offset;
 use crate::view::format::Format;
 use crate::view::snapshot::Snapshot;
@@ -32,90 +32,88 @@ const LINE_BYTES: u64 = 512;
 /// The records of a file that are in one partition. The offsets may reach beyond the log.
 type Selection = (PartitionKey, Range<Offset>);
 
-impl Request<'_> {
-    /// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a cluster's partition.
-    pub(crate) fn estimated(&self, node: &Node, mut attributes: Attributes) -> Attributes {
-        if !attributes.is_sized {
-            // A partition that can't be read is reported when the file is opened.
-            let estimate = self.estimate(node).unwrap_or(PAGE);
-            attributes.size = estimate.min(i64::MAX as u64 / 2).next_multiple_of(PAGE);
+/// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a cluster's partition.
+pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes) -> Attributes {
+    if !attributes.is_sized {
+        // A partition that can't be read is reported when the file is opened.
+        let estimate = estimate(call, node).unwrap_or(PAGE);
+        attributes.size = estimate.min(i64::MAX as u64 / 2).next_multiple_of(PAGE);
+    }
+    if let Some(key) = stands_for_partition(call, node) {
+        let stored = call.partition(key).and_then(|log| stored(&log, &(Offset(0)..Offset(i64::MAX))));
+        attributes.blocks = stored.map_or(0, |(bytes, _)| bytes.div_ceil(512));
+    }
+    attributes
+}
+
+/// Returns the partition of a cluster whose disk space `node` shows. Only the first listed `log` does, so that `du`
+/// counts each partition once.
+pub(super) fn stands_for_partition<'a>(call: &Call<'_>, node: &'a Node) -> Option<&'a PartitionKey> {
+    let Node::Of(key, Item::Records(records)) = node else { return None };
+    let is_first = || call.of_topic(&key.topic).formats_listed.first() == Some(&records.format);
+    (records.kind == RecordsKind::Log && call.source.live_cluster().is_some() && is_first()).then_some(key)
+}
+
+/// Whether the offsets that a cluster reports prove that a file is empty.
+pub(super) fn is_known_empty(call: &Call<'_>, node: &Node) -> bool {
+    let is_empty = |(key, offsets): &Selection| {
+        call.partition(key).and_then(|log| count_within(&log, offsets)).is_ok_and(|count| count == 0)
+    };
+    call.source.live_cluster().is_some()
+        && node.format().is_some_and(|format| format.header().is_empty())
+        && selections(call, node).is_ok_and(|selections| selections.iter().all(is_empty))
+}
+
+fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
+    if let Some(format) = node.format() {
+        let mut size = format.header().len() as u64;
+        for (key, offsets) in selections(call, node)? {
+            let (bytes, records) = stored(&*call.partition(&key)?, &offsets)?;
+            size = size.saturating_add(rendered(format, bytes, records));
         }
-        if let Some(key) = self.stands_for_partition(node) {
-            let stored = self.partition(key).and_then(|log| stored(&log, &(Offset(0)..Offset(i64::MAX))));
-            attributes.blocks = stored.map_or(0, |(bytes, _)| bytes.div_ceil(512));
+        return Ok(size);
+    }
+    let lines = match node {
+        Node::Of(key, Item::Dump(dump)) => {
+            let len =
+                std::fs::metadata(source_files::path_of(call, key, &dump.name)?).map_or(0, |meta| meta.len());
+            return Ok(TEXT_BYTES.saturating_add(len.saturating_mul(DUMP_FACTOR)));
         }
-        attributes
-    }
-
-    /// Returns the partition of a cluster whose disk space `node` shows. Only the first listed `log` does, so that `du`
-    /// counts each partition once.
-    pub(super) fn stands_for_partition<'a>(&self, node: &'a Node) -> Option<&'a PartitionKey> {
-        let Node::Of(key, Item::Records(records)) = node else { return None };
-        let is_first = || self.of_topic(&key.topic).formats_listed.first() == Some(&records.format);
-        (records.kind == RecordsKind::Log && self.source.live_cluster().is_some() && is_first())
-            .then_some(key)
-    }
-
-    /// Whether the offsets that a cluster reports prove that a file is empty.
-    pub(super) fn is_known_empty(&self, node: &Node) -> bool {
-        let is_empty = |(key, offsets): &Selection| {
-            self.partition(key).and_then(|log| count_within(&log, offsets)).is_ok_and(|count| count == 0)
-        };
-        self.source.live_cluster().is_some()
-            && node.format().is_some_and(|format| format.header().is_empty())
-            && self.selections(node).is_ok_and(|selections| selections.iter().all(is_empty))
-    }
-
-    fn estimate(&self, node: &Node) -> Result<u64, FsError> {
-        if let Some(format) = node.format() {
-            let mut size = format.header().len() as u64;
-            for (key, offsets) in self.selections(node)? {
-                let (bytes, records) = stored(&*self.partition(&key)?, &offsets)?;
-                size = size.saturating_add(rendered(format, bytes, records));
-            }
-            return Ok(size);
+        Node::Of(_, Item::Number(_)) => return Ok(PAGE),
+        Node::TopicInfo(topic, _) => call.partitions_of(topic).len(),
+        Node::Topics(_) | Node::Coordinator(_) | Node::ControlFile(ControlFile::Metrics) => {
+            call.tree().topics.values().map(Vec::len).sum()
         }
-        let lines = match node {
-            Node::Of(key, Item::Dump(dump)) => {
-                let len = std::fs::metadata(self.source_path(key, &dump.name)?).map_or(0, |meta| meta.len());
-                return Ok(TEXT_BYTES.saturating_add(len.saturating_mul(DUMP_FACTOR)));
-            }
-            Node::Of(_, Item::Number(_)) => return Ok(PAGE),
-            Node::TopicInfo(topic, _) => self.partitions_of(topic).len(),
-            Node::Topics(_) | Node::Coordinator(_) | Node::ControlFile(ControlFile::Metrics) => {
-                self.tree().topics.values().map(Vec::len).sum()
-            }
-            _ => 0,
-        };
-        Ok(TEXT_BYTES + LINE_BYTES * lines as u64)
-    }
+        _ => 0,
+    };
+    Ok(TEXT_BYTES + LINE_BYTES * lines as u64)
+}
 
-    fn selections(&self, node: &Node) -> Result<Vec<Selection>, FsError> {
-        let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
-            if start == AT_OPENING {
-                let count = self.of_topic(&key.topic).options.tail_records;
-                start = Offset(self.partition(key)?.end()?.0.saturating_sub_unsigned(count));
-            }
-            Ok((key.clone(), start..end.unwrap_or(Offset(i64::MAX))))
-        };
-        Ok(match node {
-            Node::Of(key, Item::Records(records)) => vec![select(key, records.start, records.end)?],
-            Node::Of(key, Item::Timed(timed)) => vec![(key.clone(), timed.start..timed.end)],
-            Node::Of(key, Item::KeyRecords(of)) => {
-                let end = of.end.min(Offset(of.start.0.saturating_add(RECORDS_OF_KEY)));
-                vec![(key.clone(), of.start..end)]
-            }
-            Node::OfAll(key, AllItem::Records(records)) => {
-                let end = |index: usize| records.ends.as_ref().and_then(|ends| ends.get(index).copied());
-                let labels = self.partitions_of(&key.topic);
-                let starts = labels.iter().zip(records.starts.iter()).enumerate();
-                starts
-                    .map(|(index, (label, start))| select(&key.partition(label), *start, end(index)))
-                    .collect::<Result<_, FsError>>()?
-            }
-            _ => return Err(FsError::NotFound),
-        })
-    }
+fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Selection>, FsError> {
+    let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
+        if start == AT_OPENING {
+            let count = call.of_topic(&key.topic).options.tail_records;
+            start = Offset(call.partition(key)?.end()?.0.saturating_sub_unsigned(count));
+        }
+        Ok((key.clone(), start..end.unwrap_or(Offset(i64::MAX))))
+    };
+    Ok(match node {
+        Node::Of(key, Item::Records(records)) => vec![select(key, records.start, records.end)?],
+        Node::Of(key, Item::Timed(timed)) => vec![(key.clone(), timed.start..timed.end)],
+        Node::Of(key, Item::KeyRecords(of)) => {
+            let end = of.end.min(Offset(of.start.0.saturating_add(RECORDS_OF_KEY)));
+            vec![(key.clone(), of.start..end)]
+        }
+        Node::OfAll(key, AllItem::Records(records)) => {
+            let end = |index: usize| records.ends.as_ref().and_then(|ends| ends.get(index).copied());
+            let labels = call.partitions_of(&key.topic);
+            let starts = labels.iter().zip(records.starts.iter()).enumerate();
+            starts
+                .map(|(index, (label, start))| select(&key.partition(label), *start, end(index)))
+                .collect::<Result<_, FsError>>()?
+        }
+        _ => return Err(FsError::NotFound),
+    })
 }
 
 /// Estimates the size of `records` records in `format`, which take `bytes` on disk.

@@ -1,13 +1,20 @@
 //! Type, size, times and access of a node.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`stat`] | the attributes that are cheap to find |
+//! | `exact`, `estimates`, `callers` | gives each program the size that it needs: an exact one, or an estimate |
+//! | [`sizes`], [`caching`] | the sizes that the kernel assumes, and how long it may cache what |
+//! | [`rights`], `xattrs` | owner, group and mode; extended attributes |
 
 pub mod caching;
-pub(in crate::fs) mod callers;
-mod estimates;
-mod exact;
+pub(crate) mod callers;
+pub(super) mod estimates;
+pub(super) mod exact;
 pub mod rights;
 pub mod sizes;
 pub mod stat;
-pub(in crate::fs) mod xattrs;
+pub(crate) mod xattrs;
 
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -42,6 +49,13 @@ pub struct Attributes {
 }
 
 impl Attributes {
+    /// Returns the attributes of a file that may change at any time. `None` is an unknown size.
+    pub(super) fn new(ino: u64, size: Option<u64>, mtime: SystemTime, owner: Owner) -> Self {
+        let Owner { uid, gid, file_mode: mode, .. } = owner;
+        let (size, is_sized, lasting) = (size.unwrap_or(0), size.is_some(), Validity::Changing);
+        Self { ino, is_dir: false, size, is_sized, blocks: 0, lasting, mtime, mode, uid, gid }
+    }
+
     /// Sets the size; `None` is an unknown one.
     pub fn set_size(&mut self, size: Option<u64>) {
         self.size = size.unwrap_or(0);

@@ -15,7 +15,7 @@
 //! Where owner, group and mode can't express the permissions of the source, the node gives access to fewer people (see
 //! `permissions`). `disclosure` keeps details of closed topics out of the `info` of open ones.
 
-mod disclosure;
+pub(crate) mod disclosure;
 mod permission_cache;
 mod permissions;
 
@@ -23,22 +23,23 @@ use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use self::permission_cache::{AccessPath, PathPermissions, PermissionCache};
-use self::permissions::NodePermissions;
 use crate::fs::attributes::Owner;
-use crate::fs::mounted::Fs;
+use crate::fs::attributes::rights::permission_cache::{AccessPath, PathPermissions, PermissionCache};
+use crate::fs::attributes::rights::permissions::{NodePermissions, Permissions};
+use crate::fs::call::Call;
 use crate::fs::names::node::{ControlFile, DumpOf, Item, Node, PartitionKey};
+use crate::fs::names::source_files;
 use crate::fs::options::Access;
-use crate::fs::request::Request;
+use crate::log::cluster::broker_files::BrokerFiles;
 use crate::log::partition::Partition;
 use crate::view::snapshot::Snapshot;
 
-pub(in crate::fs) use self::disclosure::Origin;
+pub(crate) use self::permission_cache::Origin;
 pub use self::permissions::User;
 
 /// Decides who has access to the mount.
 #[derive(Debug)]
-pub(in crate::fs) struct Rights {
+pub(crate) struct Rights {
     /// Gives access only to the user who mounted.
     owner: Owner,
     permission_cache: PermissionCache,
@@ -47,8 +48,187 @@ pub(in crate::fs) struct Rights {
 }
 
 impl Rights {
-    pub(in crate::fs) fn new(owner: Owner) -> Self {
+    pub(crate) fn new(owner: Owner) -> Self {
         Self { owner, permission_cache: PermissionCache::default(), mounter: OnceLock::new() }
+    }
+
+    /// Returns the owner, group and mode that the kernel checks for `node`.
+    pub(super) fn owner_of(&self, call: &Call<'_>, node: &Node) -> Owner {
+        if call.options.access == Access::OwnerOnly {
+            return self.owner;
+        }
+        let rights = match node {
+            Node::Root | Node::Control | Node::ControlFile(ControlFile::Config) => {
+                self.rights_of_names(call, None)
+            }
+            // These files tell nothing about the source.
+            Node::Readme | Node::Ignore | Node::ControlFile(ControlFile::Version) => {
+                self.rights_of_names(call, None).map(Owner::readable_by_all_who_enter)
+            }
+            Node::ControlFile(ControlFile::Problems) => {
+                self.rights_of_all(call, None, &[Origin::Metadata, Origin::ServerProperties])
+            }
+            // Names of topics and numbers of partitions may come from the metadata.
+            Node::Coordinator(_) => self.rights_of_all(call, None, &[Origin::Metadata]),
+            Node::ControlFile(_) | Node::Topics(_) => self.rights_of_all(call, None, &[]),
+            Node::Topic(topic) => self.rights_of_names(call, Some(topic)),
+            Node::TopicInfo(topic, _) => self.rights_of_all(call, Some(topic), &[]),
+            Node::All(key) | Node::OfAll(key, _) => self.rights_of_all(call, Some(&key.topic), &[]),
+            Node::Partition(key) => self.rights_of_partition(call, key, None),
+            Node::Of(key, item) => self.rights_of_partition(call, key, Some(item)),
+        };
+        // If the permissions of the source can't be read, only the user who mounted has access.
+        rights.unwrap_or(self.owner)
+    }
+
+    /// Returns the permissions of a directory that lists the partitions of one topic, or all topics.
+    fn rights_of_names(&self, call: &Call<'_>, topic: Option<&Arc<str>>) -> Option<Owner> {
+        let access_paths = match topic {
+            Some(topic) => paths_to(call, call.tree().topics.get(&**topic)?),
+            None => paths_of_source(call),
+        };
+        let of_names = |access_path: &AccessPath| {
+            self.look_up_path(access_path).map(|access_path| access_path.of_names())
+        };
+        let directories: Vec<_> = access_paths.iter().map(of_names).collect::<Option<_>>()?;
+        let shown: Vec<_> = directories.iter().map(|one| NodePermissions::of(one, self.mounter())).collect();
+        let (first, others) = shown.split_first()?;
+        if others.iter().all(|other| other == first) {
+            return Some(first.of_directory());
+        }
+        // Only users who may list every data directory may list the names. Everybody may enter, since the kernel checks
+        // what lies below.
+        Some(NodePermissions::of(&directories.concat(), self.mounter()).open_to_enter().of_directory())
+    }
+
+    /// Returns the permissions of a partition's directory, or of `item` in it.
+    fn rights_of_partition(&self, call: &Call<'_>, key: &PartitionKey, item: Option<&Item>) -> Option<Owner> {
+        let snapshot = call.partition(key).ok()?;
+        let path = snapshot.partition.origin.local()?;
+        let metadata = std::fs::metadata(path).ok()?;
+        match item {
+            Some(Item::SourceFile(name, _) | Item::Dump(DumpOf { name, .. })) => {
+                let path = source_files::path_of(call, key, name).ok()?;
+                let metadata = std::fs::metadata(&path).ok()?;
+                return Some(self.rights_of_file(&path, &metadata));
+            }
+            _ if !metadata.is_dir() => return Some(self.rights_of_file(path, &metadata)),
+            None | Some(Item::Segments | Item::BySegment | Item::DumpDir) => {}
+            Some(_) => {
+                if let Some(rights) = self.rights_of_records(&snapshot, &metadata) {
+                    return Some(rights);
+                }
+            }
+        }
+        let mut permissions = vec![self.permission_cache.of_file(path, &metadata)];
+        let access_path = match call.options.follow_symlinks && self.permission_cache.is_link(path, &metadata)
+        {
+            true => AccessPath::To(path.to_owned()),
+            false => path_to(call, &snapshot.partition),
+        };
+        // If all partitions have the same parent directories, the root of the mount has their permissions already.
+        if paths_of_source(call) != [access_path.clone()] {
+            permissions.extend(self.look_up_path(&access_path)?.below());
+        }
+        Some(NodePermissions::of(&permissions, self.mounter()).of_directory())
+    }
+
+    fn rights_of_file(&self, path: &Path, metadata: &Metadata) -> Owner {
+        NodePermissions::of(&[self.permission_cache.of_file(path, metadata)], self.mounter()).of_file()
+    }
+
+    /// Returns the permissions of files that are made from a partition's records; `None` if there are no segments.
+    fn rights_of_records(&self, snapshot: &Snapshot, directory: &Metadata) -> Option<Owner> {
+        let segments = snapshot.segments().ok()?;
+        let newest = &segments.last()?.path;
+        let metadata = std::fs::metadata(newest).ok()?;
+        let permission_cache = &self.permission_cache;
+        let mut permissions = vec![permission_cache.of_file(newest, &metadata)];
+        permissions.extend(
+            permission_cache.of_segments(snapshot.partition.origin.path(), directory).iter().cloned(),
+        );
+        Some(NodePermissions::of(&permissions, self.mounter()).of_file())
+    }
+
+    /// Returns the permissions of a file that shows all partitions of a topic, or of the source. Only users who may
+    /// read all of them, and the `others` that it tells of, may read it.
+    fn rights_of_all(&self, call: &Call<'_>, topic: Option<&Arc<str>>, others: &[Origin]) -> Option<Owner> {
+        let tree = call.tree();
+        let access_paths = match topic {
+            Some(topic) => paths_to(call, tree.topics.get(&**topic)?),
+            None => paths_of_source(call),
+        };
+        let mut permissions = Vec::new();
+        for access_path in &access_paths {
+            permissions.extend(self.look_up_path(access_path)?.below());
+        }
+        for other in others {
+            permissions.extend(self.permissions_of(call, other)?.iter().cloned());
+        }
+        let key = topic.cloned();
+        let sought = key.clone();
+        let look_up = move || {
+            let is_sought = |name: &String| sought.as_ref().is_none_or(|topic| **topic == **name);
+            let topics = tree.topics.iter().filter(|(name, _)| is_sought(name));
+            let partitions = topics.flat_map(|(_, partitions)| partitions);
+            permission_cache::of_partitions(partitions.map(|partition| partition.origin.path())).map(Arc::new)
+        };
+        let of_partitions = self.permission_cache.partitions.get(&key, look_up)?;
+        permissions.extend(of_partitions.iter().cloned());
+        Some(NodePermissions::of(&permissions, self.mounter()).of_file())
+    }
+
+    /// Returns the permissions that a user needs to read all of `origin`. `None` if they are unknown.
+    pub(super) fn permissions_of(&self, call: &Call<'_>, origin: &Origin) -> Option<Arc<Vec<Permissions>>> {
+        let (tree, spec, sought) = (call.source.tree(), call.source.spec.clone(), origin.clone());
+        let follows_links = call.options.follow_symlinks;
+        let look_up = move || {
+            let of_topic = |topic: &str, label: Option<&str>| -> Vec<PathBuf> {
+                let partitions = tree.topics.get(topic).into_iter().flatten();
+                let partitions =
+                    partitions.filter(|partition| label.is_none_or(|label| partition.label == label));
+                partitions.map(|partition| partition.origin.path().to_owned()).collect()
+            };
+            let paths = match &sought {
+                Origin::Topic(topic) => of_topic(topic, None),
+                Origin::Partition(topic, label) => of_topic(topic, Some(label)),
+                Origin::Metadata => {
+                    BrokerFiles::of(&spec).metadata_partitions(follows_links).into_iter().collect()
+                }
+                Origin::ServerProperties => BrokerFiles::of(&spec).server_files,
+            };
+            permission_cache::of_paths(&paths).map(Arc::new)
+        };
+        self.permission_cache.origins.get(origin, look_up)
+    }
+
+    fn look_up_path(&self, access_path: &AccessPath) -> Option<Arc<PathPermissions>> {
+        let sought = access_path.clone();
+        self.permission_cache
+            .access_paths
+            .get(access_path, move || PathPermissions::look_up(&sought).map(Arc::new))
+    }
+
+    fn mounter(&self) -> &User {
+        self.mounter.get_or_init(|| User::of_process(self.owner.uid, self.owner.gid))
+    }
+
+    /// Returns who may list each directory that SOURCE names. Directories that don't answer are left out.
+    pub(crate) fn readers(&self, call: &Call<'_>) -> Vec<Readers> {
+        let readers = |access_path: &AccessPath| {
+            let directories = self.look_up_path(access_path)?;
+            let shown = NodePermissions::of(&directories.of_names(), self.mounter());
+            let [owner, group, everybody] = shown.lets_in();
+            let closed = directories.0.iter().find(|(_, permissions)| !permissions.lets_all_in());
+            Some(Readers {
+                directory: access_path.path().to_owned(),
+                uid: if owner { shown.uid } else { 0 },
+                gid: group.then_some(shown.gid),
+                everybody,
+                closed: closed.map(|(path, _)| path.clone()),
+            })
+        };
+        paths_of_source(call).iter().filter_map(readers).collect()
     }
 }
 
@@ -67,193 +247,35 @@ pub struct Readers {
     pub closed: Option<PathBuf>,
 }
 
-impl Request<'_> {
-    /// Returns the owner, group and mode that the kernel checks for `node`.
-    pub(in crate::fs) fn owner_of(&self, node: &Node) -> Owner {
-        if self.options.access == Access::OwnerOnly {
-            return self.rights.owner;
-        }
-        let rights = match node {
-            Node::Root | Node::Control | Node::ControlFile(ControlFile::Config) => self.rights_of_names(None),
-            // These files tell nothing about the source.
-            Node::Readme | Node::Ignore | Node::ControlFile(ControlFile::Version) => {
-                self.rights_of_names(None).map(Owner::readable_by_all_who_enter)
-            }
-            Node::ControlFile(ControlFile::Problems) => {
-                self.rights_of_all(None, &[Origin::Metadata, Origin::ServerProperties])
-            }
-            // Names of topics and numbers of partitions may come from the metadata.
-            Node::Coordinator(_) => self.rights_of_all(None, &[Origin::Metadata]),
-            Node::ControlFile(_) | Node::Topics(_) => self.rights_of_all(None, &[]),
-            Node::Topic(topic) => self.rights_of_names(Some(topic)),
-            Node::TopicInfo(topic, _) => self.rights_of_all(Some(topic), &[]),
-            Node::All(key) | Node::OfAll(key, _) => self.rights_of_all(Some(&key.topic), &[]),
-            Node::Partition(key) => self.rights_of_partition(key, None),
-            Node::Of(key, item) => self.rights_of_partition(key, Some(item)),
-        };
-        // If the permissions of the source can't be read, only the user who mounted has access.
-        rights.unwrap_or(self.rights.owner)
-    }
-
-    /// Returns the permissions of a directory that lists the partitions of one topic, or all topics.
-    fn rights_of_names(&self, topic: Option<&Arc<str>>) -> Option<Owner> {
-        let access_paths = match topic {
-            Some(topic) => self.paths_to(self.tree().topics.get(&**topic)?),
-            None => self.paths_of_source(),
-        };
-        let of_names = |access_path: &AccessPath| {
-            self.look_up_path(access_path).map(|access_path| access_path.of_names())
-        };
-        let directories: Vec<_> = access_paths.iter().map(of_names).collect::<Option<_>>()?;
-        let shown: Vec<_> = directories.iter().map(|one| NodePermissions::of(one, self.mounter())).collect();
-        let (first, others) = shown.split_first()?;
-        if others.iter().all(|other| other == first) {
-            return Some(first.of_directory());
-        }
-        // Only users who may list every data directory may list the names. Everybody may enter, since the kernel checks
-        // what lies below.
-        Some(NodePermissions::of(&directories.concat(), self.mounter()).open_to_enter().of_directory())
-    }
-
-    /// Returns the permissions of a partition's directory, or of `item` in it.
-    fn rights_of_partition(&self, key: &PartitionKey, item: Option<&Item>) -> Option<Owner> {
-        let snapshot = self.partition(key).ok()?;
-        let path = snapshot.partition.origin.local()?;
-        let metadata = std::fs::metadata(path).ok()?;
-        match item {
-            Some(Item::SourceFile(name, _) | Item::Dump(DumpOf { name, .. })) => {
-                let path = self.source_path(key, name).ok()?;
-                let metadata = std::fs::metadata(&path).ok()?;
-                return Some(self.rights_of_file(&path, &metadata));
-            }
-            _ if !metadata.is_dir() => return Some(self.rights_of_file(path, &metadata)),
-            None | Some(Item::Segments | Item::BySegment | Item::DumpDir) => {}
-            Some(_) => {
-                if let Some(rights) = self.rights_of_records(&snapshot, &metadata) {
-                    return Some(rights);
-                }
-            }
-        }
-        let mut permissions = vec![self.rights.permission_cache.of_file(path, &metadata)];
-        let access_path =
-            match self.options.follow_symlinks && self.rights.permission_cache.is_link(path, &metadata) {
-                true => AccessPath::To(path.to_owned()),
-                false => self.path_to(&snapshot.partition),
-            };
-        // If all partitions have the same parent directories, the root of the mount has their permissions already.
-        if self.paths_of_source() != [access_path.clone()] {
-            permissions.extend(self.look_up_path(&access_path)?.below());
-        }
-        Some(NodePermissions::of(&permissions, self.mounter()).of_directory())
-    }
-
-    fn rights_of_file(&self, path: &Path, metadata: &Metadata) -> Owner {
-        NodePermissions::of(&[self.rights.permission_cache.of_file(path, metadata)], self.mounter()).of_file()
-    }
-
-    /// Returns the permissions of files that are made from a partition's records; `None` if there are no segments.
-    fn rights_of_records(&self, snapshot: &Snapshot, directory: &Metadata) -> Option<Owner> {
-        let segments = snapshot.segments().ok()?;
-        let newest = &segments.last()?.path;
-        let metadata = std::fs::metadata(newest).ok()?;
-        let permission_cache = &self.rights.permission_cache;
-        let mut permissions = vec![permission_cache.of_file(newest, &metadata)];
-        permissions.extend(
-            permission_cache.of_segments(snapshot.partition.origin.path(), directory).iter().cloned(),
-        );
-        Some(NodePermissions::of(&permissions, self.mounter()).of_file())
-    }
-
-    /// Returns the permissions of a file that shows all partitions of a topic, or of the source. Only users who may
-    /// read all of them, and the `others` that it tells of, may read it.
-    fn rights_of_all(&self, topic: Option<&Arc<str>>, others: &[Origin]) -> Option<Owner> {
-        let tree = self.tree();
-        let access_paths = match topic {
-            Some(topic) => self.paths_to(tree.topics.get(&**topic)?),
-            None => self.paths_of_source(),
-        };
-        let mut permissions = Vec::new();
-        for access_path in &access_paths {
-            permissions.extend(self.look_up_path(access_path)?.below());
-        }
-        for other in others {
-            permissions.extend(self.permissions_of(other)?.iter().cloned());
-        }
-        let key = topic.cloned();
-        let sought = key.clone();
-        let look_up = move || {
-            let is_sought = |name: &String| sought.as_ref().is_none_or(|topic| **topic == **name);
-            let topics = tree.topics.iter().filter(|(name, _)| is_sought(name));
-            let partitions = topics.flat_map(|(_, partitions)| partitions);
-            permission_cache::of_partitions(partitions.map(|partition| partition.origin.path())).map(Arc::new)
-        };
-        let of_partitions = self.rights.permission_cache.partitions.get(&key, look_up)?;
-        permissions.extend(of_partitions.iter().cloned());
-        Some(NodePermissions::of(&permissions, self.mounter()).of_file())
+/// Returns the directories that lead to a partition which is not a symbolic link.
+fn path_to(call: &Call<'_>, partition: &Partition) -> AccessPath {
+    let path = partition.origin.path();
+    match path.parent().filter(|_| call.source.data_directories().next().is_some()) {
+        Some(directory) => AccessPath::Through(directory.to_owned()),
+        None => AccessPath::To(path.to_owned()),
     }
 }
 
-impl Fs {
-    /// Returns the directories that lead to a partition which is not a symbolic link.
-    fn path_to(&self, partition: &Partition) -> AccessPath {
-        let path = partition.origin.path();
-        match path.parent().filter(|_| self.source.data_directories().next().is_some()) {
-            Some(directory) => AccessPath::Through(directory.to_owned()),
-            None => AccessPath::To(path.to_owned()),
+/// Returns the directories that lead to these partitions, without repetitions.
+fn paths_to(call: &Call<'_>, partitions: &[Arc<Partition>]) -> Vec<AccessPath> {
+    let (mut directories, mut access_paths) = (Vec::new(), Vec::new());
+    for partition in partitions {
+        let directory = partition.origin.path().parent();
+        if !directories.contains(&directory) {
+            directories.push(directory);
+            access_paths.push(path_to(call, partition));
         }
     }
+    access_paths
+}
 
-    /// Returns the directories that lead to these partitions, without repetitions.
-    fn paths_to(&self, partitions: &[Arc<Partition>]) -> Vec<AccessPath> {
-        let (mut directories, mut access_paths) = (Vec::new(), Vec::new());
-        for partition in partitions {
-            let directory = partition.origin.path().parent();
-            if !directories.contains(&directory) {
-                directories.push(directory);
-                access_paths.push(self.path_to(partition));
-            }
-        }
-        access_paths
-    }
-
-    /// Returns the directories that lead to each path in SOURCE.
-    fn paths_of_source(&self) -> Vec<AccessPath> {
-        let directories: Vec<_> =
-            self.source.data_directories().map(|path| AccessPath::Through(path.to_owned())).collect();
-        match directories.is_empty() {
-            true => self.source.paths().into_iter().map(|path| AccessPath::To(path.to_owned())).collect(),
-            false => directories,
-        }
-    }
-
-    fn look_up_path(&self, access_path: &AccessPath) -> Option<Arc<PathPermissions>> {
-        let sought = access_path.clone();
-        self.rights
-            .permission_cache
-            .access_paths
-            .get(access_path, move || PathPermissions::look_up(&sought).map(Arc::new))
-    }
-
-    fn mounter(&self) -> &User {
-        self.rights.mounter.get_or_init(|| User::of_process(self.rights.owner.uid, self.rights.owner.gid))
-    }
-
-    /// Returns who may list each directory that SOURCE names. Directories that don't answer are left out.
-    pub fn readers(&self) -> Vec<Readers> {
-        let readers = |access_path: &AccessPath| {
-            let directories = self.look_up_path(access_path)?;
-            let shown = NodePermissions::of(&directories.of_names(), self.mounter());
-            let [owner, group, everybody] = shown.lets_in();
-            let closed = directories.0.iter().find(|(_, permissions)| !permissions.lets_all_in());
-            Some(Readers {
-                directory: access_path.path().to_owned(),
-                uid: if owner { shown.uid } else { 0 },
-                gid: group.then_some(shown.gid),
-                everybody,
-                closed: closed.map(|(path, _)| path.clone()),
-            })
-        };
-        self.paths_of_source().iter().filter_map(readers).collect()
+/// Returns the directories that lead to each path in SOURCE.
+fn paths_of_source(call: &Call<'_>) -> Vec<AccessPath> {
+    let directories: Vec<_> =
+        call.source.data_directories().map(|path| AccessPath::Through(path.to_owned())).collect();
+    match directories.is_empty() {
+        true => call.source.paths().into_iter().map(|path| AccessPath::To(path.to_owned())).collect(),
+        false => directories,
     }
 }
 

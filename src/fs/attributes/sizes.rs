@@ -19,12 +19,14 @@ use parking_lot::Mutex;
 
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::ReadMode;
+use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::mounted::{Fs, IsWanted, Read};
 use crate::fs::names::node::{Item, Node};
-use crate::fs::open_files::handles::{Content, Handle};
+use crate::fs::open_files::handles::{Content, Handle, Read};
+use crate::fs::open_files::waiting::IsWanted;
 use crate::view::partition_view::CHEAP_BYTES;
 use crate::view::record_file::Effort;
+use crate::view::reply_bytes::ReplyBytes;
 
 /// The smallest guess. All sizes that are stored but the last are whole pages: if a byte is stored at the start of a
 /// page, the kernel takes the rest of that page for zeros.
@@ -43,7 +45,7 @@ type Store = dyn Fn(u64, u64, &[u8]) + Send + Sync;
 
 /// The sizes that the kernel has for files whose real size isn't always known.
 #[derive(Default)]
-pub(in crate::fs) struct ReportedSizes {
+pub(crate) struct ReportedSizes {
     store: OnceLock<Box<Store>>,
     /// By inode number, until the kernel forgets the inode.
     files: Mutex<HashMap<u64, KernelSize>>,
@@ -100,7 +102,7 @@ impl ReportedSizes {
     }
 
     /// Notes the thread that has opened a handle. Sizes that it got for handles which it has closed don't count any more.
-    pub(in crate::fs) fn note_opener(&self, ino: u64, handle: u64, thread: u32) {
+    pub(crate) fn note_opener(&self, ino: u64, handle: u64, thread: u32) {
         self.with_open(ino, |open| {
             if open.openers.iter().all(|(_, opener)| *opener != thread) {
                 open.exact.remove(&thread);
@@ -111,7 +113,7 @@ impl ReportedSizes {
 
     /// Notes the answer to a look-up or to `setattr`. No program sees an unknown size in it, since the kernel asks for
     /// the attributes again.
-    pub(in crate::fs) fn answer_unseen(&self, attributes: Attributes) -> Attributes {
+    pub(crate) fn answer_unseen(&self, attributes: Attributes) -> Attributes {
         self.answer(if attributes.is_sized { attributes } else { Attributes { size: PAGE, ..attributes } })
     }
 
@@ -144,7 +146,7 @@ impl ReportedSizes {
     }
 
     /// Returns the text that was kept for `caller`.
-    pub(in crate::fs) fn take_promised(&self, caller: u32, ino: u64) -> Option<Content> {
+    pub(crate) fn take_promised(&self, caller: u32, ino: u64) -> Option<Content> {
         let promised = self.files.lock().get_mut(&ino)?.promised.take_if(|(thread, _)| *thread == caller);
         promised.map(|(_, text)| Content::Bytes(text))
     }
@@ -183,13 +185,13 @@ impl ReportedSizes {
 
     /// Whether a copy may raise the file's size at any moment. The kernel takes the size in an answer to `setattr` even if it
     /// is outdated, so such a file must not be touched.
-    pub(in crate::fs) fn may_be_raised(&self, ino: u64) -> bool {
+    pub(crate) fn may_be_raised(&self, ino: u64) -> bool {
         let is_copied = |open: &OpenFile| !open.copies.is_empty() || open.opened.elapsed() < COPY_BEGINS;
         self.with_open(ino, |open| open.raise_at.is_some() && is_copied(open)).unwrap_or(false)
     }
 
     /// Notes that a handle was closed. `opens` counts the file's other handles.
-    pub(in crate::fs) fn released(&self, ino: u64, handle: u64, opens: impl FnOnce() -> u64) {
+    pub(crate) fn released(&self, ino: u64, handle: u64, opens: impl FnOnce() -> u64) {
         self.with_open(ino, |open| {
             open.copies.retain(|copy| *copy != handle);
             open.openers.retain(|(opened, _)| *opened != handle);
@@ -201,7 +203,7 @@ impl ReportedSizes {
     }
 
     /// Drops the entry of a closed file that the kernel has forgotten.
-    pub(in crate::fs) fn forget(&self, ino: u64) {
+    pub(crate) fn forget(&self, ino: u64) {
         if let Entry::Occupied(file) = self.files.lock().entry(ino)
             && file.get().open.is_none()
         {
@@ -218,17 +220,15 @@ impl ReportedSizes {
             store(ino, last, &[last_byte]);
         }
     }
-}
 
-impl Fs {
-    /// Lets `store` raise sizes in the kernel, by storing the last byte of a file in its page cache.
-    pub fn raise_sizes_by(&self, store: impl Fn(u64, u64, &[u8]) + Send + Sync + 'static) {
-        let _ = self.open_files.reported_sizes.store.set(Box::new(store));
+    /// Lets `store` raise sizes in the kernel.
+    pub(crate) fn raise_by(&self, store: impl Fn(u64, u64, &[u8]) + Send + Sync + 'static) {
+        let _ = self.store.set(Box::new(store));
     }
 
     /// Reports a first size of a file that was just opened, unless its look-up has returned the real one.
-    pub(in crate::fs) fn report_first_size(&self, handle: &Handle) {
-        let (ino, sizes) = (handle.ino, &self.open_files.reported_sizes);
+    pub(crate) fn report_first_size(&self, call: &Call<'_>, handle: &Handle) {
+        let ino = handle.ino;
         let known = match &handle.content {
             Content::RecordFile(..)
             | Content::Filtered(_)
@@ -245,43 +245,36 @@ impl Fs {
             }
             // This text was made for this `open`, and may be longer than the one that the look-up saw.
             Content::Bytes(bytes) => {
-                return sizes.report(ino, bytes.len() as u64, bytes.last().copied().unwrap_or(0));
+                return self.report(ino, bytes.len() as u64, bytes.last().copied().unwrap_or(0));
             }
             _ => return,
         };
-        let Some(size) = sizes.opened(ino, known) else { return };
-        let mut last_byte = Vec::new();
-        if known.is_some() {
-            // The program's own read reports an error.
-            let _ = self.read_content(&handle.content, size - 1, 1, &mut last_byte);
-        }
-        sizes.report(ino, size, last_byte.pop().unwrap_or(0));
+        let Some(size) = self.opened(ino, known) else { return };
+        // The program's own read reports an error.
+        let last = known.and_then(|_| handle.content.read(call, size - 1, 1).ok());
+        self.report(ino, size, last.as_ref().and_then(first_byte).unwrap_or(0));
     }
 
-    /// Reads `len` bytes at `at` for the kernel's page cache, which takes a shorter answer for the end of the file.
-    ///
-    /// # Errors
-    /// If the file can't be read.
-    pub fn read_for_page_cache(
+    /// Reads `len` bytes at `at` for the kernel's page cache.
+    pub(crate) fn read_for_page_cache(
         &self,
-        handle: u64,
+        file: &Copied<'_>,
         at: u64,
         len: usize,
         is_wanted: IsWanted<'_>,
     ) -> Result<Read, FsError> {
-        self.raise_size_before(handle, at, len)?;
-        let mut read = self.read(handle, at, len, is_wanted)?;
+        self.raise_size_before(file, at, len)?;
+        let mut read = (file.read)(at, len, is_wanted)?;
         if let (Read::Bytes(bytes), Some(before)) = (&read, at.checked_sub(1))
             && bytes.is_empty()
-            && self.byte_at(handle, before)?.is_none()
+            && file.byte_at(before)?.is_none()
         {
             return Err(beyond_the_end());
         }
         // A read also ends early before damage, which only the next read reports, and after each generated line of a manifest.
         while let Read::Bytes(bytes) = &mut read
             && (1..len).contains(&bytes.len())
-            && let Read::Bytes(more) =
-                self.read(handle, at + bytes.len() as u64, len - bytes.len(), is_wanted)?
+            && let Read::Bytes(more) = (file.read)(at + bytes.len() as u64, len - bytes.len(), is_wanted)?
             && !more.is_empty()
         {
             more.iter().for_each(|piece| bytes.own().extend_from_slice(piece));
@@ -293,9 +286,9 @@ impl Fs {
     ///
     /// # Errors
     /// If the next part of the file can't be read: the copy must fail rather than end there.
-    fn raise_size_before(&self, handle: u64, at: u64, len: usize) -> Result<(), FsError> {
-        let (ino, sizes) = (self.open_files.handles.get(handle)?.ino, &self.open_files.reported_sizes);
-        let unfinished = sizes.with_open(ino, |open| {
+    fn raise_size_before(&self, file: &Copied<'_>, at: u64, len: usize) -> Result<(), FsError> {
+        let (ino, handle) = (file.handle.ino, file.number);
+        let unfinished = self.with_open(ino, |open| {
             if !open.copies.contains(&handle) {
                 open.copies.push(handle);
             }
@@ -304,21 +297,21 @@ impl Fs {
         let read_end = at.saturating_add(len as u64);
         let Some(from) = unfinished.flatten().filter(|raise_at| read_end >= *raise_at) else { return Ok(()) };
         let next = read_end.next_multiple_of(PAGE) + STEP;
-        if let Some(last_byte) = self.byte_at(handle, next - 1)? {
+        if let Some(last_byte) = file.byte_at(next - 1)? {
             // Noted first, since a look-up in between would lower the size again.
-            sizes.reached(ino, next, Some(next));
-            sizes.report(ino, next, last_byte);
+            self.reached(ino, next, Some(next));
+            self.report(ino, next, last_byte);
             return Ok(());
         }
-        let measured = self.open_files.handles.get(handle)?.content.size(Effort::Bytes(CHEAP_BYTES));
-        let size = self.end_behind(handle, measured.ok().flatten().unwrap_or(from - PAGE))?;
+        let measured = file.handle.content.size(Effort::Bytes(CHEAP_BYTES));
+        let size = file.end_behind(measured.ok().flatten().unwrap_or(from - PAGE))?;
         // Storing a byte in a page that this read has locked would never end.
         if size > read_end {
-            let last_byte = self.byte_at(handle, size - 1)?.unwrap_or(0);
-            sizes.reached(ino, size, Some(size));
-            sizes.report(ino, size, last_byte);
+            let last_byte = file.byte_at(size - 1)?.unwrap_or(0);
+            self.reached(ino, size, Some(size));
+            self.report(ino, size, last_byte);
         }
-        let assumed = sizes.reached(ino, size, None);
+        let assumed = self.reached(ino, size, None);
         // The kernel ignores a short read if another program got an estimate meanwhile. After an error in reading ahead,
         // it reads single pages again, and from now on all answers have the right size.
         if size < read_end && size < assumed && len as u64 > PAGE {
@@ -326,19 +319,35 @@ impl Fs {
         }
         Ok(())
     }
+}
 
-    fn byte_at(&self, handle: u64, at: u64) -> Result<Option<u8>, FsError> {
-        match self.read(handle, at, 1, &|| true)? {
-            Read::Bytes(bytes) => Ok(bytes.iter().flat_map(|piece| piece.iter()).next().copied()),
+fn beyond_the_end() -> FsError {
+    FsError::Unknown { reason: "the kernel reads ahead beyond the end of a file".to_owned() }
+}
+
+/// Reads an open file: position, length, and whether the caller still waits.
+type ReadAt<'a> = &'a dyn Fn(u64, usize, IsWanted<'_>) -> Result<Read, FsError>;
+
+/// An open file that a program copies through the page cache.
+pub(crate) struct Copied<'a> {
+    pub(crate) number: u64,
+    pub(crate) handle: &'a Handle,
+    pub(crate) read: ReadAt<'a>,
+}
+
+impl Copied<'_> {
+    fn byte_at(&self, at: u64) -> Result<Option<u8>, FsError> {
+        match (self.read)(at, 1, &|| true)? {
+            Read::Bytes(bytes) => Ok(first_byte(&bytes)),
             Read::Waits(..) => Ok(None),
         }
     }
 
     /// Returns the size of a file that has at least `at` bytes.
-    fn end_behind(&self, handle: u64, at: u64) -> Result<u64, FsError> {
+    fn end_behind(&self, at: u64) -> Result<u64, FsError> {
         let mut end = at;
         loop {
-            match self.read(handle, end, STEP as usize, &|| true)? {
+            match (self.read)(end, STEP as usize, &|| true)? {
                 Read::Bytes(bytes) if !bytes.is_empty() => end += bytes.len() as u64,
                 _ => return Ok(end),
             }
@@ -346,6 +355,6 @@ impl Fs {
     }
 }
 
-fn beyond_the_end() -> FsError {
-    FsError::Unknown { reason: "the kernel reads ahead beyond the end of a file".to_owned() }
+fn first_byte(bytes: &ReplyBytes) -> Option<u8> {
+    bytes.iter().flatten().next().copied()
 }

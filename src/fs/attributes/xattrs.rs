@@ -18,15 +18,12 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use crate::format::record::{Record, TimestampType};
-use crate::fs::error::FsError;
-use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::push_escaped;
-use crate::fs::names::node::{Item, Node};
 use crate::view::record_json::timestamp_type_name;
 use crate::view::snapshot::RecordPlace;
 
 /// The prefix of all names.
-const PREFIX: &str = "user.kafka.";
+pub(crate) const PREFIX: &str = "user.kafka.";
 /// The longest name that Linux allows.
 const MAX_NAME: usize = 255;
 /// The longest value and the longest list of names, just below the limits of Linux.
@@ -34,11 +31,11 @@ const MAX_BYTES: usize = 64 * 1024 - 1;
 
 /// The attributes of one record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(in crate::fs) struct Xattrs(Vec<(String, Vec<u8>)>);
+pub(crate) struct Xattrs(Vec<(String, Vec<u8>)>);
 
 impl Xattrs {
     /// Returns the attributes of `record`, whose batch is at `place`.
-    pub(in crate::fs) fn of(record: &Record<'_>, place: &RecordPlace<'_>) -> Self {
+    pub(crate) fn of(record: &Record<'_>, place: &RecordPlace<'_>) -> Self {
         let header = &place.batch.header;
         let decimal = |number: i64| Some(number.to_string().into_bytes());
         let word = |word: &str| Some(word.as_bytes().to_vec());
@@ -77,57 +74,19 @@ impl Xattrs {
         }
     }
 
-    fn get(&self, name: &OsStr) -> Option<&[u8]> {
+    pub(crate) fn get(&self, name: &OsStr) -> Option<&[u8]> {
         let found = self.0.iter().find(|(own, _)| own.as_bytes() == name.as_bytes());
         found.map(|(_, value)| value.as_slice())
     }
 
     /// Returns the names, each followed by a NUL, as `listxattr` does.
-    fn names(&self) -> Vec<u8> {
+    pub(crate) fn names(&self) -> Vec<u8> {
         self.0.iter().flat_map(|(name, _)| name.bytes().chain([0])).collect()
     }
 
     /// Returns the bytes of memory that names and values take.
-    pub(in crate::fs) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
-    }
-}
-
-impl Fs {
-    /// Returns the value of an extended attribute. Names without the prefix are refused without a look at the file,
-    /// since `ls -l` asks for two of them per file.
-    ///
-    /// # Errors
-    /// [`FsError::NoAttribute`] if the file has no such attribute, [`FsError::NoAttributes`] if the mount has none at
-    /// all, or if the source can't be read.
-    pub fn xattr(&self, ino: u64, name: &OsStr) -> Result<Vec<u8>, FsError> {
-        if self.options.noxattr {
-            return Err(FsError::NoAttributes);
-        }
-        if !name.as_bytes().starts_with(PREFIX.as_bytes()) {
-            return Err(FsError::NoAttribute);
-        }
-        let node = self.names.inodes.get(ino)?;
-        if !matches!(&*node, Node::Of(_, Item::Record(..))) {
-            return Err(FsError::NoAttribute);
-        }
-        let content = self.request().record_content(&node)?;
-        content.xattrs.get(name).map(<[u8]>::to_vec).ok_or(FsError::NoAttribute)
-    }
-
-    /// Returns the names of a file's extended attributes, each followed by a NUL.
-    ///
-    /// # Errors
-    /// [`FsError::NoAttributes`] if the mount has none, or if the source can't be read.
-    pub fn xattr_names(&self, ino: u64) -> Result<Vec<u8>, FsError> {
-        if self.options.noxattr {
-            return Err(FsError::NoAttributes);
-        }
-        let node = self.names.inodes.get(ino)?;
-        match &*node {
-            Node::Of(_, Item::Record(..)) => Ok(self.request().record_content(&node)?.xattrs.names()),
-            _ => Ok(Vec::new()),
-        }
     }
 }
 

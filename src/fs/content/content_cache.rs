@@ -9,17 +9,35 @@ use lru::LruCache;
 use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
-use crate::fs::content::RecordContent;
-use crate::fs::names::node::Node;
+use crate::fs::call::Call;
+use crate::fs::content::merging::{self, ends_of, merge, stamp};
+use crate::fs::content::record::RecordContent;
+use crate::fs::error::FsError;
+use crate::fs::names::dumps::whole_file;
+use crate::fs::names::node::{
+    AT_OPENING, AllItem, AllKey, AllKind, AllRecords, DumpOf, Item, KeyRecords, Node, PartitionKey, Records,
+    RecordsKind,
+};
+use crate::fs::names::source_files;
+use crate::fs::open_files::handles::{Content, Handles};
+use crate::log::files::FileId;
 use crate::log::segment::Segment;
-use crate::log::source::local::LocalSource;
-use crate::log::source::{SegmentInfo, SharedSource};
+use crate::log::source::SharedSource;
+use crate::log::source::local::{LocalSource, segment_at};
 use crate::units::Offset;
-use crate::view::dump::file::DumpFile;
+use crate::view::dump::entry::ShownParts;
+use crate::view::dump::file::{DumpFile, Named};
+use crate::view::dump::kind::Kind;
 use crate::view::filtered::Filtered;
+use crate::view::format::Format;
 use crate::view::key_history::KeyHistory;
 use crate::view::merged::Merged;
+use crate::view::passing::{Filter, Passing};
 use crate::view::record_file::RecordFile;
+use crate::view::snapshot::Snapshot;
+
+/// The contents of larger records are not cached.
+const KEPT_RECORD_BYTES: usize = 64 * 1024;
 
 /// The largest total weight: 1024 files of records, 512 single records, or 32 merged files.
 const MOST_WEIGHT: usize = 2048;
@@ -27,7 +45,7 @@ const MOST_WEIGHT: usize = 2048;
 const KEPT_DUMP_FILES: usize = 64;
 
 /// A content that is worth keeping. Its weight stands for its memory.
-pub(in crate::fs) trait Cacheable: Any + Send + Sync {
+trait Cacheable: Any + Send + Sync {
     const WEIGHT: usize;
 }
 
@@ -50,7 +68,7 @@ weights! {
 
 /// Contents by the file that has them.
 #[derive(Debug)]
-pub(in crate::fs) struct ContentCache {
+pub(crate) struct ContentCache {
     contents: Mutex<Contents>,
     /// Opens the logs that `dump/` shows.
     dumped_files: Arc<SharedSource>,
@@ -91,7 +109,7 @@ impl Contents {
 
 impl ContentCache {
     /// `limits` apply to the batches of dumped logs.
-    pub(in crate::fs) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         let most_open = NonZeroUsize::new(KEPT_DUMP_FILES).unwrap_or(NonZeroUsize::MIN);
         Self {
             contents: Mutex::new(Contents { by_use: LruCache::unbounded(), weight: 0 }),
@@ -99,23 +117,18 @@ impl ContentCache {
         }
     }
 
-    /// Returns a segment for the dump of a log. It belongs to no partition, so all offsets fit.
-    pub(in crate::fs) fn dumped_segment(&self, info: SegmentInfo) -> Segment {
-        Segment::new(info, Offset(0), Offset(i64::MAX), self.dumped_files.clone())
-    }
-
     /// Closes the dumped logs that were not read for the time `idle`.
-    pub(in crate::fs) fn close_idle(&self, idle: Duration) {
+    pub(crate) fn close_idle(&self, idle: Duration) {
         self.dumped_files.source.expire(idle);
     }
 
     /// The content of a file, if it is kept.
-    pub(in crate::fs) fn get<T: Cacheable>(&self, node: &Node) -> Option<Arc<T>> {
+    fn get<T: Cacheable>(&self, node: &Node) -> Option<Arc<T>> {
         self.contents.lock().get(node)
     }
 
     /// Keeps the content of a file, unless another thread has done so: returns the one that is kept, for all readers to share.
-    pub(in crate::fs) fn keep<T: Cacheable>(&self, node: Node, content: Arc<T>) -> Arc<T> {
+    fn keep<T: Cacheable>(&self, node: Node, content: Arc<T>) -> Arc<T> {
         let mut contents = self.contents.lock();
         if let Some(kept) = contents.get(&node) {
             return kept;
@@ -125,17 +138,230 @@ impl ContentCache {
     }
 
     /// Keeps the content of a file in place of an older one.
-    pub(in crate::fs) fn replace<T: Cacheable>(&self, node: Node, content: Arc<T>) {
+    fn replace<T: Cacheable>(&self, node: Node, content: Arc<T>) {
         self.contents.lock().put(node, content);
     }
 
     /// Drops the contents of files that are gone.
-    pub(in crate::fs) fn forget(&self, is_gone: impl Fn(&Node) -> bool) {
+    pub(crate) fn forget(&self, is_gone: impl Fn(&Node) -> bool) {
         let mut contents = self.contents.lock();
         let nodes = contents.by_use.iter().map(|(node, _)| node);
         let gone: Vec<Node> = nodes.filter(|node| is_gone(node)).cloned().collect();
         gone.iter().for_each(|node| contents.remove(node));
     }
+
+    /// Returns the records of a file. All programs that have it open share them.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when the partition is gone.
+    pub(crate) fn record_file(
+        &self,
+        call: &Call<'_>,
+        handles: &Handles,
+        key: &PartitionKey,
+        records: &Records,
+    ) -> Result<Arc<RecordFile>, FsError> {
+        let node = Node::Of(key.clone(), Item::Records(*records));
+        if let Some(record_file) = self.get(&node) {
+            return Ok(record_file);
+        }
+        // The selection of an open file still knows segments that were deleted meanwhile.
+        if let Some(Content::RecordFile(record_file, _)) = handles.content_of(|handle| *handle.node == node) {
+            return Ok(self.keep(node, record_file));
+        }
+        let partition = call.partition(key)?;
+        let Records { format, mut start, end, .. } = *records;
+        if start == AT_OPENING {
+            let count = call.of_topic(&key.topic).options.tail_records;
+            start = call.snapshot(key)?.nth_from_end(count)?.unwrap_or(partition.start()?);
+        }
+        let record_file = RecordFile::new(partition.view().clone(), key.isolation, format, start, end);
+        let record_file = Arc::new(match records.kind {
+            RecordsKind::Segment => record_file.within_its_segment(),
+            _ => record_file,
+        });
+        check_generation(&partition, records.generation)?;
+        Ok(self.keep(node, record_file))
+    }
+
+    /// Returns the records that pass the filter of a file. All programs that have it open share them.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when the partition is gone.
+    pub(crate) fn filtered(
+        &self,
+        call: &Call<'_>,
+        key: &PartitionKey,
+        node: &Node,
+    ) -> Result<Arc<Filtered>, FsError> {
+        if let Some(filtered) = self.get(node) {
+            return Ok(filtered);
+        }
+        let (format, filter, range, generation) = match node {
+            Node::Of(_, Item::Timed(timed)) => {
+                (timed.format, Filter::Period(timed.period), timed.start..timed.end, timed.generation)
+            }
+            Node::Of(_, Item::Times(times)) => {
+                (Format::Text, Filter::Period(times.period), times.start..times.end, times.generation)
+            }
+            _ => return Err(FsError::NotFound),
+        };
+        let partition = call.partition(key)?;
+        let passing = Passing { view: partition.view().clone(), isolation: key.isolation, filter, range };
+        let filtered = Arc::new(Filtered::new(passing, format));
+        check_generation(&partition, generation)?;
+        Ok(self.keep(node.clone(), filtered))
+    }
+
+    /// Returns the content of a single record's file. It is cached for the `stat` and `read` that follow a look-up.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when there is no such record.
+    pub(crate) fn record_content(&self, call: &Call<'_>, node: &Node) -> Result<Arc<RecordContent>, FsError> {
+        let Node::Of(key, Item::Record(offset, form, generation)) = node else {
+            return Err(FsError::NotFound);
+        };
+        let partition = call.partition(key)?;
+        if partition.generation()? != *generation {
+            return Err(FsError::UnknownHandle);
+        }
+        if let Some(content) = self.get(node) {
+            return if *offset < partition.start()? { Err(FsError::NotFound) } else { Ok(content) };
+        }
+        let found = call
+            .snapshot(key)?
+            .record(*offset, |record, place| RecordContent::new(&partition, *form, record, place))?;
+        let content = Arc::new(found.ok_or(FsError::NotFound)??);
+        self.keep_record(node.clone(), content.clone());
+        Ok(content)
+    }
+
+    /// Caches the content of a record's file, unless it is large.
+    pub(crate) fn keep_record(&self, node: Node, content: Arc<RecordContent>) {
+        if content.bytes.len() + content.xattrs.size() <= KEPT_RECORD_BYTES {
+            self.replace(node, content);
+        }
+    }
+
+    /// Returns all records of a key. All programs that have the file open share them.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when the partition is gone.
+    pub(crate) fn key_history(
+        &self,
+        call: &Call<'_>,
+        key: &PartitionKey,
+        records: &KeyRecords,
+    ) -> Result<Arc<KeyHistory>, FsError> {
+        let node = Node::Of(key.clone(), Item::KeyRecords(records.clone()));
+        if let Some(history) = self.get(&node) {
+            return Ok(history);
+        }
+        let KeyRecords { key: of, format, start, end, generation } = records.clone();
+        let view = call.view(key)?;
+        let history = KeyHistory::new(view, key.isolation, format, of, start..end, generation);
+        Ok(self.keep(node, Arc::new(history)))
+    }
+
+    /// Returns the merged records of a file. All programs that have it open share them.
+    ///
+    /// # Errors
+    /// [`FsError::UnknownHandle`] if the partitions have changed.
+    pub(crate) fn merged(
+        &self,
+        call: &Call<'_>,
+        handles: &Handles,
+        key: &AllKey,
+        records: &AllRecords,
+    ) -> Result<Arc<Merged>, FsError> {
+        let merged = self.shared_merge(call, handles, key, records)?;
+        merging::add_new_partitions(call, &merged)?;
+        Ok(merged)
+    }
+
+    fn shared_merge(
+        &self,
+        call: &Call<'_>,
+        handles: &Handles,
+        key: &AllKey,
+        records: &AllRecords,
+    ) -> Result<Arc<Merged>, FsError> {
+        let node = Node::OfAll(key.clone(), AllItem::Records(records.clone()));
+        if let Some(merged) = self.get(&node) {
+            return Ok(merged);
+        }
+        // A program that has the file open relies on the order of its records.
+        if let Some(Content::Merged(merged)) = handles.content_of(|handle| *handle.node == node) {
+            return Ok(self.keep(node, merged));
+        }
+        let partitions = call.partitions(key)?;
+        if stamp(&partitions)? != records.stamp {
+            return Err(FsError::UnknownHandle);
+        }
+        let filter = match &records.kind {
+            AllKind::Log | AllKind::Tail | AllKind::Range => Filter::Everything,
+            AllKind::Period(period) => Filter::Period(*period),
+            AllKind::Key(key) => Filter::Key(key.clone()),
+        };
+        let mut found = records.clone();
+        if records.starts.contains(&AT_OPENING) {
+            found.starts =
+                merging::last_records(call, key, &partitions, records.stamp, &ends_of(&partitions)?)?;
+        }
+        let merged = Arc::new(merge(&partitions, key.isolation, &found, &filter));
+        Ok(self.keep(node, merged))
+    }
+
+    /// Returns the dump of a file. All programs that have it open share it.
+    ///
+    /// # Errors
+    /// [`FsError::UnknownHandle`] if another file has the same name now.
+    pub(crate) fn dump(
+        &self,
+        call: &Call<'_>,
+        handles: &Handles,
+        key: &PartitionKey,
+        dump: &DumpOf,
+    ) -> Result<Arc<DumpFile>, FsError> {
+        let node = Node::Of(key.clone(), Item::Dump(dump.clone()));
+        // An open dump keeps its text, even if the cache has dropped it.
+        let open = || match handles.content_of(|handle| *handle.node == node)? {
+            Content::Dump(open) => Some(open),
+            _ => None,
+        };
+        if let Some(kept) = self.get::<DumpFile>(&node).or_else(open).filter(|kept| kept.is_current()) {
+            return Ok(kept);
+        }
+        let (path, meta) = source_files::find(call, key, &dump.name)?;
+        if FileId::of(&meta) != dump.id {
+            return Err(FsError::UnknownHandle);
+        }
+        let name = dump.name.to_string_lossy().into_owned();
+        let kind = Kind::of(&name).ok_or(FsError::NotFound)?;
+        let view = call.view(key)?;
+        let directory = view.partition.origin.directory().and_then(|path| path.file_name());
+        let directory = directory.map(|name| name.to_string_lossy().into_owned());
+        let directory = directory.unwrap_or_else(|| view.partition.name.to_string());
+        let named = Named { path: format!("{directory}/{name}"), name, kind };
+        let limits = call.options.of_source().limits;
+        let made = if kind.is_log() {
+            let info = segment_at(path, Offset(0), &meta);
+            // The log belongs to no partition, so all offsets fit.
+            let segment = Segment::new(info, Offset(0), Offset(i64::MAX), self.dumped_files.clone());
+            DumpFile::of_log(segment, named, ShownParts::all(dump.level), call.views.shared.clone())
+        } else {
+            DumpFile::of_other(whole_file(path, dump.id, kind), named, limits, call.views.shared.clone())
+        };
+        let made = Arc::new(made);
+        self.replace(node, made.clone());
+        Ok(made)
+    }
+}
+
+/// Fails if segments were replaced since the look-up. Call it after creating a file, which notices later changes itself.
+fn check_generation(snapshot: &Snapshot, generation: u64) -> Result<(), FsError> {
+    let is_same = snapshot.generation()? == generation && snapshot.partition.generation() == generation;
+    if is_same { Ok(()) } else { Err(FsError::UnknownHandle) }
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::fs::metrics;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::ControlFile;
 use crate::fs::options::Access;
+use crate::fs::{metadata, metrics};
 use crate::log::catalog::Tree;
 use crate::log::problem::{Kind, Problem};
 use crate::log::side_threads::SideThread;
@@ -57,7 +57,7 @@ fn problems(fs: &Fs) -> Vec<u8> {
         let path = directory.to_owned();
         checks.run(directory, move || verify::top_checks(&path)).iter().for_each(&mut tell);
     }
-    for (directory, time) in fs.silent_directories() {
+    for (directory, time) in fs.silences.all() {
         let time =
             jiff::Timestamp::try_from(time).map_or_else(|_| "?".to_owned(), |time| format!("{time:.0}"));
         let cause = format!("answered nobody for 10 s at {time}: requests that waited for it failed");
@@ -81,7 +81,7 @@ fn problems(fs: &Fs) -> Vec<u8> {
 
 /// Returns the refused lines. The permissions of a removed partition are unknown, so other users don't see its lines.
 fn refused_lines(fs: &Fs, tree: &Tree) -> Vec<Problem> {
-    let mut refused = fs.appending.refused_lines();
+    let mut refused = fs.writing.get().map(|writing| writing.refusals.problems()).unwrap_or_default();
     if fs.options.access != Access::OwnerOnly && fs.source.live_cluster().is_none() {
         let is_there = |path: &Path| tree.topics.values().flatten().any(|one| one.origin.path() == path);
         for problem in refused.iter_mut().filter(|problem| !is_there(&problem.file)) {
@@ -115,7 +115,8 @@ impl Checks<'_> {
 /// Reports unreadable parts of the cluster's metadata, and invalid config values.
 fn cluster_problems(fs: &Fs) -> Vec<Problem> {
     let source = Path::new(&fs.source.spec);
-    let Some(mut problems) = fs.ask_cluster(TIMEOUT, |cluster| cluster.now().problems.clone()) else {
+    let Some(mut problems) = metadata::ask(&fs.call(), TIMEOUT, |cluster| cluster.now().problems.clone())
+    else {
         let cause = "the cluster's metadata does not answer: not checked".to_owned();
         return vec![Problem::of_file(source, Kind::Unreadable, cause)];
     };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
-use crate::fs::mounted::Fs;
+use crate::fs::call::Call;
 use crate::log::files::FilePool;
 use crate::log::manifest::{self, Examination, Item, Links};
 use crate::view::manifest::Form;
@@ -31,12 +31,12 @@ struct GeneratedLines {
 
 impl ManifestText {
     /// Lists the files of the source as they are now.
-    pub fn new(fs: &Fs, form: Form) -> Self {
-        let options = &fs.options;
+    pub(crate) fn from_source(call: &Call<'_>, form: Form) -> Self {
+        let options = call.options;
         let links = if options.follow_symlinks { Links::Followed } else { Links::Listed };
-        let left = fs.source.paths().into_iter().flat_map(|path| manifest::list(path, links)).collect();
+        let left = call.source.paths().into_iter().flat_map(|path| manifest::list(path, links)).collect();
         let limits = options.of_source().limits;
-        let pool = fs.source.pool().clone();
+        let pool = call.source.pool().clone();
         Self {
             form,
             limits,

@@ -9,7 +9,7 @@ use std::path::Path;
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use crate::fs::mounted::Fs;
+use crate::fs::call::Call;
 use crate::fs::names::node::Node;
 use crate::fs::open_files::handles::Content;
 use crate::log::bounded;
@@ -26,7 +26,7 @@ const LOOK_BACK: [u64; 3] = [0, 16 << 10, 16 << 20];
 
 /// The warning of each file that has one.
 #[derive(Debug)]
-pub(in crate::fs) struct NotText(Mutex<LruCache<Node, Problem>>);
+pub(crate) struct NotText(Mutex<LruCache<Node, Problem>>);
 
 impl Default for NotText {
     fn default() -> Self {
@@ -36,49 +36,42 @@ impl Default for NotText {
 
 impl NotText {
     /// Returns one note for each file.
-    pub(in crate::fs) fn notes(&self) -> Vec<Problem> {
+    pub(crate) fn notes(&self) -> Vec<Problem> {
         self.0.lock().iter().rev().map(|(_, note)| note.clone()).collect()
     }
-}
 
-impl Fs {
     /// Checks the bytes that were read at position `at` of a file. Warns of the first record that is no text.
-    pub(crate) fn check_text<'a>(
+    pub(crate) fn check<'a>(
         &self,
+        call: &Call<'_>,
         node: &Node,
         content: &Content,
         at: u64,
         pieces: impl Iterator<Item = &'a [u8]>,
     ) {
         let Some(format @ (Format::Csv | Format::Tsv)) = node.format() else { return };
-        if self.not_text.0.lock().contains(node) {
+        if self.0.lock().contains(node) {
             return;
         }
         let mut start = at;
         for piece in pieces {
             if let Some(bad) = table_text::first_bad_byte(piece, start == 0) {
-                let field = self.field_at(content, format, start, &piece[..=bad]);
-                return self.warn(node, format, start + bad as u64, piece[bad], field);
+                let field = field_at(call, content, format, start, &piece[..=bad]);
+                return self.warn(call, node, format, start + bad as u64, piece[bad], field);
             }
             start += piece.len() as u64;
         }
     }
 
-    /// Returns the field in which `piece` ends. It was read at position `at`.
-    fn field_at(&self, content: &Content, format: Format, at: u64, piece: &[u8]) -> Option<Field> {
-        // A stream can't be read again, and its reads begin with a record.
-        if matches!(content, Content::Follow(_)) {
-            return table_text::last_field(format, piece, true);
-        }
-        LOOK_BACK.into_iter().find_map(|distance| {
-            let (from, mut bytes) = (at.saturating_sub(distance), Vec::new());
-            self.read_content(content, from, usize::try_from(at - from).ok()?, &mut bytes).ok()?;
-            bytes.extend_from_slice(piece);
-            table_text::last_field(format, &bytes, from == 0)
-        })
-    }
-
-    fn warn(&self, node: &Node, format: Format, position: u64, byte: u8, field: Option<Field>) {
+    fn warn(
+        &self,
+        call: &Call<'_>,
+        node: &Node,
+        format: Format,
+        position: u64,
+        byte: u8,
+        field: Option<Field>,
+    ) {
         let label = node.partition().map_or("all", |key| &key.label);
         let directory = format!("{}/{label}", node.topic().map_or("", |topic| topic));
         let column = field.map_or("value", |field| field.column);
@@ -86,12 +79,26 @@ impl Fs {
         let fault = if byte == 0 { "has a zero byte" } else { "is not UTF-8" };
         let cause = format!(
             "{record} {fault}, so databases may refuse this .{} file. Use -o {column}=base64, or .jsonl",
-            self.formats().extension(format)
+            call.formats().extension(format)
         );
         let note = Problem::of_file(Path::new(&directory), Kind::NotText, &cause).at(Position(position), 1);
         let note = Problem { offset: field.map(|field| field.offset), ..note };
-        if self.not_text.0.lock().put(node.clone(), note).is_none() {
+        if self.0.lock().put(node.clone(), note).is_none() {
             tracing::warn!("{directory}: {cause}");
         }
     }
+}
+
+/// Returns the field in which `piece` ends. It was read at position `at`.
+fn field_at(call: &Call<'_>, content: &Content, format: Format, at: u64, piece: &[u8]) -> Option<Field> {
+    // A stream can't be read again, and its reads begin with a record.
+    if matches!(content, Content::Follow(_)) {
+        return table_text::last_field(format, piece, true);
+    }
+    LOOK_BACK.into_iter().find_map(|distance| {
+        let from = at.saturating_sub(distance);
+        let before = content.read(call, from, usize::try_from(at - from).ok()?).ok()?;
+        let bytes = before.iter().chain([piece]).collect::<Vec<_>>().concat();
+        table_text::last_field(format, &bytes, from == 0)
+    })
 }

@@ -6,11 +6,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::format::uuid::Uuid;
-use crate::fs::mounted::Fs;
+use crate::fs::call::Call;
 use crate::log::append::topics::topic_id;
 use crate::log::catalog::Tree;
 use crate::log::cluster::ClusterConfigs;
-use crate::log::coordinators::{self, state_topic::copies};
+use crate::log::coordinators;
+use crate::log::coordinators::state_topic::copies;
 use crate::log::partition::Partition;
 use crate::log::quick_summary::QuickSummary;
 use crate::units::{Offset, PartitionId};
@@ -18,7 +19,7 @@ use crate::view::coordinators::lag::LogEnds;
 
 /// Caches the results for all groups of one request.
 pub(super) struct LookUps<'a> {
-    fs: &'a Fs,
+    call: &'a Call<'a>,
     tree: &'a Tree,
     cluster: Option<Arc<ClusterConfigs>>,
     topics: RefCell<HashMap<String, BTreeMap<PartitionId, Arc<Partition>>>>,
@@ -27,9 +28,9 @@ pub(super) struct LookUps<'a> {
 }
 
 impl<'a> LookUps<'a> {
-    pub(super) fn new(fs: &'a Fs, tree: &'a Tree, cluster: Option<Arc<ClusterConfigs>>) -> Self {
+    pub(super) fn new(call: &'a Call<'a>, tree: &'a Tree, cluster: Option<Arc<ClusterConfigs>>) -> Self {
         let (topics, ends, names) = (RefCell::default(), RefCell::default(), OnceCell::new());
-        Self { fs, tree, cluster, topics, ends, names }
+        Self { call, tree, cluster, topics, ends, names }
     }
 
     /// Adds offsets that are known already.
@@ -61,7 +62,7 @@ impl<'a> LookUps<'a> {
     }
 
     fn read_ends(&self, partition: &Partition) -> LogEnds {
-        let scope = self.fs.of_topic(&partition.name.topic).scope();
+        let scope = self.call.of_topic(&partition.name.topic).scope();
         let Ok(summary) = QuickSummary::of(partition) else { return LogEnds::default() };
         let limit = scope.limit(partition);
         LogEnds { start: Some(summary.log_start.0), end: summary.log_end.map(|end| end.min(limit).0) }

@@ -23,46 +23,16 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use crate::fs::mounted::Fs;
-use crate::log::counter::Counter;
-use crate::log::files::{self, disk, page_cache::PageCache};
+use crate::log::files::page_cache::PageCache;
+use crate::log::files::{self, disk};
 use crate::log::problem::Kind;
-use crate::log::upkeep::compaction::Compacted;
-use crate::log::upkeep::work::RetentionResult;
 use exposition::{Exposition, Family};
 use process::Status;
 use requests::Requests;
 use topics::TopicCounts;
 
-/// Counts what a mount for appending has deleted from logs.
-#[derive(Debug, Default)]
-pub struct RemovalCounts {
-    /// Segments deleted by retention.
-    pub retention_segments: Counter,
-    /// Bytes in the logs of those segments.
-    pub retention_bytes: Counter,
-    /// Completed compactions.
-    pub compactions: Counter,
-    /// Records deleted by compaction.
-    pub compaction_records: Counter,
-    /// Bytes that compaction has freed.
-    pub compaction_bytes: Counter,
-}
-
-impl RemovalCounts {
-    /// Adds the result of retention in one partition.
-    pub(super) fn retained(&self, retained: &RetentionResult) {
-        self.retention_segments.add(retained.segments);
-        self.retention_bytes.add(retained.bytes);
-    }
-
-    /// Adds the result of one compaction.
-    pub(super) fn compacted(&self, compacted: &Compacted) {
-        let taken = |(before, after): (u64, u64)| before.saturating_sub(after);
-        self.compactions.add(1);
-        self.compaction_records.add(taken(compacted.records));
-        self.compaction_bytes.add(taken(compacted.bytes));
-    }
-}
+#[doc(hidden)]
+pub use crate::fs::appending::cleaner::RemovalCounts;
 
 /// Returns the content of the file as of now.
 pub(super) fn text(fs: &Fs) -> Vec<u8> {
@@ -214,10 +184,10 @@ fn add_process(text: &mut Exposition) {
 
 fn add_appending(fs: &Fs, text: &mut Exposition) {
     let none = RemovalCounts::default();
-    let removed = fs.appending.writing().map_or(&none, |writing| &*writing.cleaner.removed);
-    let refused = &fs.appending.refusals;
+    let removed = fs.writing.get().map_or(&none, |writing| &*writing.cleaner.removed);
+    text.counter("topicfs_append_refusals_total", "Lines written to append files that were refused.")
+        .one(fs.writing.get().map_or(0, |writing| writing.refusals.count()));
     for (name, help, counter) in [
-        ("topicfs_append_refusals_total", "Lines written to append files that were refused.", refused),
         ("topicfs_syncs_total", "Files and directories of the source that were made durable.", &disk::SYNCS),
         ("topicfs_retention_segments_total", "Segments that retention took.", &removed.retention_segments),
         (

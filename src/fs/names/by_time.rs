@@ -4,178 +4,157 @@
 //! the records of their period.
 
 use std::ffi::OsString;
+use std::rc::Rc;
 use std::time::SystemTime;
 
-use jiff::tz::Offset as UtcOffset;
-
 use crate::fs::attributes::record_time;
+use crate::fs::call::Call;
+use crate::fs::content::content_cache::ContentCache;
 use crate::fs::error::{BY_TIME, FsError};
-use crate::fs::mounted::Fs;
-use crate::fs::names::grammar::{self, ByOffset, OffsetExpr, RangeEnd, RecordForm};
-use crate::fs::names::listing::{MAX_NAMES, name_of_part, parts};
+use crate::fs::names::grammar::{
+    self, ByOffset, MAX_NAMES, OffsetExpr, RangeEnd, RecordForm, name_of_part, parts,
+};
 use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, PeriodFile, Times};
 use crate::fs::names::time_names::{ByTime, Clock, Unit};
 use crate::fs::options::Listing;
-use crate::fs::request::Request;
 use crate::units::{Offset, Period, Timestamp};
 use crate::view::format::Formats;
+use crate::view::snapshot::Snapshot;
 
 const HOUR_MS: i64 = 3600 * 1000;
 
-impl Request<'_> {
-    /// Returns the node for a name in `by-time`.
-    pub(in crate::fs) fn by_time_child(&self, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
-        if name == "README.txt" {
-            return Ok(Node::Of(key.clone(), Item::ByTimeReadme));
-        }
-        let named = ByTime::parse(name, &self.clock(&key.topic, None), self.formats())
-            .ok_or_else(|| FsError::bad_name(name, BY_TIME))?;
-        self.named_time(key, named)
+/// Returns the node for a name in `by-time`.
+pub(super) fn child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
+    if name == "README.txt" {
+        return Ok(Node::Of(key.clone(), Item::ByTimeReadme));
     }
-
-    /// Returns the node for a name in the directory of a period: a shorter period, or a single record.
-    pub(in crate::fs) fn times_child(
-        &self,
-        key: &PartitionKey,
-        times: &Times,
-        name: &str,
-    ) -> Result<Node, FsError> {
-        if let Some(since) = since(times.period)
-            && let Some(format) = self.follow_format(name)
-        {
-            return Ok(Node::Of(key.clone(), Item::Follow(Follow { format, since })));
-        }
-        if times.unit == Unit::Records {
-            return self.record_in(key, times, name);
-        }
-        let clock = self.clock(&key.topic, times.utc_offset);
-        let named = part_named(name, times.period, times.unit, (&clock, self.formats()))?;
-        self.named_time(key, ByTime { utc_offset: named.utc_offset.or(times.utc_offset), ..named })
-    }
-
-    /// Returns the file or the directory of a period, up to the current end of the log.
-    fn named_time(&self, key: &PartitionKey, named: ByTime) -> Result<Node, FsError> {
-        let ByTime { period, unit, utc_offset, format } = named;
-        let snapshot = self.snapshot(key)?;
-        let (start, end, generation) = (snapshot.start()?, snapshot.end()?, snapshot.generation()?);
-        let item = match format {
-            Some(format) => Item::Timed(PeriodFile { period, format, start, end, generation }),
-            None => Item::Times(Times { period, unit, utc_offset, start, end, generation }),
-        };
-        Ok(Node::Of(key.clone(), item))
-    }
-
-    /// Returns the node for an offset, or a range of offsets, in the directory of a period.
-    fn record_in(&self, key: &PartitionKey, times: &Times, name: &str) -> Result<Node, FsError> {
-        let within = |offset: Offset| times.start <= offset && offset <= times.end;
-        let period = times.period;
-        let item = match ByOffset::parse(name, self.formats()) {
-            Some(ByOffset::Record(OffsetExpr::At(offset), form)) if within(offset) => {
-                let time = self.snapshot(key)?.record(offset, |record, _| record.timestamp)?;
-                time.filter(|time| period.contains(*time)).ok_or(FsError::NotFound)?;
-                Item::Record(offset, form, times.generation)
-            }
-            Some(ByOffset::Range {
-                from: Some(OffsetExpr::At(from)),
-                to: RangeEnd::Before(OffsetExpr::At(to)),
-                format,
-            }) if within(from) && within(to) => {
-                let (start, end, generation) = (from, to.max(from), times.generation);
-                match format {
-                    Some(format) => Item::Timed(PeriodFile { period, format, start, end, generation }),
-                    None => Item::Times(Times { start, end, ..*times }),
-                }
-            }
-            _ => return Err(FsError::NotFound),
-        };
-        Ok(Node::Of(key.clone(), item))
-    }
-
-    /// Returns the days that may have records.
-    pub(in crate::fs) fn by_time_names(&self, key: &PartitionKey) -> Result<Vec<(OsString, Node)>, FsError> {
-        let mut names = vec![("README.txt".into(), Node::Of(key.clone(), Item::ByTimeReadme))];
-        for day in self.parts_of(key, Period::ALL, Unit::Days, &self.clock(&key.topic, None))? {
-            let node = self.by_time_child(key, &day)?;
-            names.push((day.into(), node));
-        }
-        Ok(names)
-    }
-
-    /// Returns the days, hours or records of a period.
-    pub(in crate::fs) fn times_names(
-        &self,
-        key: &PartitionKey,
-        times: &Times,
-    ) -> Result<Vec<(OsString, Node)>, FsError> {
-        let clock = self.clock(&key.topic, times.utc_offset);
-        if times.unit == Unit::Records {
-            return self.names_of_records(key, times);
-        }
-        let found = self.parts_of(key, times.period, times.unit, &clock)?;
-        let of_topic = self.of_topic(&key.topic);
-        let with_directories = times.unit == Unit::Days || of_topic.options.listing == Listing::Full;
-        let directories = found.iter().filter(|_| with_directories).cloned();
-        // The directory of an hour has one name for each record, so a recursive `find` must not see it.
-        let files = found.iter().filter(|_| times.unit == Unit::Hours);
-        let extensions: Vec<_> =
-            of_topic.formats_listed.iter().map(|f| self.formats().extension(*f)).collect();
-        let files =
-            files.flat_map(|hour| extensions.iter().map(move |extension| format!("{hour}.{extension}")));
-        let node = |name: String| Ok((name.clone().into(), self.times_child(key, times, &name)?));
-        directories.chain(files).map(node).collect()
-    }
-
-    fn names_of_records(&self, key: &PartitionKey, times: &Times) -> Result<Vec<(OsString, Node)>, FsError> {
-        let most = usize::try_from(MAX_NAMES).unwrap_or(usize::MAX);
-        let node = Node::Of(key.clone(), Item::Times(*times));
-        let (offsets, last) = self.filtered(key, &node)?.offsets(most + 1)?;
-        let (Some(first), Some(last)) = (offsets.first(), last) else { return Ok(Vec::new()) };
-        if offsets.len() <= most {
-            let item = |offset| Item::Record(offset, RecordForm::Value, times.generation);
-            let record = |offset| Node::Of(key.clone(), item(offset));
-            return Ok(offsets
-                .iter()
-                .map(|offset| (grammar::padded(*offset).into(), record(*offset)))
-                .collect());
-        }
-        let part = |(start, end)| Node::Of(key.clone(), Item::Times(Times { start, end, ..*times }));
-        Ok(parts(*first, last.next()).map(|range| (name_of_part(range).into(), part(range))).collect())
-    }
-
-    /// Returns the names of the days or hours of a period that may have records.
-    fn parts_of(
-        &self,
-        key: &PartitionKey,
-        period: Period,
-        unit: Unit,
-        clock: &Clock,
-    ) -> Result<Vec<String>, FsError> {
-        let snapshot = self.snapshot(key)?;
-        parts_of(period, unit, clock, |time| Ok(snapshot.next_time(time)?))
-    }
+    let named = ByTime::parse(name, &call.clock(&key.topic, None), call.formats())
+        .ok_or_else(|| FsError::bad_name(name, BY_TIME))?;
+    named_time(call, key, named)
 }
 
-impl Fs {
-    /// Returns the current time in the time zone of a topic's names, or with the offset from UTC in a name.
-    pub(in crate::fs) fn clock(&self, topic: &str, utc_offset: Option<i32>) -> Clock {
-        let fixed = utc_offset.and_then(|seconds| UtcOffset::from_seconds(seconds).ok());
-        let configured = || self.of_topic(topic).options.timezone.clone();
-        Clock::now(fixed.map_or_else(configured, UtcOffset::to_time_zone))
+/// Returns the node for a name in the directory of a period: a shorter period, or a single record.
+pub(super) fn period_child(
+    call: &Call<'_>,
+    key: &PartitionKey,
+    times: &Times,
+    name: &str,
+) -> Result<Node, FsError> {
+    if let Some(since) = since(times.period)
+        && let Some(format) = call.follow_format(name)
+    {
+        return Ok(Node::Of(key.clone(), Item::Follow(Follow { format, since })));
     }
+    if times.unit == Unit::Records {
+        return record_in(call, key, times, name);
+    }
+    let clock = call.clock(&key.topic, times.utc_offset);
+    let named = part_named(name, times.period, times.unit, (&clock, call.formats()))?;
+    named_time(call, key, ByTime { utc_offset: named.utc_offset.or(times.utc_offset), ..named })
+}
+
+/// Returns the file or the directory of a period, up to the current end of the log.
+fn named_time(call: &Call<'_>, key: &PartitionKey, named: ByTime) -> Result<Node, FsError> {
+    let ByTime { period, unit, utc_offset, format } = named;
+    let snapshot = call.snapshot(key)?;
+    let (start, end, generation) = (snapshot.start()?, snapshot.end()?, snapshot.generation()?);
+    let item = match format {
+        Some(format) => Item::Timed(PeriodFile { period, format, start, end, generation }),
+        None => Item::Times(Times { period, unit, utc_offset, start, end, generation }),
+    };
+    Ok(Node::Of(key.clone(), item))
+}
+
+/// Returns the node for an offset, or a range of offsets, in the directory of a period.
+fn record_in(call: &Call<'_>, key: &PartitionKey, times: &Times, name: &str) -> Result<Node, FsError> {
+    let within = |offset: Offset| times.start <= offset && offset <= times.end;
+    let period = times.period;
+    let item = match ByOffset::parse(name, call.formats()) {
+        Some(ByOffset::Record(OffsetExpr::At(offset), form)) if within(offset) => {
+            let time = call.snapshot(key)?.record(offset, |record, _| record.timestamp)?;
+            time.filter(|time| period.contains(*time)).ok_or(FsError::NotFound)?;
+            Item::Record(offset, form, times.generation)
+        }
+        Some(ByOffset::Range {
+            from: Some(OffsetExpr::At(from)),
+            to: RangeEnd::Before(OffsetExpr::At(to)),
+            format,
+        }) if within(from) && within(to) => {
+            let (start, end, generation) = (from, to.max(from), times.generation);
+            match format {
+                Some(format) => Item::Timed(PeriodFile { period, format, start, end, generation }),
+                None => Item::Times(Times { start, end, ..*times }),
+            }
+        }
+        _ => return Err(FsError::NotFound),
+    };
+    Ok(Node::Of(key.clone(), item))
+}
+
+/// Returns the days that may have records.
+pub(super) fn names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<(OsString, Node)>, FsError> {
+    let mut names = vec![("README.txt".into(), Node::Of(key.clone(), Item::ByTimeReadme))];
+    for day in parts_of(Period::ALL, Unit::Days, &call.clock(&key.topic, None), &[call.snapshot(key)?])? {
+        let node = child(call, key, &day)?;
+        names.push((day.into(), node));
+    }
+    Ok(names)
+}
+
+/// Returns the days, hours or records of a period.
+pub(super) fn period_names(
+    call: &Call<'_>,
+    contents: &ContentCache,
+    key: &PartitionKey,
+    times: &Times,
+) -> Result<Vec<(OsString, Node)>, FsError> {
+    let clock = call.clock(&key.topic, times.utc_offset);
+    if times.unit == Unit::Records {
+        return names_of_records(call, contents, key, times);
+    }
+    let found = parts_of(times.period, times.unit, &clock, &[call.snapshot(key)?])?;
+    let of_topic = call.of_topic(&key.topic);
+    let with_directories = times.unit == Unit::Days || of_topic.options.listing == Listing::Full;
+    let directories = found.iter().filter(|_| with_directories).cloned();
+    // The directory of an hour has one name for each record, so a recursive `find` must not see it.
+    let files = found.iter().filter(|_| times.unit == Unit::Hours);
+    let extensions: Vec<_> = of_topic.formats_listed.iter().map(|f| call.formats().extension(*f)).collect();
+    let files = files.flat_map(|hour| extensions.iter().map(move |extension| format!("{hour}.{extension}")));
+    let node = |name: String| Ok((name.clone().into(), period_child(call, key, times, &name)?));
+    directories.chain(files).map(node).collect()
+}
+
+fn names_of_records(
+    call: &Call<'_>,
+    contents: &ContentCache,
+    key: &PartitionKey,
+    times: &Times,
+) -> Result<Vec<(OsString, Node)>, FsError> {
+    let most = usize::try_from(MAX_NAMES).unwrap_or(usize::MAX);
+    let node = Node::Of(key.clone(), Item::Times(*times));
+    let (offsets, last) = contents.filtered(call, key, &node)?.offsets(most + 1)?;
+    let (Some(first), Some(last)) = (offsets.first(), last) else { return Ok(Vec::new()) };
+    if offsets.len() <= most {
+        let item = |offset| Item::Record(offset, RecordForm::Value, times.generation);
+        let record = |offset| Node::Of(key.clone(), item(offset));
+        return Ok(offsets.iter().map(|offset| (grammar::padded(*offset).into(), record(*offset))).collect());
+    }
+    let part = |(start, end)| Node::Of(key.clone(), Item::Times(Times { start, end, ..*times }));
+    Ok(parts(*first, last.next()).map(|range| (name_of_part(range).into(), part(range))).collect())
 }
 
 /// Returns where `follow` begins in a period; `None` if the period has an end.
-pub(in crate::fs) fn since(period: Period) -> Option<FollowStart> {
+pub(crate) fn since(period: Period) -> Option<FollowStart> {
     (period.to == Period::ALL.to).then_some(FollowStart::Time(period.from))
 }
 
 /// Returns the time of a period's file: that of its last segment, but no later than the end of the period.
-pub(in crate::fs) fn no_later(written: SystemTime, period: Period) -> SystemTime {
+pub(crate) fn no_later(written: SystemTime, period: Period) -> SystemTime {
     if period.to == Period::ALL.to { written } else { written.min(record_time(period.to)) }
 }
 
 /// Parses a name in the directory of a period. It must be a day or an hour within the period.
-pub(in crate::fs) fn part_named(
+pub(crate) fn part_named(
     name: &str,
     period: Period,
     unit: Unit,
@@ -192,14 +171,17 @@ pub(in crate::fs) fn part_named(
     if is_within { Ok(named) } else { Err(FsError::NotFound) }
 }
 
-/// Returns the names of the days or hours that may have records. `next` returns the next time at which there may be
-/// one.
-pub(in crate::fs) fn parts_of(
+/// Returns the names of the days or hours that may have records in any of the partitions.
+pub(crate) fn parts_of(
     period: Period,
     unit: Unit,
     clock: &Clock,
-    mut next: impl FnMut(Timestamp) -> Result<Option<Timestamp>, FsError>,
+    snapshots: &[Rc<Snapshot>],
 ) -> Result<Vec<String>, FsError> {
+    let next = |time| {
+        let times = snapshots.iter().map(|snapshot| snapshot.next_time(time));
+        times.collect::<Result<Vec<_>, _>>().map(|times| times.into_iter().flatten().min())
+    };
     let mut names: Vec<String> = Vec::new();
     let mut at = Timestamp(period.from.0.max(0));
     while let Some(time) = next(at)?.filter(|time| *time < period.to) {

@@ -1,13 +1,16 @@
 //! Tells the kernel which pages and names it should drop: pages of the mount beyond `page_cache`, and names of deleted
 //! partitions. Each name that the kernel keeps also takes memory here.
 
-use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::{OsStr, OsString};
 use std::ops::Range;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::OnceLock;
+use std::sync::mpsc::{Receiver, Sender, channel};
 
-use crate::fs::names::Names;
-use crate::fs::names::lookup::COMMITTED;
+use parking_lot::Mutex;
+
+use crate::fs::names::grammar::COMMITTED;
+use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::{Node, ROOT_INO};
 use crate::fs::views::PartitionName;
 use crate::log::catalog::Tree;
@@ -27,10 +30,26 @@ pub enum Forget {
 /// 300 MB a day.
 const KEPT_NAMES: usize = 16 * 1024;
 
-impl Names {
+/// Chooses the names that the kernel should drop.
+#[derive(Debug, Default)]
+pub(crate) struct Forgetting {
+    /// Names of files below partitions, with the inode numbers of their directories. The oldest comes first.
+    recent: Mutex<VecDeque<(u64, OsString)>>,
+    /// Receives names that the kernel should forget. Not set if no thread passes them on.
+    to_forget: OnceLock<Sender<Forget>>,
+}
+
+impl Forgetting {
+    /// Notes that the kernel has learned the name of a file below a partition.
+    pub(super) fn note_name(&self, parent: u64, name: &OsStr) {
+        if self.to_forget.get().is_some() {
+            self.recent.lock().push_back((parent, name.to_owned()));
+        }
+    }
+
     /// Makes the kernel drop the oldest names if there are too many. It looks them up again if a program still uses
     /// them.
-    pub(in crate::fs) fn forget_oldest(&self) {
+    pub(crate) fn forget_oldest(&self) {
         let Some(sender) = self.to_forget.get() else { return };
         let mut names = self.recent.lock();
         let surplus = names.len().saturating_sub(KEPT_NAMES);
@@ -40,7 +59,7 @@ impl Names {
     }
 
     /// Returns the receiver of everything that the kernel should drop from now on.
-    pub fn forgetting(&self) -> Receiver<Forget> {
+    pub(super) fn subscribe(&self) -> Receiver<Forget> {
         let (sender, receiver) = channel();
         let pages = sender.clone();
         PageCache::of_process().tell(move |ino, span| {
@@ -50,24 +69,15 @@ impl Names {
         receiver
     }
 
-    /// Drops the names and tails of deleted partitions and topics.
-    pub(in crate::fs) fn forget_gone(&self, gone: &[PartitionName], tree: &Tree) {
-        self.forget_names(gone, tree);
-        self.tails.retain(|topic, label| match label {
-            Some(label) => tree.partition(topic, label).is_some(),
-            None => tree.topics.contains_key(topic),
-        });
-    }
-
     /// Makes the kernel drop the names of deleted partitions, and of topics that have no partition left.
-    fn forget_names(&self, gone: &[PartitionName], tree: &Tree) {
+    pub(super) fn forget_names(&self, inodes: &Inodes, gone: &[PartitionName], tree: &Tree) {
         let Some(sender) = self.to_forget.get() else { return };
         let mut names = BTreeSet::new();
         for (topic, label) in gone {
             if !tree.topics.contains_key(&**topic) {
                 names.insert((ROOT_INO, OsString::from(&**topic)));
             } else if tree.partition(topic, label).is_none() {
-                let parent = self.inodes.number(&Node::Topic(topic.clone()));
+                let parent = inodes.number(&Node::Topic(topic.clone()));
                 names.insert((parent, OsString::from(&**label)));
                 names.insert((parent, OsString::from(format!("{label}{COMMITTED}"))));
             }

@@ -15,6 +15,16 @@
 
 use crate::units::Offset;
 use crate::view::format::{Format, Formats};
+use crate::view::lines::LineFormat;
+
+/// The largest number of records that the directory of a range lists. A longer range lists shorter ranges.
+pub(crate) const MAX_NAMES: i64 = 10_000;
+
+/// The file that explains the names of its directory.
+pub(crate) const README: &str = "README.txt";
+
+/// The suffix that shows a partition as a `read_committed` consumer sees it.
+pub(crate) const COMMITTED: &str = "@committed";
 
 /// How the file of a single record shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -197,6 +207,39 @@ pub fn listed_name(stem: &str, format: Format, formats: &Formats) -> String {
         Format::Text => stem.to_owned(),
         _ => format!("{stem}.{}", formats.extension(format)),
     }
+}
+
+pub(crate) fn name_of_part((first, last): (Offset, Offset)) -> String {
+    format!("{}..{}", padded(first), padded(last))
+}
+
+/// Divides a long range into at most 10,000 parts with round offsets.
+pub(crate) fn parts(start: Offset, end: Offset) -> impl Iterator<Item = (Offset, Offset)> {
+    let length = end.0.saturating_sub(start.0);
+    let mut width = MAX_NAMES;
+    while length / width >= MAX_NAMES {
+        width = width.saturating_mul(10);
+    }
+    let mut from = start.0;
+    std::iter::from_fn(move || {
+        let first = Some(from).filter(|first| *first < end.0)?;
+        from = (first / width).saturating_add(1).saturating_mul(width).min(end.0);
+        Some((Offset(first), Offset(from)))
+    })
+}
+
+pub(crate) fn append_name(format: LineFormat) -> String {
+    format.extension().map_or_else(|| "append".to_owned(), |extension| format!("append.{extension}"))
+}
+
+/// Returns the format of the append file `name`.
+pub(crate) fn append_format(name: &str) -> Option<LineFormat> {
+    LineFormat::ALL.into_iter().find(|format| append_name(*format) == name)
+}
+
+/// Returns the value that a table of names has for `name`.
+pub(crate) fn find_name<T>(table: impl IntoIterator<Item = (&'static str, T)>, name: &str) -> Option<T> {
+    table.into_iter().find(|(known, _)| *known == name).map(|(_, value)| value)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The nodes that the kernel knows, with its look-up counts.
 
 use std::collections::HashMap;
+use std::ffi::OsString;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -109,6 +110,17 @@ fn number(known: &HashMap<u64, KnownNode>, node: &Node) -> u64 {
         }
         attempt += 1;
     }
+}
+
+/// An entry of a directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// Unique in the mount.
+    pub ino: u64,
+    /// Without its directory.
+    pub name: OsString,
+    /// If not, it is a regular file.
+    pub is_dir: bool,
 }
 
 #[cfg(test)]

@@ -1,133 +1,118 @@
 //! Turns a directory and a name into a node.
 
 use std::ffi::OsStr;
-use std::fs::Metadata;
-use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::fs::appending::append_format;
-use crate::fs::content::overview::OverviewForm;
+use crate::fs::call::Call;
+use crate::fs::content::content_cache::ContentCache;
+use crate::fs::coordinators;
 use crate::fs::error::{BY_OFFSET, FsError};
-use crate::fs::names::grammar::{self, ByOffset, HeadOrTail, OffsetExpr, RangeEnd, RecordForm};
-use crate::fs::names::node::{
-    AllItem, AllKey, ControlFile, Follow, FollowStart, Item, Node, PartitionKey, RecordRange, Records,
-    RecordsKind,
+use crate::fs::names::by_time::{self, part_named};
+use crate::fs::names::grammar::{
+    self, ByOffset, COMMITTED, HeadOrTail, OffsetExpr, README, RangeEnd, RecordForm, append_format, find_name,
 };
-use crate::fs::request::Request;
+use crate::fs::names::node::{
+    AllItem, AllKey, ControlFile, CoordinatorNode, Follow, FollowStart, Item, Node, OverviewForm,
+    PartitionKey, RecordRange, Records, RecordsKind, Times,
+};
+use crate::fs::names::offsets::{self, offset_of};
+use crate::fs::names::time_names::{ByTime, Unit};
+use crate::fs::names::{Names, all, by_key, dumps, source_files};
+use crate::fs::open_files::handles::Handles;
 use crate::log::files::FileId;
-use crate::log::source::Origin;
 use crate::units::Offset;
 use crate::view::format::Format;
 use crate::view::snapshot::{Isolation, Snapshot};
 
-/// The suffix that shows a partition as a `read_committed` consumer sees it.
-pub(in crate::fs) const COMMITTED: &str = "@committed";
+/// Our own names in the root, in the order of its listing.
+pub(super) const IN_ROOT: [(&str, Node); 5] = [
+    (".ignore", Node::Ignore),
+    (".topicfs", Node::Control),
+    (README, Node::Readme),
+    ("topics.jsonl", Node::Topics(OverviewForm::Json)),
+    ("topics.tsv", Node::Topics(OverviewForm::Text)),
+];
+/// The overviews in the directory of a topic.
+pub(super) const IN_TOPIC: [(&str, OverviewForm); 2] =
+    [("info", OverviewForm::Text), ("info.json", OverviewForm::Json)];
+/// The file with the groups that read a topic.
+pub(super) const TOPIC_GROUPS: &str = "groups.tsv";
+/// The fixed names in the directory of a partition, in the order of its listing.
+pub(super) const IN_PARTITION: [(&str, Item); 11] = [
+    ("by-offset", Item::ByOffset),
+    ("by-key", Item::ByKey),
+    ("by-time", Item::ByTime),
+    ("offsets", Item::Offsets),
+    ("by-segment", Item::BySegment),
+    ("segments", Item::Segments),
+    ("dump", Item::DumpDir),
+    ("info", Item::Info { json: false }),
+    ("info.json", Item::Info { json: true }),
+    ("problems", Item::Problems),
+    ("suspect.jsonl", Item::Suspects),
+];
 
-impl Request<'_> {
+/// Finds the nodes of names, for one call.
+pub(crate) struct Resolver<'a> {
+    pub(crate) call: &'a Call<'a>,
+    pub(crate) names: &'a Names,
+    /// A look-up of a record keeps its content here.
+    pub(crate) contents: &'a ContentCache,
+    /// An open tail decides where the tail of the same name begins.
+    pub(crate) handles: &'a Handles,
+}
+
+impl Resolver<'_> {
     /// Returns the node for `name` in the directory `parent`.
     ///
     /// # Errors
     /// [`FsError::NotFound`], or if the source can't be read.
-    pub fn child(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
-        if let Some(unreadable) = parent.unreadable() {
-            return Err(self.error_of(unreadable));
-        }
+    pub(super) fn child(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
         let text = name.to_str().ok_or(FsError::NotFound);
         match parent {
-            Node::Root => self.root_child(text?),
+            Node::Root => root_child(self.call, text?),
             Node::Control => {
                 let text = text?;
                 // These files are here, too, since a topic in the root can have the same name.
-                match text {
-                    "README.txt" => return Ok(Node::Readme),
-                    "topics.tsv" => return Ok(Node::Topics(OverviewForm::Text)),
-                    "topics.jsonl" => return Ok(Node::Topics(OverviewForm::Json)),
-                    _ => {}
-                }
+                let of_root =
+                    find_name(IN_ROOT, text).filter(|node| matches!(node, Node::Readme | Node::Topics(_)));
                 let file = ControlFile::ALL.into_iter().find(|file| file.name() == text);
-                let node = file.map(Node::ControlFile).or_else(|| self.coordinator_root_child(text));
+                let node = of_root
+                    .or(file.map(Node::ControlFile))
+                    .or_else(|| coordinators::root_child(self.call, text));
                 node.ok_or(FsError::NotFound)
             }
-            Node::Coordinator(node) => self.coordinator_child(node, name.as_bytes()),
-            Node::Topic(topic) => self.topic_child(topic, text?),
+            Node::Coordinator(node) => coordinators::child(self.call, node, name.as_bytes()),
+            Node::Topic(topic) => topic_child(self.call, topic, text?),
             Node::Partition(key) => self.partition_child(key, text?),
             Node::Of(key, Item::ByOffset) => self.by_offset_child(key, text?, None),
             Node::Of(key, Item::Range(range)) => self.by_offset_child(key, text?, Some(*range)),
-            Node::Of(key, Item::ByKey) => self.by_key_child(key, name),
-            Node::Of(key, Item::ByTime) => self.by_time_child(key, text?),
-            Node::Of(key, Item::Times(times)) => self.times_child(key, times, text?),
-            Node::Of(key, Item::Offsets) => self.offsets_child(key, text?),
-            Node::Of(key, Item::BySegment) => self.by_segment_child(key, text?),
-            Node::Of(key, Item::Segments) => self.segments_child(key, name),
-            Node::Of(key, Item::DumpDir) => self.dump_child(key, text?),
-            Node::All(key) => self.all_child(key, text?),
-            Node::OfAll(key, AllItem::ByTime) => self.all_by_time_child(key, text?),
-            Node::OfAll(key, AllItem::ByKey) => self.all_by_key_child(key, name),
+            Node::Of(key, Item::ByKey) => by_key::child(self.call, self.contents, key, name),
+            Node::Of(key, Item::ByTime) => by_time::child(self.call, key, text?),
+            Node::Of(key, Item::Times(times)) => by_time::period_child(self.call, key, times, text?),
+            Node::Of(key, Item::Offsets) => offsets::child(self.call, key, text?),
+            Node::Of(key, Item::BySegment) => by_segment_child(self.call, key, text?),
+            Node::Of(key, Item::Segments) => segments_child(self.call, key, name),
+            Node::Of(key, Item::DumpDir) => dumps::child(self.call, key, text?),
+            Node::All(key) => all::child(self.call, &self.names.tails, key, text?),
+            Node::OfAll(key, AllItem::ByTime) => all::by_time_child(self.call, key, text?),
+            Node::OfAll(key, AllItem::ByKey) => all::by_key_child(self.call, self.contents, key, name),
             Node::OfAll(key, AllItem::Times { period, unit, utc_offset }) => {
-                self.all_times_child(key, (*period, *unit, *utc_offset), text?)
+                all::period_child(self.call, key, (*period, *unit, *utc_offset), text?)
             }
             _ => Err(FsError::NotADirectory),
         }
     }
 
-    fn root_child(&self, name: &str) -> Result<Node, FsError> {
-        // If a topic has the name of a file in the root, the topic is shown.
-        if self.tree().topics.contains_key(name) {
-            return Ok(Node::Topic(Arc::from(name)));
-        }
-        match name {
-            "README.txt" => Ok(Node::Readme),
-            ".ignore" => Ok(Node::Ignore),
-            // `@` is not allowed in the name of a topic, so this name always works.
-            ".topicfs" | "@topicfs" => Ok(Node::Control),
-            "topics.tsv" => Ok(Node::Topics(OverviewForm::Text)),
-            "topics.jsonl" => Ok(Node::Topics(OverviewForm::Json)),
-            // In the root of such a mount, `mkdir groups` can create a topic.
-            "groups" if self.is_writable() => Err(FsError::NotFound),
-            _ => self.coordinator_root_child(name).ok_or(FsError::NotFound),
-        }
-    }
-
-    fn topic_child(&self, topic: &Arc<str>, name: &str) -> Result<Node, FsError> {
-        match name {
-            "info" => return Ok(Node::TopicInfo(topic.clone(), OverviewForm::Text)),
-            "info.json" => return Ok(Node::TopicInfo(topic.clone(), OverviewForm::Json)),
-            "groups.tsv" => return self.groups_of_topic(topic).ok_or(FsError::NotFound),
-            _ => {}
-        }
-        let (label, isolation) = match name.strip_suffix(COMMITTED) {
-            Some(label) => (label, Isolation::ReadCommitted),
-            None => (name, self.isolation_of(topic)),
-        };
-        if label == "all" && !self.partitions_of(topic).is_empty() {
-            return Ok(Node::All(AllKey { topic: topic.clone(), isolation }));
-        }
-        let tree = self.tree();
-        let partition = tree.partition(topic, label).ok_or(FsError::NotFound)?;
-        let label = Arc::from(partition.label.as_str());
-        Ok(Node::Partition(PartitionKey { topic: topic.clone(), label, isolation }))
-    }
-
     fn partition_child(&self, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
-        let item = match name {
-            "by-offset" => Item::ByOffset,
-            "by-key" => Item::ByKey,
-            "by-time" => Item::ByTime,
-            "offsets" => Item::Offsets,
-            "by-segment" if self.has_segments(key)? => Item::BySegment,
-            "segments" if self.has_files(key)? => Item::Segments,
-            "dump" if self.has_files(key)? => Item::DumpDir,
-            "info" => Item::Info { json: false },
-            "info.json" => Item::Info { json: true },
-            "problems" => Item::Problems,
-            "suspect.jsonl" => Item::Suspects,
-            _ => match (self.follow_format(name), append_format(name)) {
+        let item = match find_name(IN_PARTITION, name) {
+            Some(item) if has_item(self.call, key, &item)? => item,
+            _ => match (self.call.follow_format(name), append_format(name)) {
                 (Some(format), _) => Item::Follow(Follow { format, since: FollowStart::Now }),
-                (None, Some(format)) if self.is_writable() => Item::Append(format),
-                (None, _) => match HeadOrTail::parse(name, self.formats()) {
-                    Some(edge) => head_or_tail(&*self.snapshot(key)?, edge)?,
+                (None, Some(format)) if self.call.is_writable => Item::Append(format),
+                (None, _) => match HeadOrTail::parse(name, self.call.formats()) {
+                    Some(edge) => head_or_tail(&*self.call.snapshot(key)?, edge)?,
                     None => Item::Records(self.growing_file(key, name)?),
                 },
             },
@@ -135,18 +120,19 @@ impl Request<'_> {
         Ok(Node::Of(key.clone(), item))
     }
 
-    /// Parses `log` or `tail` in any format.
-    pub(super) fn growing_name(&self, name: &str) -> Option<(RecordsKind, Format)> {
-        let stems = [("log", RecordsKind::Log), ("tail", RecordsKind::Tail)];
-        stems.iter().find_map(|(stem, kind)| Some((*kind, grammar::format_of(name, stem, self.formats())?)))
-    }
-
     /// Returns `log` or `tail` in any format.
     fn growing_file(&self, key: &PartitionKey, name: &str) -> Result<Records, FsError> {
-        let (kind, format) = self.growing_name(name).ok_or(FsError::NotFound)?;
-        let partition = self.partition(key)?;
+        let (kind, format) = growing_name(self.call, name).ok_or(FsError::NotFound)?;
+        let partition = self.call.partition(key)?;
         let start = match kind {
-            RecordsKind::Tail => self.tail(key, format)?.starts.first().copied().unwrap_or(Offset(0)),
+            RecordsKind::Tail => self
+                .names
+                .tails
+                .start_of(self.call, self.handles, key, format)?
+                .starts
+                .first()
+                .copied()
+                .unwrap_or(Offset(0)),
             _ => partition.start()?,
         };
         let generation = partition.generation()?;
@@ -164,17 +150,17 @@ impl Request<'_> {
             return Ok(Node::Of(key.clone(), Item::ByOffsetReadme));
         }
         if let Some(RecordRange { start, is_open: true, .. }) = within
-            && let Some(format) = self.follow_format(name)
+            && let Some(format) = self.call.follow_format(name)
         {
             return Ok(Node::Of(
                 key.clone(),
                 Item::Follow(Follow { format, since: FollowStart::Offset(start) }),
             ));
         }
-        let parsed = ByOffset::parse(name, self.formats());
+        let parsed = ByOffset::parse(name, self.call.formats());
         let item = match parsed.ok_or_else(|| FsError::bad_name(name, BY_OFFSET))? {
             ByOffset::Record(place, form) => self.record(key, place, form)?,
-            ByOffset::Range { from, to, format } => range(&*self.snapshot(key)?, from, to, format)?,
+            ByOffset::Range { from, to, format } => range(&*self.call.snapshot(key)?, from, to, format)?,
         };
         let (first, last) = match &item {
             Item::Record(offset, ..) => (*offset, offset.next()),
@@ -191,72 +177,109 @@ impl Request<'_> {
     fn record(&self, key: &PartitionKey, place: OffsetExpr, form: RecordForm) -> Result<Item, FsError> {
         let offset = match place {
             OffsetExpr::At(offset) => offset,
-            place => offset_of(&*self.snapshot(key)?, place)?.ok_or(FsError::NotFound)?,
+            place => offset_of(&*self.call.snapshot(key)?, place)?.ok_or(FsError::NotFound)?,
         };
-        let item = Item::Record(offset, form, self.partition(key)?.generation()?);
-        self.record_content(&Node::Of(key.clone(), item.clone()))?;
+        let item = Item::Record(offset, form, self.call.partition(key)?.generation()?);
+        self.contents.record_content(self.call, &Node::Of(key.clone(), item.clone()))?;
         Ok(item)
     }
+}
 
-    fn by_segment_child(&self, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
-        let digits = name.split('.').next().unwrap_or_default();
-        let format = grammar::format_of(name, digits, self.formats()).ok_or(FsError::NotFound)?;
-        let partition = self.partition(key)?;
-        let log_start = partition.start()?;
-        let segments = partition.segments()?;
-        let shown = |segment: &&Arc<crate::log::segment::Segment>| {
-            grammar::padded(segment.base) == digits && segment.next_segment_offset() > log_start
-        };
-        let segment = segments.iter().find(shown).ok_or(FsError::NotFound)?;
-        let end = (!segment.is_active()).then(|| segment.next_segment_offset());
-        let start = segment.min_offset().max(log_start);
-        let generation = partition.generation()?;
-        let records = Records { kind: RecordsKind::Segment, format, start, end, generation };
-        Ok(Node::Of(key.clone(), Item::Records(records)))
+fn root_child(call: &Call<'_>, name: &str) -> Result<Node, FsError> {
+    // If a topic has the name of a file in the root, the topic is shown.
+    if call.tree().topics.contains_key(name) {
+        return Ok(Node::Topic(Arc::from(name)));
     }
-
-    fn segments_child(&self, key: &PartitionKey, name: &OsStr) -> Result<Node, FsError> {
-        let (_, meta) = self.source_file(key, name)?;
-        Ok(Node::Of(key.clone(), Item::SourceFile(name.to_owned(), FileId::of(&meta))))
-    }
-
-    /// Returns the path and the metadata of a regular file in a partition.
-    pub(in crate::fs) fn source_file(
-        &self,
-        key: &PartitionKey,
-        name: &OsStr,
-    ) -> Result<(PathBuf, Metadata), FsError> {
-        if name.as_bytes().contains(&b'/') {
-            return Err(FsError::NotFound);
+    match name {
+        // `@` is not allowed in the name of a topic, so this name always works.
+        "@topicfs" => Ok(Node::Control),
+        // In the root of such a mount, `mkdir groups` can create a topic.
+        "groups" if call.is_writable => Err(FsError::NotFound),
+        _ => {
+            find_name(IN_ROOT, name).or_else(|| coordinators::root_child(call, name)).ok_or(FsError::NotFound)
         }
-        let view = self.view(key)?;
-        let path = self.source_path(key, name)?;
-        if !belongs(&view.partition.origin, name) {
-            return Err(FsError::NotFound);
-        }
-        let meta = std::fs::symlink_metadata(&path).map_err(|source| match source.kind() {
-            ErrorKind::NotFound | ErrorKind::InvalidFilename | ErrorKind::InvalidInput => FsError::NotFound,
-            _ => FsError::Source { path: path.display().to_string(), source },
-        })?;
-        if meta.is_file() { Ok((path, meta)) } else { Err(FsError::NotFound) }
     }
 }
 
-/// Whether a file belongs to the source. All files of a partition's directory do. If SOURCE is a single segment, only
-/// files with the same name before the first dot do.
-pub(crate) fn belongs(origin: &Origin, name: &OsStr) -> bool {
-    let Origin::File(file) = origin else { return true };
-    let stem = |name: &OsStr| name.as_bytes().split(|byte| *byte == b'.').next().map(<[u8]>::to_vec);
-    file.file_name().is_some_and(|own| stem(own) == stem(name))
+fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, FsError> {
+    if let Some(form) = find_name(IN_TOPIC, name) {
+        return Ok(Node::TopicInfo(topic.clone(), form));
+    }
+    if name == TOPIC_GROUPS {
+        return coordinators::groups_of_topic(call, topic).ok_or(FsError::NotFound);
+    }
+    let (label, isolation) = match name.strip_suffix(COMMITTED) {
+        Some(label) => (label, Isolation::ReadCommitted),
+        None => (name, call.isolation_of(topic)),
+    };
+    if label == "all" && !call.partitions_of(topic).is_empty() {
+        return Ok(Node::All(AllKey { topic: topic.clone(), isolation }));
+    }
+    let tree = call.tree();
+    let partition = tree.partition(topic, label).ok_or(FsError::NotFound)?;
+    let label = Arc::from(partition.label.as_str());
+    Ok(Node::Partition(PartitionKey { topic: topic.clone(), label, isolation }))
 }
 
-/// Returns the absolute offset; `None` if there are fewer records before or after it.
-pub(in crate::fs) fn offset_of(snapshot: &Snapshot, place: OffsetExpr) -> Result<Option<Offset>, FsError> {
-    Ok(match place {
-        OffsetExpr::At(offset) => Some(offset),
-        OffsetExpr::FromEnd(count) => snapshot.nth_from_end(count)?,
-        OffsetExpr::Before(offset, count) => snapshot.nth_before(offset, count)?,
-        OffsetExpr::After(offset, count) => snapshot.nth_at(offset.next(), count.saturating_sub(1))?,
+/// Parses `log` or `tail` in any format.
+pub(super) fn growing_name(call: &Call<'_>, name: &str) -> Option<(RecordsKind, Format)> {
+    let stems = [("log", RecordsKind::Log), ("tail", RecordsKind::Tail)];
+    stems.iter().find_map(|(stem, kind)| Some((*kind, grammar::format_of(name, stem, call.formats())?)))
+}
+
+fn by_segment_child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
+    let digits = name.split('.').next().unwrap_or_default();
+    let format = grammar::format_of(name, digits, call.formats()).ok_or(FsError::NotFound)?;
+    let partition = call.partition(key)?;
+    let log_start = partition.start()?;
+    let segments = partition.segments()?;
+    let shown = |segment: &&Arc<crate::log::segment::Segment>| {
+        grammar::padded(segment.base) == digits && segment.next_segment_offset() > log_start
+    };
+    let segment = segments.iter().find(shown).ok_or(FsError::NotFound)?;
+    let end = (!segment.is_active()).then(|| segment.next_segment_offset());
+    let start = segment.min_offset().max(log_start);
+    let generation = partition.generation()?;
+    let records = Records { kind: RecordsKind::Segment, format, start, end, generation };
+    Ok(Node::Of(key.clone(), Item::Records(records)))
+}
+
+fn segments_child(call: &Call<'_>, key: &PartitionKey, name: &OsStr) -> Result<Node, FsError> {
+    let (_, meta) = source_files::find(call, key, name)?;
+    Ok(Node::Of(key.clone(), Item::SourceFile(name.to_owned(), FileId::of(&meta))))
+}
+
+/// Whether a name in `parent` is a directory if it exists. `None` if `mkdir` may be about to create it, which needs
+/// the real answer.
+pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> Option<bool> {
+    let formats = call.formats();
+    let is_range = || matches!(ByOffset::parse(name, formats), Some(ByOffset::Range { format: None, .. }));
+    let is_period = |named: Option<ByTime>| named.is_some_and(|named| named.format.is_none());
+    let clock = |utc_offset| call.clock(parent.topic().map_or("", |topic| topic), utc_offset);
+    let is_listed = |topic: &str, label| call.source.data_directory_of(topic, label).is_some();
+    Some(match parent {
+        Node::Root if is_listed(name, None) || name == "@topicfs" => true,
+        Node::Root if find_name(IN_ROOT, name).is_some() => find_name(IN_ROOT, name)?.is_dir(),
+        Node::Root if find_name(coordinators::IN_ROOT, name).is_some() => false,
+        Node::Topic(_) if find_name(IN_TOPIC, name).is_some() || name == TOPIC_GROUPS => false,
+        Node::Topic(topic) if name == "all" || name.ends_with(COMMITTED) || is_listed(topic, Some(name)) => {
+            true
+        }
+        Node::Root | Node::Topic(_) => return (!call.is_writable).then_some(true),
+        Node::Control => name == "groups",
+        Node::Coordinator(node) => *node == CoordinatorNode::Groups,
+        Node::Partition(_) | Node::All(_) => find_name(IN_PARTITION, name).is_some_and(|item| item.is_dir()),
+        Node::Of(_, Item::ByOffset | Item::Range(_) | Item::Times(Times { unit: Unit::Records, .. })) => {
+            is_range()
+        }
+        Node::Of(_, Item::ByTime) | Node::OfAll(_, AllItem::ByTime) => {
+            is_period(ByTime::parse(name, &clock(None), formats))
+        }
+        Node::Of(_, Item::Times(Times { period, unit, utc_offset, .. }))
+        | Node::OfAll(_, AllItem::Times { period, unit, utc_offset }) => {
+            is_period(part_named(name, *period, *unit, (&clock(*utc_offset), formats)).ok())
+        }
+        _ => false,
     })
 }
 
@@ -295,4 +318,46 @@ fn range(
             Item::Records(Records { kind: RecordsKind::Range, format, start, end: Some(end), generation })
         }
     })
+}
+
+/// Whether a partition has this entry of [`IN_PARTITION`].
+pub(super) fn has_item(call: &Call<'_>, key: &PartitionKey, item: &Item) -> Result<bool, FsError> {
+    Ok(match item {
+        // Segments that a source makes as it reads are not shown.
+        Item::BySegment => !call.view(key)?.partition.is_live(),
+        Item::Segments | Item::DumpDir => call.view(key)?.partition.origin.local().is_some(),
+        _ => true,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fs::mounted::Fs;
+    use crate::fs::options::Options;
+
+    /// Compares the types of all listed names below `directory`, and of names that no listing has.
+    fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
+        let unlisted =
+            "all 0@committed groups @topicfs follow tail-1 0 0.json 0..1 0..1.tsv 23 2026-11-28 2026.txt";
+        let listed = fs.list_sorted(directory).unwrap().into_iter().take(16).map(|entry| entry.name);
+        let mut count = 0;
+        for name in listed.chain(unlisted.split(' ').map(OsString::from)) {
+            let Ok(node) = fs.child(directory, &name) else { continue };
+            let is_dir = is_directory_name(&fs.call(), directory, &name.to_string_lossy());
+            assert_eq!(is_dir, Some(node.is_dir()), "{name:?} in {directory:?}");
+            count += 1 + if node.is_dir() && depth > 0 { compare(fs, &node, depth - 1) } else { 0 };
+        }
+        count
+    }
+
+    #[test]
+    fn the_type_of_every_name_is_known_without_the_source() {
+        let (sample, scratch) =
+            (include_bytes!("../../../examples/data.tar.zst"), tempfile::tempdir().unwrap());
+        tar::Archive::new(zstd::Decoder::new(&sample[..]).unwrap()).unpack(scratch.path()).unwrap();
+        let fs = Fs::open(scratch.path().join("data").to_str().unwrap(), Options::default(), String::new())
+            .unwrap();
+        assert!(compare(&fs, &Node::Root, 5) > 500);
+    }
 }

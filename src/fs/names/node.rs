@@ -8,11 +8,8 @@ use std::ffi::OsString;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use crate::fs::content::overview::OverviewForm;
-use crate::fs::coordinators::CoordinatorNode;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::time_names::Unit;
-use crate::fs::names::unreadable::UnreadableName;
 use crate::log::files::FileId;
 use crate::units::{LeaderEpoch, Offset, Period, Timestamp};
 use crate::view::dump::entry::Level;
@@ -20,6 +17,9 @@ use crate::view::format::Format;
 use crate::view::lines::LineFormat;
 use crate::view::manifest::Form;
 use crate::view::snapshot::Isolation;
+
+/// Where a tail begins if that is found when it is opened: a look-up must not fetch records from a cluster.
+pub(crate) const AT_OPENING: Offset = Offset(i64::MAX);
 
 /// The inode number that FUSE prescribes for the root.
 pub const ROOT_INO: u64 = 1;
@@ -252,6 +252,24 @@ pub enum Item {
     Unreadable(UnreadableName),
 }
 
+impl Item {
+    /// Whether this is a directory. A stand-in counts as a file here.
+    pub(super) const fn is_dir(&self) -> bool {
+        matches!(
+            self,
+            Self::ByOffset
+                | Self::ByKey
+                | Self::ByTime
+                | Self::Times(_)
+                | Self::Offsets
+                | Self::BySegment
+                | Self::Segments
+                | Self::DumpDir
+                | Self::Range(_)
+        )
+    }
+}
+
 /// The directory of a range in `by-offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct RecordRange {
@@ -391,8 +409,16 @@ pub enum RecordsKind {
 }
 
 impl Node {
+    /// The name that this node stands in for, if it is a stand-in.
+    pub(crate) const fn unreadable(&self) -> Option<&UnreadableName> {
+        match self {
+            Self::Of(_, Item::Unreadable(name)) | Self::OfAll(_, AllItem::Unreadable(name)) => Some(name),
+            _ => None,
+        }
+    }
+
     /// The format of a file with records.
-    pub(in crate::fs) const fn format(&self) -> Option<Format> {
+    pub(crate) const fn format(&self) -> Option<Format> {
         Some(match self {
             Self::Of(_, Item::Records(records)) => records.format,
             Self::Of(_, Item::Timed(period)) => period.format,
@@ -416,20 +442,7 @@ impl Node {
             }
             Self::Coordinator(node) => node.is_dir(),
             Self::OfAll(_, item) => matches!(item, AllItem::ByTime | AllItem::ByKey | AllItem::Times { .. }),
-            Self::Of(_, item) => {
-                matches!(
-                    item,
-                    Item::ByOffset
-                        | Item::ByKey
-                        | Item::ByTime
-                        | Item::Times(_)
-                        | Item::Offsets
-                        | Item::BySegment
-                        | Item::Segments
-                        | Item::DumpDir
-                        | Item::Range(_)
-                )
-            }
+            Self::Of(_, item) => item.is_dir(),
         }
     }
 
@@ -437,9 +450,7 @@ impl Node {
     pub const fn partition(&self) -> Option<&PartitionKey> {
         match self {
             Self::Partition(key) | Self::Of(key, _) => Some(key),
-            Self::Root | Self::Readme | Self::Ignore | Self::Control | Self::ControlFile(_) => None,
-            Self::Topics(_) | Self::Topic(_) | Self::TopicInfo(..) | Self::All(_) | Self::OfAll(..) => None,
-            Self::Coordinator(_) => None,
+            _ => None,
         }
     }
 
@@ -449,13 +460,7 @@ impl Node {
             Self::Topic(topic) | Self::TopicInfo(topic, _) => Some(topic),
             Self::All(key) | Self::OfAll(key, _) => Some(&key.topic),
             Self::Partition(key) | Self::Of(key, _) => Some(&key.topic),
-            Self::Root
-            | Self::Readme
-            | Self::Ignore
-            | Self::Control
-            | Self::ControlFile(_)
-            | Self::Topics(_)
-            | Self::Coordinator(_) => None,
+            _ => None,
         }
     }
 
@@ -470,4 +475,58 @@ impl Node {
         // numbers.
         (hasher.finish() >> 1).max(16)
     }
+}
+
+/// The format of an overview.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum OverviewForm {
+    /// Lines for people.
+    Text,
+    /// `info.json`.
+    Json,
+}
+
+/// A file or directory about groups or transactions.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum CoordinatorNode {
+    /// `groups.tsv`
+    GroupsTsv,
+    /// `groups.jsonl`
+    GroupsJsonl,
+    /// `groups`
+    Groups,
+    /// The directory of a group.
+    Group(Arc<[u8]>),
+    /// A file in the directory of a group.
+    OfGroup(Arc<[u8]>, GroupFile),
+    /// `groups.tsv` of a topic.
+    OfTopic(Arc<str>),
+    /// `transactions.tsv`
+    Transactions,
+}
+
+/// A file of a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum GroupFile {
+    /// `offsets.tsv`
+    Offsets,
+    /// `members.tsv`
+    Members,
+    /// `info.json`
+    Info,
+}
+
+impl CoordinatorNode {
+    /// Returns true for `groups/` and the directory of each group.
+    pub const fn is_dir(&self) -> bool {
+        matches!(self, Self::Groups | Self::Group(_))
+    }
+}
+
+/// A name whose look-up could not read the source.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct UnreadableName {
+    pub(super) parent: Arc<Node>,
+    pub(super) name: OsString,
+    pub(super) is_dir: bool,
 }

@@ -2,12 +2,11 @@
 
 use std::ffi::OsString;
 
+use crate::fs::call::Call;
 use crate::fs::error::{FsError, OFFSETS};
-use crate::fs::names::grammar::OffsetExpr;
-use crate::fs::names::lookup::offset_of;
+use crate::fs::names::grammar::{OffsetExpr, find_name};
 use crate::fs::names::node::{Item, Node, Number, PartitionKey};
 use crate::fs::names::time_names::instant;
-use crate::fs::request::Request;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::partition_view::CHEAP_BYTES;
 use crate::view::record_file::Effort;
@@ -22,105 +21,101 @@ const NAMED: [(&str, Number); 5] = [
     ("max-timestamp", Number::MaxTimestamp),
 ];
 
-impl Request<'_> {
-    /// Returns the node for a name in `offsets`.
-    pub(in crate::fs) fn offsets_child(&self, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
-        if name == "README.txt" {
-            return Ok(Node::Of(key.clone(), Item::OffsetsReadme));
-        }
-        let named = NAMED.iter().find(|(known, _)| *known == name).map(|(_, number)| *number);
-        let number = match named.or_else(|| epoch(name)) {
-            Some(number) => number,
-            None => self.other_number(key, name)?,
-        };
-        // These offsets may take long to find, and their names are always listed.
-        if !matches!(number, Number::LastStable | Number::MaxTimestamp) {
-            self.number(key, number)?.ok_or(FsError::NotFound)?;
-        }
-        Ok(Node::Of(key.clone(), Item::Number(number)))
+/// Returns the node for a name in `offsets`.
+pub(super) fn child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
+    if name == "README.txt" {
+        return Ok(Node::Of(key.clone(), Item::OffsetsReadme));
     }
-
-    /// Returns the offset for a time, or for an expression such as `12345~7`.
-    fn other_number(&self, key: &PartitionKey, name: &str) -> Result<Number, FsError> {
-        let snapshot = self.snapshot(key)?;
-        let found = match (instant(name, &self.clock(&key.topic, None)), OffsetExpr::parse(name)) {
-            (Some(time), _) => snapshot.first_at(time)?,
-            // A plain number is a time. This one has neither 10 digits (seconds) nor 13 (milliseconds).
-            (None, None | Some(OffsetExpr::At(_))) => return Err(FsError::bad_name(name, OFFSETS)),
-            (None, Some(place)) => offset_of(&snapshot, place)?,
-        };
-        found.map(Number::Exactly).ok_or(FsError::NotFound)
+    let number = match find_name(NAMED, name).or_else(|| epoch(name)) {
+        Some(number) => number,
+        None => other_number(call, key, name)?,
+    };
+    // These offsets may take long to find, and their names are always listed.
+    if !matches!(number, Number::LastStable | Number::MaxTimestamp) {
+        current_value(call, key, number)?.ok_or(FsError::NotFound)?;
     }
+    Ok(Node::Of(key.clone(), Item::Number(number)))
+}
 
-    /// Returns the names that `offsets` lists.
-    pub(in crate::fs) fn offsets_names(&self, key: &PartitionKey) -> Result<Vec<(OsString, Node)>, FsError> {
-        let mut names = vec![("README.txt".into(), Node::Of(key.clone(), Item::OffsetsReadme))];
-        let mut add =
-            |name: OsString, number| names.push((name, Node::Of(key.clone(), Item::Number(number))));
-        for (name, number) in NAMED {
-            let is_cheap = self.is_cheap(key, number, Effort::Bytes(CHEAP_BYTES))?;
-            if !is_cheap || self.number(key, number)?.is_some() {
-                add(name.into(), number);
+/// Returns the offset for a time, or for an expression such as `12345~7`.
+fn other_number(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Number, FsError> {
+    let snapshot = call.snapshot(key)?;
+    let found = match (instant(name, &call.clock(&key.topic, None)), OffsetExpr::parse(name)) {
+        (Some(time), _) => snapshot.first_at(time)?,
+        // A plain number is a time. This one has neither 10 digits (seconds) nor 13 (milliseconds).
+        (None, None | Some(OffsetExpr::At(_))) => return Err(FsError::bad_name(name, OFFSETS)),
+        (None, Some(place)) => offset_of(&snapshot, place)?,
+    };
+    found.map(Number::Exactly).ok_or(FsError::NotFound)
+}
+
+/// Returns the names that `offsets` lists.
+pub(super) fn names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<(OsString, Node)>, FsError> {
+    let mut names = vec![("README.txt".into(), Node::Of(key.clone(), Item::OffsetsReadme))];
+    let mut add = |name: OsString, number| names.push((name, Node::Of(key.clone(), Item::Number(number))));
+    for (name, number) in NAMED {
+        let is_cheap = is_cheap(call, key, number, Effort::Bytes(CHEAP_BYTES))?;
+        if !is_cheap || current_value(call, key, number)?.is_some() {
+            add(name.into(), number);
+        }
+    }
+    // Every known epoch has an end offset.
+    for entry in call.partition(key)?.known_epochs()? {
+        add(format!("epoch-{}", entry.epoch.0).into(), Number::Epoch(entry.epoch));
+    }
+    Ok(names)
+}
+
+/// Returns the content of a file in `offsets`.
+pub(crate) fn number_file(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<Vec<u8>, FsError> {
+    let offset = current_value(call, key, number)?.ok_or(FsError::NotFound)?;
+    Ok(format!("{offset}\n").into_bytes())
+}
+
+/// Whether finding an offset costs no more than `effort`.
+pub(crate) fn is_cheap(
+    call: &Call<'_>,
+    key: &PartitionKey,
+    number: Number,
+    effort: Effort,
+) -> Result<bool, FsError> {
+    let Effort::Bytes(most) = effort else { return Ok(true) };
+    let partition = call.partition(key)?;
+    let mut cost: u64 = 0;
+    match number {
+        Number::MaxTimestamp if is_known_empty(&partition)? => {}
+        // Each takes a request of its own, and brokers before 3.0 can't tell the largest timestamp.
+        Number::LastStable | Number::MaxTimestamp if partition.partition.is_live() => {
+            return Ok(false);
+        }
+        Number::LastStable if !partition.knows_transactions() => {
+            for segment in partition.segments()?.iter() {
+                cost = cost.saturating_add(segment.stored_len()?);
             }
         }
-        // Every known epoch has an end offset.
-        for entry in self.partition(key)?.known_epochs()? {
-            add(format!("epoch-{}", entry.epoch.0).into(), Number::Epoch(entry.epoch));
+        Number::MaxTimestamp => {
+            for segment in partition.segments()?.iter() {
+                cost = cost.saturating_add(partition.times_cost(segment));
+            }
         }
-        Ok(names)
+        _ => {}
     }
+    Ok(cost <= most)
+}
 
-    /// Returns the content of a file in `offsets`.
-    pub(in crate::fs) fn number_file(&self, key: &PartitionKey, number: Number) -> Result<Vec<u8>, FsError> {
-        let offset = self.number(key, number)?.ok_or(FsError::NotFound)?;
-        Ok(format!("{offset}\n").into_bytes())
-    }
-
-    /// Whether finding an offset costs no more than `effort`.
-    pub(in crate::fs) fn is_cheap(
-        &self,
-        key: &PartitionKey,
-        number: Number,
-        effort: Effort,
-    ) -> Result<bool, FsError> {
-        let Effort::Bytes(most) = effort else { return Ok(true) };
-        let partition = self.partition(key)?;
-        let mut cost: u64 = 0;
-        match number {
-            Number::MaxTimestamp if is_known_empty(&partition)? => {}
-            // Each takes a request of its own, and brokers before 3.0 can't tell the largest timestamp.
-            Number::LastStable | Number::MaxTimestamp if partition.partition.is_live() => {
-                return Ok(false);
-            }
-            Number::LastStable if !partition.knows_transactions() => {
-                for segment in partition.segments()?.iter() {
-                    cost = cost.saturating_add(segment.stored_len()?);
-                }
-            }
-            Number::MaxTimestamp => {
-                for segment in partition.segments()?.iter() {
-                    cost = cost.saturating_add(partition.times_cost(segment));
-                }
-            }
-            _ => {}
-        }
-        Ok(cost <= most)
-    }
-
-    /// Returns the current value of an offset; `None` if it doesn't exist.
-    fn number(&self, key: &PartitionKey, number: Number) -> Result<Option<Offset>, FsError> {
-        let snapshot = self.partition(key)?;
-        Ok(match number {
-            Number::Earliest => Some(snapshot.start()?),
-            Number::Latest => Some(self.snapshot(key)?.end()?),
-            Number::HighWatermark => snapshot.partition.replicated_end(),
-            Number::LastStable => Some(snapshot.with_isolation(Isolation::ReadCommitted)?.end()?),
-            Number::MaxTimestamp if is_known_empty(&snapshot)? => None,
-            Number::MaxTimestamp => self.snapshot(key)?.first_largest()?,
-            Number::Epoch(epoch) => snapshot.end_of_epoch(epoch)?,
-            Number::Exactly(offset) => Some(offset),
-        })
-    }
+/// Returns the current value of an offset; `None` if it doesn't exist.
+fn current_value(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<Option<Offset>, FsError> {
+    let snapshot = call.partition(key)?;
+    Ok(match number {
+        Number::Earliest => Some(snapshot.start()?),
+        Number::Latest => Some(call.snapshot(key)?.end()?),
+        Number::HighWatermark => snapshot.partition.replicated_end(),
+        Number::LastStable => Some(snapshot.with_isolation(Isolation::ReadCommitted)?.end()?),
+        Number::MaxTimestamp if is_known_empty(&snapshot)? => None,
+        Number::MaxTimestamp => call.snapshot(key)?.first_largest()?,
+        Number::Epoch(epoch) => snapshot.end_of_epoch(epoch)?,
+        Number::Exactly(offset) => Some(offset),
+    })
 }
 
 /// Whether the source reports that a partition has no records.
@@ -134,4 +129,14 @@ fn epoch(name: &str) -> Option<Number> {
     let is_plain =
         digits.bytes().all(|byte| byte.is_ascii_digit()) && (digits == "0" || !digits.starts_with('0'));
     digits.parse().ok().filter(|_| is_plain).map(|epoch| Number::Epoch(LeaderEpoch(epoch)))
+}
+
+/// Returns the absolute offset; `None` if there are fewer records before or after it.
+pub(crate) fn offset_of(snapshot: &Snapshot, place: OffsetExpr) -> Result<Option<Offset>, FsError> {
+    Ok(match place {
+        OffsetExpr::At(offset) => Some(offset),
+        OffsetExpr::FromEnd(count) => snapshot.nth_from_end(count)?,
+        OffsetExpr::Before(offset, count) => snapshot.nth_before(offset, count)?,
+        OffsetExpr::After(offset, count) => snapshot.nth_at(offset.next(), count.saturating_sub(1))?,
+    })
 }

@@ -4,7 +4,6 @@ use std::ffi::OsStr;
 
 use crate::format::names::{Kind, PartitionDir};
 use crate::fs::mounted::Fs;
-use crate::fs::names::all::numbers_of;
 use crate::fs::names::node::Node;
 
 /// Names that work but are not listed. Some of them are familiar from other tools.
@@ -15,61 +14,61 @@ impl Fs {
     /// Returns a hint for a user who typed `path`; `None` if no existing name is similar.
     pub fn suggest(&self, path: &str) -> Option<String> {
         let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
-        let meant = self.as_on_disk(&names).or_else(|| self.below_the_only_partition(&names));
+        let meant = as_on_disk(self, &names).or_else(|| below_the_only_partition(self, &names));
         match meant {
             Some(meant) => Some(did_you_mean(&meant)),
-            None => self.nearest(&names),
+            None => nearest(self, &names),
         }
     }
+}
 
-    /// Turns `orders-0/log` into `orders/0/log`, since data directories use the first form.
-    fn as_on_disk(&self, names: &[&str]) -> Option<String> {
-        let (first, rest) = names.split_first()?;
-        let PartitionDir { partition, kind: Kind::Current } = PartitionDir::parse(first)? else {
+/// Turns `orders-0/log` into `orders/0/log`, since data directories use the first form.
+fn as_on_disk(fs: &Fs, names: &[&str]) -> Option<String> {
+    let (first, rest) = names.split_first()?;
+    let PartitionDir { partition, kind: Kind::Current } = PartitionDir::parse(first)? else {
+        return None;
+    };
+    let directory = format!("{}/{}", partition.topic, partition.partition);
+    let path = [&[directory.as_str()], rest].concat().join("/");
+    fs.expand(&path).is_ok().then_some(path)
+}
+
+/// Turns `log` or `7/log` into `orders/0/log`, if the source has only that partition.
+fn below_the_only_partition(fs: &Fs, names: &[&str]) -> Option<String> {
+    let tree = fs.source.tree();
+    let mut topics = tree.topics.iter();
+    let (Some((topic, partitions)), None) = (topics.next(), topics.next()) else { return None };
+    let [partition] = partitions.as_slice() else { return None };
+    let paths = (0..names.len())
+        .filter_map(|skip| Some(format!("{topic}/{}/{}", partition.label, names.get(skip..)?.join("/"))));
+    paths.into_iter().find(|path| fs.expand(path).is_ok())
+}
+
+/// Replaces each name that doesn't exist by the most similar one.
+fn nearest(fs: &Fs, names: &[&str]) -> Option<String> {
+    let (mut node, mut path, mut has_changed) = (Node::Root, String::new(), false);
+    for name in names {
+        let join = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}/{name}") };
+        if let Some(found) = fs.expand(&join(name)).ok().and_then(|found| found.into_iter().next()) {
+            (node, path) = (found.node, join(name));
+            continue;
+        }
+        if let Node::Topic(topic) = &node
+            && name.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            return Some(partitions(topic, &fs.call().partitions_of(topic)));
+        }
+        // Listing other directories may take long, or gives no useful names.
+        if !matches!(node, Node::Root | Node::Topic(_) | Node::Partition(_) | Node::All(_)) {
             return None;
-        };
-        let directory = format!("{}/{}", partition.topic, partition.partition);
-        let path = [&[directory.as_str()], rest].concat().join("/");
-        self.expand(&path).is_ok().then_some(path)
-    }
-
-    /// Turns `log` or `7/log` into `orders/0/log`, if the source has only that partition.
-    fn below_the_only_partition(&self, names: &[&str]) -> Option<String> {
-        let tree = self.source.tree();
-        let mut topics = tree.topics.iter();
-        let (Some((topic, partitions)), None) = (topics.next(), topics.next()) else { return None };
-        let [partition] = partitions.as_slice() else { return None };
-        let paths = (0..names.len())
-            .filter_map(|skip| Some(format!("{topic}/{}/{}", partition.label, names.get(skip..)?.join("/"))));
-        paths.into_iter().find(|path| self.expand(path).is_ok())
-    }
-
-    /// Replaces each name that doesn't exist by the most similar one.
-    fn nearest(&self, names: &[&str]) -> Option<String> {
-        let (mut node, mut path, mut has_changed) = (Node::Root, String::new(), false);
-        for name in names {
-            let join = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}/{name}") };
-            if let Some(found) = self.expand(&join(name)).ok().and_then(|found| found.into_iter().next()) {
-                (node, path) = (found.node, join(name));
-                continue;
-            }
-            if let Node::Topic(topic) = &node
-                && name.bytes().all(|byte| byte.is_ascii_digit())
-            {
-                return Some(partitions(topic, &numbers_of(&self.source.tree(), topic)));
-            }
-            // Listing other directories may take long, or gives no useful names.
-            if !matches!(node, Node::Root | Node::Topic(_) | Node::Partition(_) | Node::All(_)) {
-                return None;
-            }
-            let listed = self.list_sorted(&node).ok()?;
-            let listed = listed.iter().filter_map(|entry| entry.name.to_str());
-            let found = near(name, listed.chain(UNLISTED).filter(|name| name.len() > 1))?;
-            node = self.child(&node, OsStr::new(found)).ok()?;
-            (path, has_changed) = (join(found), true);
         }
-        has_changed.then(|| did_you_mean(&path))
+        let listed = fs.list_sorted(&node).ok()?;
+        let listed = listed.iter().filter_map(|entry| entry.name.to_str());
+        let found = near(name, listed.chain(UNLISTED).filter(|name| name.len() > 1))?;
+        node = fs.child(&node, OsStr::new(found)).ok()?;
+        (path, has_changed) = (join(found), true);
     }
+    has_changed.then(|| did_you_mean(&path))
 }
 
 fn did_you_mean(path: &str) -> String {

@@ -10,29 +10,28 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
-use std::hash::Hash;
 use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::fs::call::Call;
+use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
-use crate::fs::mounted::Fs;
-use crate::fs::names::all::stamp;
-use crate::fs::names::node::{AllItem, AllKey, AllKind, Item, Node, PartitionKey, Records, RecordsKind};
-use crate::fs::open_files::handles::{Content, Handle, PinnedSegments};
-use crate::fs::request::Request;
+
+use crate::fs::names::node::{
+    AT_OPENING, AllItem, AllKey, AllKind, Item, Node, PartitionKey, Records, RecordsKind,
+};
+use crate::fs::open_files::handles::{Content, Handle, Handles, PinnedSegments};
+use crate::log::catalog::Tree;
 use crate::units::Offset;
 use crate::view::format::Format;
 use crate::view::partition_view::CHEAP_BYTES;
 use crate::view::record_file::Effort;
 
-/// Where a tail begins if that is found when it is opened: a look-up must not fetch records from a cluster.
-pub(in crate::fs) const AT_OPENING: Offset = Offset(i64::MAX);
-
 /// The partitions that a tail shows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(in crate::fs) enum TailOf {
+pub(crate) enum TailOf {
     /// A single partition.
     Partition(PartitionKey),
     /// The merged partitions of a topic.
@@ -41,7 +40,7 @@ pub(in crate::fs) enum TailOf {
 
 /// All tails that were looked up.
 #[derive(Debug, Default)]
-pub(in crate::fs) struct Tails {
+pub(crate) struct Tails {
     windows: Mutex<HashMap<TailOf, Vec<Window>>>,
     /// The threads that have opened tails, by the number of the handle.
     openers: Mutex<HashMap<TailOf, BTreeMap<u64, u32>>>,
@@ -49,16 +48,16 @@ pub(in crate::fs) struct Tails {
 
 /// The first records of a tail.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::fs) struct TailStart {
+pub(crate) struct TailStart {
     /// The generation of the partition, or the stamp of the merged ones.
-    pub(in crate::fs) stamp: u64,
+    pub(crate) stamp: u64,
     /// The first offset in each partition.
-    pub(in crate::fs) starts: Arc<[Offset]>,
+    pub(crate) starts: Arc<[Offset]>,
 }
 
 impl TailStart {
     /// Returns where the tail of a partition begins.
-    pub(in crate::fs) fn of_partition(records: &Records) -> Self {
+    pub(crate) fn of_partition(records: &Records) -> Self {
         Self { stamp: records.generation, starts: [records.start].into() }
     }
 }
@@ -74,17 +73,17 @@ struct Window {
 
 /// An existing tail that a look-up may return.
 #[derive(Debug, Clone)]
-pub(in crate::fs) struct ExistingTail {
+pub(crate) struct ExistingTail {
     /// The first records of the tail.
-    pub(in crate::fs) begin: TailStart,
+    pub(crate) begin: TailStart,
     /// The end offsets of the partitions when this tail was made.
-    pub(in crate::fs) ends: Arc<[Offset]>,
+    pub(crate) ends: Arc<[Offset]>,
     /// Whether a program has it open.
-    pub(in crate::fs) is_open: bool,
+    pub(crate) is_open: bool,
 }
 
 /// Whether `node` is a tail whose start is determined when it is opened.
-pub(in crate::fs) fn begins_at_opening(node: &Node) -> bool {
+pub(crate) fn begins_at_opening(node: &Node) -> bool {
     match node {
         Node::Of(_, Item::Records(records)) => records.start == AT_OPENING,
         Node::OfAll(_, AllItem::Records(records)) => records.starts.contains(&AT_OPENING),
@@ -92,131 +91,65 @@ pub(in crate::fs) fn begins_at_opening(node: &Node) -> bool {
     }
 }
 
-impl Request<'_> {
-    /// Returns where a partition's tail begins.
-    ///
-    /// # Errors
-    /// If the source can't be read.
-    pub(in crate::fs) fn tail(&self, key: &PartitionKey, format: Format) -> Result<TailStart, FsError> {
-        let count = self.of_topic(&key.topic).options.tail_records;
-        let partition = self.partition(key)?;
-        let (log_start, stamp) = (partition.start()?, partition.generation()?);
-        if partition.partition.is_live() {
-            return Ok(TailStart { stamp, starts: [AT_OPENING].into() });
-        }
-        let is_valid = |existing: &ExistingTail| {
-            let start = existing.begin.starts.first().copied().unwrap_or(log_start);
-            if existing.is_open {
-                return Ok(start >= log_start || self.keeps_tail(key, format, &existing.begin)?);
-            }
-            if start < log_start {
-                return Ok(false);
-            }
-            let twice = self.snapshot(key)?.nth_from_end(count.saturating_mul(2).saturating_add(1))?;
-            Ok(twice.is_none_or(|twice| twice < start))
-        };
-        let find = || {
-            let start = self.snapshot(key)?.nth_from_end(count)?.unwrap_or(log_start);
-            Ok((TailStart { stamp, starts: [start].into() }, Arc::default()))
-        };
-        self.names.tails.begin(TailOf::Partition(key.clone()), stamp, is_valid, find)
-    }
+/// Returns true if an open handle of this tail in this format still holds the segments that the broker has deleted, so that all of its records
+/// are readable. Returns false after the log was truncated, or replaced by a new topic of the same name.
+pub(super) fn keeps_tail(
+    call: &Call<'_>,
+    handles: &Handles,
+    key: &PartitionKey,
+    format: Format,
+    begin: &TailStart,
+) -> Result<bool, FsError> {
+    let Some(pinned) = pinned_tail(handles, key, format, begin) else { return Ok(false) };
+    let partition = call.partition(key)?;
+    let (generation, log_start) = (partition.generation()?, partition.start()?);
+    Ok(generation == begin.stamp
+        && pinned.last().is_some_and(|(last, _)| log_start <= last.next_segment_offset()))
+}
 
-    /// Returns true if an open handle of this tail in this format still holds the segments that the broker has deleted, so that all of its records
-    /// are readable. Returns false after the log was truncated, or replaced by a new topic of the same name.
-    pub(in crate::fs) fn keeps_tail(
-        &self,
-        key: &PartitionKey,
-        format: Format,
-        begin: &TailStart,
-    ) -> Result<bool, FsError> {
-        let Some(pinned) = self.pinned_tail(key, format, begin) else { return Ok(false) };
-        let partition = self.partition(key)?;
-        let (generation, log_start) = (partition.generation()?, partition.start()?);
-        Ok(generation == begin.stamp
-            && pinned.last().is_some_and(|(last, _)| log_start <= last.next_segment_offset()))
+/// Returns the segments that an open handle of this tail keeps readable.
+pub(crate) fn pinned_tail(
+    handles: &Handles,
+    key: &PartitionKey,
+    format: Format,
+    begin: &TailStart,
+) -> Option<PinnedSegments> {
+    let start = *begin.starts.first()?;
+    let searched = (TailOf::Partition(key.clone()), begin.clone());
+    if start == AT_OPENING {
+        return None;
     }
-
-    /// Returns the segments that an open handle of this tail keeps readable.
-    pub(in crate::fs) fn pinned_tail(
-        &self,
-        key: &PartitionKey,
-        format: Format,
-        begin: &TailStart,
-    ) -> Option<PinnedSegments> {
-        let start = *begin.starts.first()?;
-        let searched = (TailOf::Partition(key.clone()), begin.clone());
-        if start == AT_OPENING {
-            return None;
-        }
-        let begins_there =
-            |pinned: &PinnedSegments| pinned.first().is_some_and(|(first, _)| first.min_offset() <= start);
-        let held = self.open_files.handles.content_of(|handle| {
-            matches!(&handle.content, Content::RecordFile(_, pinned) if begins_there(pinned))
-                && handle.node.format() == Some(format)
-                && tail_of_node(&handle.node).as_ref() == Some(&searched)
-        })?;
-        match held {
-            Content::RecordFile(_, pinned) => Some(pinned),
-            _ => None,
-        }
-    }
-
-    /// Returns the inodes of the tails with the same name as `ino` that the process of `caller` has opened and can read on.
-    /// The first one was opened first.
-    pub(in crate::fs) fn followed_tails(&self, caller: u32, ino: u64) -> Vec<u64> {
-        let Ok(node) = self.names.inodes.get(ino) else { return Vec::new() };
-        // Retention doesn't replace a tail that begins when it is opened, but a new partition does.
-        let may_be_replaced =
-            |(of, _): &(TailOf, _)| matches!(of, TailOf::All(_)) || !begins_at_opening(&node);
-        let Some((of, _)) = tail_of_node(&node).filter(may_be_replaced) else { return Vec::new() };
-        let openers = self.names.tails.openers.lock().get(&of).cloned().unwrap_or_default();
-        let is_caller =
-            |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
-        let own = openers.into_iter().filter(|(_, opener)| is_caller(*opener));
-        let handles = own.filter_map(|(number, _)| self.open_files.handles.get(number).ok());
-        let followed = handles.filter(|handle| handle.node.format() == node.format() && self.goes_on(handle));
-        followed.map(|handle| handle.ino).collect()
-    }
-
-    /// Whether an open tail can be read on. At most, partitions were added, and retention has deleted records that the tail
-    /// knows.
-    fn goes_on(&self, handle: &Handle) -> bool {
-        let Some((of, begin)) = tail_of_node(&handle.node) else { return false };
-        let check = || {
-            let now = match (&of, &handle.content) {
-                (TailOf::Partition(key), _) => self.partition(key)?.generation()?,
-                (TailOf::All(key), Content::Merged(merged)) => {
-                    self.look_at_topic(&key.topic);
-                    let first = merged.partitions().into_iter().take(begin.starts.len());
-                    let first = first.map(|one| self.partition(&key.partition(&one.label.as_str().into())));
-                    stamp(&first.collect::<Result<Vec<_>, _>>()?)?
-                }
-                (TailOf::All(_), _) => return Ok(false),
-            };
-            Ok(now == begin.stamp && handle.content.size(Effort::Bytes(CHEAP_BYTES)).map(|_| true)?)
-        };
-        self.retry_if_source_changed(check).unwrap_or(false)
+    let begins_there =
+        |pinned: &PinnedSegments| pinned.first().is_some_and(|(first, _)| first.min_offset() <= start);
+    let held = handles.content_of(|handle| {
+        matches!(&handle.content, Content::RecordFile(_, pinned) if begins_there(pinned))
+            && handle.node.format() == Some(format)
+            && tail_of_node(&handle.node).as_ref() == Some(&searched)
+    })?;
+    match held {
+        Content::RecordFile(_, pinned) => Some(pinned),
+        _ => None,
     }
 }
 
-impl Fs {
-    /// Returns a file that ends like the log `node` and has at least its last lines. Opening it doesn't measure the records before them.
-    /// `None` if `node` is no log, or its format may show a record without a line of its own.
-    ///
-    /// # Errors
-    /// If the source can't be read.
-    pub fn with_last_lines(&self, node: &Node, lines: u64) -> Result<Option<Node>, FsError> {
-        let Node::Of(key, Item::Records(log)) = node else { return Ok(None) };
-        let has_lines = matches!(log.format, Format::Text | Format::Jsonl | Format::Tsv);
-        if log.kind != RecordsKind::Log || !has_lines {
-            return Ok(None);
-        }
-        let start = self.request().snapshot(key)?.nth_from_end(lines.max(1))?;
-        let tail =
-            |start| Node::Of(key.clone(), Item::Records(Records { kind: RecordsKind::Tail, start, ..*log }));
-        Ok(start.map(tail))
-    }
+/// Whether an open tail can be read on. At most, partitions were added, and retention has deleted records that the tail
+/// knows.
+fn goes_on(call: &Call<'_>, handle: &Handle) -> bool {
+    let Some((of, begin)) = tail_of_node(&handle.node) else { return false };
+    let check = || {
+        let now = match (&of, &handle.content) {
+            (TailOf::Partition(key), _) => call.partition(key)?.generation()?,
+            (TailOf::All(key), Content::Merged(merged)) => {
+                call.look_at_topic(&key.topic);
+                let first = merged.partitions().into_iter().take(begin.starts.len());
+                let first = first.map(|one| call.partition(&key.partition(&one.label.as_str().into())));
+                stamp(&first.collect::<Result<Vec<_>, _>>()?)?
+            }
+            (TailOf::All(_), _) => return Ok(false),
+        };
+        Ok(now == begin.stamp && handle.content.size(Effort::Bytes(CHEAP_BYTES)).map(|_| true)?)
+    };
+    call.retry_if_source_changed(check).unwrap_or(false)
 }
 
 /// Returns the tail that `node` shows; `None` if it is no tail.
@@ -239,7 +172,7 @@ impl Tails {
     ///
     /// # Errors
     /// Any error of `is_valid` or `find`.
-    pub(in crate::fs) fn begin(
+    pub(crate) fn begin(
         &self,
         of: TailOf,
         stamp: u64,
@@ -278,7 +211,7 @@ impl Tails {
     }
 
     /// Counts an open handle, which fixes where the tail begins.
-    pub(in crate::fs) fn opened(&self, node: &Node) {
+    pub(crate) fn opened(&self, node: &Node) {
         let Some((of, begin)) = &tail_of_node(node) else { return };
         let mut all = self.windows.lock();
         let windows = all.entry(of.clone()).or_default();
@@ -290,19 +223,19 @@ impl Tails {
     }
 
     /// Notes the thread that has opened the handle with this number, if it is a tail. 0 stands for an unknown thread.
-    pub(in crate::fs) fn note_opener(&self, number: u64, handle: &Handle, thread: u32) {
-        if let Some((of, _)) = tail_of_node(&handle.node).filter(|_| thread != 0) {
+    pub(crate) fn note_opener(&self, number: u64, node: &Node, thread: u32) {
+        if let Some((of, _)) = tail_of_node(node).filter(|_| thread != 0) {
             self.openers.lock().entry(of).or_default().insert(number, thread);
         }
     }
 
     /// Whether `node` is a tail, and a program has one of the same partitions open.
-    pub(in crate::fs) fn is_open(&self, node: &Node) -> bool {
+    pub(crate) fn is_open(&self, node: &Node) -> bool {
         tail_of_node(node).is_some_and(|(of, _)| self.openers.lock().contains_key(&of))
     }
 
     /// Counts a closed handle.
-    pub(in crate::fs) fn released(&self, number: u64, node: &Node) {
+    pub(crate) fn released(&self, number: u64, node: &Node) {
         let Some((of, begin)) = &tail_of_node(node) else { return };
         if let Entry::Occupied(mut openers) = self.openers.lock().entry(of.clone()) {
             openers.get_mut().remove(&number);
@@ -322,10 +255,62 @@ impl Tails {
     }
 
     /// Drops the tails of deleted partitions and topics.
-    pub(in crate::fs) fn retain(&self, is_there: impl Fn(&str, Option<&str>) -> bool) {
+    pub(crate) fn forget_gone(&self, tree: &Tree) {
         self.windows.lock().retain(|of, _| match of {
-            TailOf::Partition(key) => is_there(&key.topic, Some(&key.label)),
-            TailOf::All(key) => is_there(&key.topic, None),
+            TailOf::Partition(key) => tree.partition(&key.topic, &key.label).is_some(),
+            TailOf::All(key) => tree.topics.contains_key(&*key.topic),
         });
+    }
+
+    /// Returns where a partition's tail begins.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub(super) fn start_of(
+        &self,
+        call: &Call<'_>,
+        handles: &Handles,
+        key: &PartitionKey,
+        format: Format,
+    ) -> Result<TailStart, FsError> {
+        let count = call.of_topic(&key.topic).options.tail_records;
+        let partition = call.partition(key)?;
+        let (log_start, stamp) = (partition.start()?, partition.generation()?);
+        if partition.partition.is_live() {
+            return Ok(TailStart { stamp, starts: [AT_OPENING].into() });
+        }
+        let is_valid = |existing: &ExistingTail| {
+            let start = existing.begin.starts.first().copied().unwrap_or(log_start);
+            if existing.is_open {
+                return Ok(start >= log_start || keeps_tail(call, handles, key, format, &existing.begin)?);
+            }
+            if start < log_start {
+                return Ok(false);
+            }
+            let twice = call.snapshot(key)?.nth_from_end(count.saturating_mul(2).saturating_add(1))?;
+            Ok(twice.is_none_or(|twice| twice < start))
+        };
+        let find = || {
+            let start = call.snapshot(key)?.nth_from_end(count)?.unwrap_or(log_start);
+            Ok((TailStart { stamp, starts: [start].into() }, Arc::default()))
+        };
+        self.begin(TailOf::Partition(key.clone()), stamp, is_valid, find)
+    }
+
+    /// Returns the inodes of the tails with the same name as `node` that the process of `caller` has opened and can read on.
+    /// The first one was opened first.
+    pub(crate) fn followed(&self, call: &Call<'_>, handles: &Handles, caller: u32, node: &Node) -> Vec<u64> {
+        // Retention doesn't replace a tail that begins when it is opened, but a new partition does.
+        let may_be_replaced =
+            |(of, _): &(TailOf, _)| matches!(of, TailOf::All(_)) || !begins_at_opening(node);
+        let Some((of, _)) = tail_of_node(node).filter(may_be_replaced) else { return Vec::new() };
+        let openers = self.openers.lock().get(&of).cloned().unwrap_or_default();
+        let is_caller =
+            |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
+        let own = openers.into_iter().filter(|(_, opener)| is_caller(*opener));
+        let handles = own.filter_map(|(number, _)| handles.get(number).ok());
+        let followed =
+            handles.filter(|handle| handle.node.format() == node.format() && goes_on(call, handle));
+        followed.map(|handle| handle.ino).collect()
     }
 }

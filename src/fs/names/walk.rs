@@ -2,11 +2,18 @@
 
 use std::ffi::OsStr;
 
+use crate::fs::attributes::{Attributes, estimates, stat};
+use crate::fs::content::opening;
+use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
-use crate::fs::names::node::Node;
-use crate::fs::open_files::handles::{Content, Entry};
+use crate::fs::names::inodes::Entry;
+use crate::fs::names::node::{Item, Node, Records, RecordsKind};
+use crate::fs::names::{listing, unreadable};
+use crate::fs::open_files::handles::Content;
 use crate::view::ahead::Reader;
+use crate::view::format::Format;
+use crate::view::record_file::Effort;
 
 /// A path that exists, and its node.
 #[derive(Debug, Clone)]
@@ -120,7 +127,7 @@ impl Fs {
         let content = self.content(0, node)?;
         let (mut at, reader) = (0, Reader::default());
         loop {
-            let read = self.read_reply(&content, at, PIECE)?;
+            let read = content.read(&self.call(), at, PIECE)?;
             let len = read.len();
             if let Content::RecordFile(record_file, _) = &content {
                 record_file.read_ahead(&reader, at, len);
@@ -132,6 +139,102 @@ impl Fs {
             }
             at += len as u64;
         }
+    }
+
+    /// Returns all groups as they are now.
+    ///
+    /// # Errors
+    /// If `__consumer_offsets` is not in the source, or can't be read.
+    pub fn groups(&self) -> Result<GroupsNow, FsError> {
+        answers::groups_now(&self.call(), GroupFilter::All)
+    }
+
+    /// Returns the group with this name as it is now, or no group.
+    pub(crate) fn group(&self, name: &str) -> Result<GroupsNow, FsError> {
+        answers::groups_now(&self.call(), GroupFilter::One(name.as_bytes()))
+    }
+
+    /// Returns a file that ends like the log `node` and has at least its last lines. Opening it doesn't measure the records before them.
+    /// `None` if `node` is no log, or its format may show a record without a line of its own.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn with_last_lines(&self, node: &Node, lines: u64) -> Result<Option<Node>, FsError> {
+        let Node::Of(key, Item::Records(log)) = node else { return Ok(None) };
+        let has_lines = matches!(log.format, Format::Text | Format::Jsonl | Format::Tsv);
+        if log.kind != RecordsKind::Log || !has_lines {
+            return Ok(None);
+        }
+        let start = self.call().snapshot(key)?.nth_from_end(lines.max(1))?;
+        let tail =
+            |start| Node::Of(key.clone(), Item::Records(Records { kind: RecordsKind::Tail, start, ..*log }));
+        Ok(start.map(tail))
+    }
+
+    /// Returns the node for `name` in the directory `parent`.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`], or if the source can't be read.
+    pub fn child(&self, parent: &Node, name: &OsStr) -> Result<Node, FsError> {
+        let call = self.call();
+        call.retry_if_source_changed(|| unreadable::child(self, &call, parent, name))
+    }
+
+    /// Returns the entries of the directory with inode number `ino`. `.` and `..` come first.
+    ///
+    /// # Errors
+    /// [`FsError::NotADirectory`], or if the source can't be read.
+    pub fn list(&self, ino: u64, node: &Node) -> Result<Vec<Entry>, FsError> {
+        let call = self.call();
+        call.retry_if_source_changed(|| listing::list(&self.resolver(&call), ino, node))
+    }
+
+    /// Returns the attributes of a node. The size is 0 if finding it would cost more than `effort`.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn attributes(&self, ino: u64, node: &Node, effort: Effort) -> Result<Attributes, FsError> {
+        stat::attributes(self, &self.call(), ino, node, effort)
+    }
+
+    /// Makes the content of a node.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn content(&self, ino: u64, node: &Node) -> Result<Content, FsError> {
+        opening::content(self, &self.call(), ino, node)
+    }
+
+    /// Appends up to `len` bytes of `content` to `out`, beginning at position `at`.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn read_content(
+        &self,
+        content: &Content,
+        at: u64,
+        len: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), FsError> {
+        content.read(&self.call(), at, len)?.iter().for_each(|piece| out.extend_from_slice(piece));
+        Ok(())
+    }
+
+    /// Checks the bytes that were read at position `at` of a file. Warns of the first record that is no text.
+    pub(crate) fn check_text<'a>(
+        &self,
+        node: &Node,
+        content: &Content,
+        at: u64,
+        pieces: impl Iterator<Item = &'a [u8]>,
+    ) {
+        self.not_text.check(&self.call(), node, content, at, pieces);
+    }
+
+    /// Returns the attributes of a node for a listing: the size is estimated if finding it costs more than `effort`.
+    pub(crate) fn listed_attributes(&self, node: &Node, effort: Effort) -> Result<Attributes, FsError> {
+        let call = self.call();
+        Ok(estimates::estimated(&call, node, stat::attributes(self, &call, 0, node, effort)?))
     }
 }
 

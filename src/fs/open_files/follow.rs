@@ -4,17 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::TopicCounts;
-use crate::fs::mounted::Fs;
-use crate::fs::names::grammar;
-use crate::fs::names::node::{AllKey, Follow, FollowStart, PartitionKey};
+use crate::fs::names::node::{Follow, FollowStart, Node};
 use crate::fs::open_files::watches::Watches;
 use crate::log::LogError;
 use crate::log::partition::announce;
 use crate::units::{Offset, Period};
 use crate::view::following::{FollowResult, Following};
-use crate::view::format::Format;
 use crate::view::passing::Filter;
 use crate::view::snapshot::{Isolation, Snapshot};
 
@@ -54,8 +52,43 @@ pub enum FollowRead {
 pub struct SourceChanges(Option<u64>);
 
 impl FollowFile {
-    /// `changes` is the state of the counter before anything was looked at.
-    fn read(&self, len: usize, changes: SourceChanges) -> Result<FollowRead, FsError> {
+    /// Opens `node`, the `follow` of a partition or a topic. The file ends once `is_over` is set.
+    pub(crate) fn open(
+        call: &Call<'_>,
+        node: &Node,
+        Follow { format, since }: Follow,
+        counts: Arc<TopicCounts>,
+        is_over: Arc<AtomicBool>,
+    ) -> Result<Self, FsError> {
+        let filter = match since {
+            FollowStart::Time(from) => Filter::Period(Period { from, ..Period::ALL }),
+            FollowStart::Now | FollowStart::Offset(_) => Filter::Everything,
+        };
+        let new = |isolation, watches| Self {
+            following: Following::new(isolation, format, filter),
+            isolation,
+            watches,
+            is_over,
+            counts,
+        };
+        if let Node::OfAll(key, _) = node {
+            let file = new(key.isolation, Watches::of_topic(call, &key.topic));
+            return file.follow_new_partitions(call, since).map(|()| file);
+        }
+        let key = node.partition().ok_or(FsError::NotFound)?;
+        let view = call.view(key)?;
+        // The watch begins before the end is looked up, so that no record in between is missed.
+        let file = new(key.isolation, Watches::of_partition(call, &view));
+        let start = first_offset(&view.snapshot(key.isolation)?, since)?;
+        file.following.add(view, start);
+        Ok(file)
+    }
+
+    /// Reads up to `len` bytes without waiting.
+    pub(crate) fn read(&self, call: &Call<'_>, len: usize) -> Result<FollowRead, FsError> {
+        // The counter is read first, so that no change during this read is missed.
+        let changes = self.changes();
+        self.follow_new_partitions(call, FROM_FIRST_RECORD)?;
         let len = if len >= NEVER_FILLED { len - 1 } else { len };
         let mut out = Vec::new();
         if self.is_over() {
@@ -86,61 +119,16 @@ impl FollowFile {
         self.is_over() || self.following.is_ready()
     }
 
-    fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::Acquire)
-    }
-}
-
-impl Fs {
-    /// Returns the format of `follow` or `follow.EXTENSION`.
-    pub(in crate::fs) fn follow_format(&self, name: &str) -> Option<Format> {
-        grammar::format_of(name, "follow", self.formats())
-    }
-
-    /// Opens a partition's `follow`.
-    pub(in crate::fs) fn follow(&self, key: &PartitionKey, follow: Follow) -> Result<FollowFile, FsError> {
-        let view = self.view(key)?;
-        // The watch begins before the end is looked up, so that no record in between is missed.
-        let file = self.follow_nothing(key.isolation, follow, &key.topic, Watches::of_partition(self, &view));
-        let start = first_offset(&view.snapshot(key.isolation)?, follow.since)?;
-        file.following.add(view, start);
-        Ok(file)
-    }
-
-    /// Opens `follow` for all partitions of a topic.
-    pub(in crate::fs) fn follow_topic(&self, key: &AllKey, follow: Follow) -> Result<FollowFile, FsError> {
-        let file =
-            self.follow_nothing(key.isolation, follow, &key.topic, Watches::of_topic(self, &key.topic));
-        self.follow_new_partitions(&file, follow.since)?;
-        Ok(file)
-    }
-
-    fn follow_nothing(
-        &self,
-        isolation: Isolation,
-        Follow { format, since }: Follow,
-        topic: &Arc<str>,
-        watches: Watches,
-    ) -> FollowFile {
-        let filter = match since {
-            FollowStart::Time(from) => Filter::Period(Period { from, ..Period::ALL }),
-            FollowStart::Now | FollowStart::Offset(_) => Filter::Everything,
-        };
-        let following = Following::new(isolation, format, filter);
-        let counts = self.topic_counts.of(Some(topic));
-        FollowFile { following, isolation, watches, is_over: self.open_files.is_ending.clone(), counts }
-    }
-
-    /// If `file` shows a whole topic, adds the partitions that it doesn't follow yet.
-    fn follow_new_partitions(&self, file: &FollowFile, since: FollowStart) -> Result<(), FsError> {
+    /// If the file shows a whole topic, adds the partitions that it doesn't follow yet.
+    fn follow_new_partitions(&self, call: &Call<'_>, since: FollowStart) -> Result<(), FsError> {
         let mut behind = Vec::new();
-        file.watches.for_each_new_partition(self, |view, watched| {
-            let snapshot = view.snapshot(file.isolation)?;
+        self.watches.for_each_new_partition(call, |view, watched| {
+            let snapshot = view.snapshot(self.isolation)?;
             let start = first_offset(&snapshot, since)?;
             if since != FollowStart::Now {
                 behind.push((view.partition.clone(), start));
             }
-            file.following.add_watched(view, start, watched);
+            self.following.add_watched(view, start, watched);
             Ok(())
         })?;
         if !behind.is_empty() {
@@ -149,42 +137,25 @@ impl Fs {
         Ok(())
     }
 
-    /// Like [`FollowFile::is_ready`], and also notices partitions that were added.
-    pub(crate) fn is_follow_ready(&self, file: &FollowFile) -> bool {
-        self.follow_new_partitions(file, FROM_FIRST_RECORD).is_err() || file.is_ready()
-    }
-
-    /// Reads up to `len` bytes without waiting.
-    ///
-    /// # Errors
-    /// If the source can't be read. `ESTALE` if the log was cut or its front deleted, so that the records after the
-    /// last read are missing.
-    pub fn read_follow(&self, file: &FollowFile, len: usize) -> Result<FollowRead, FsError> {
-        let changes = file.changes();
-        self.follow_new_partitions(file, FROM_FIRST_RECORD)?;
-        file.read(len, changes)
+    /// Like [`Self::is_ready`], and also notices partitions that were added.
+    pub(crate) fn is_ready_or_new(&self, call: &Call<'_>) -> bool {
+        self.follow_new_partitions(call, FROM_FIRST_RECORD).is_err() || self.is_ready()
     }
 
     /// Reads up to `len` bytes, and waits until there are some.
-    ///
-    /// # Errors
-    /// As for [`Self::read_follow`].
-    pub(in crate::fs) fn wait_for(&self, file: &FollowFile, len: usize) -> Result<Vec<u8>, FsError> {
+    pub(crate) fn wait_for(&self, call: &Call<'_>, len: usize) -> Result<Vec<u8>, FsError> {
         loop {
-            let count = self.signal.count();
-            match self.read_follow(file, len)? {
+            let count = call.signal.count();
+            match self.read(call, len)? {
                 FollowRead::Bytes(bytes) => return Ok(bytes),
-                FollowRead::Nothing(changes) if file.has_changed(changes) => {}
-                FollowRead::Nothing(_) => self.signal.wait_beyond(count, None),
+                FollowRead::Nothing(changes) if self.has_changed(changes) => {}
+                FollowRead::Nothing(_) => call.signal.wait_beyond(count, None),
             }
         }
     }
 
-    /// Ends all `follow` files, including those that are opened later. Otherwise their readers would keep the mount
-    /// from being unmounted.
-    pub fn end_follows(&self) {
-        self.open_files.is_ending.store(true, Ordering::Release);
-        self.signal.raise();
+    fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::Acquire)
     }
 }
 

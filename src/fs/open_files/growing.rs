@@ -10,12 +10,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::fs::mounted::Fs;
-use crate::fs::names::grammar;
-use crate::fs::names::lookup::COMMITTED;
+use crate::fs::call::Call;
+use crate::fs::names::grammar::{self, COMMITTED};
 use crate::fs::names::node::{AllItem, AllKey, AllKind, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::open_files::watches::Watches;
-use crate::fs::request::Request;
 use crate::view::snapshot::Isolation;
 
 /// The shortest time between two touches of a file.
@@ -49,10 +47,10 @@ impl Growing {
     }
 
     /// Watches the partitions that were added to the topics of merged files.
-    pub(crate) fn watch_new_partitions(&self, fs: &Fs) {
+    pub(crate) fn watch_new_partitions(&self, call: &Call<'_>) {
         // Watching may block, so it happens without the lock.
         let all: Vec<_> = self.files.lock().values().map(|open| open.watches.clone()).collect();
-        all.iter().for_each(|watches| watches.watch_new_partitions(fs));
+        all.iter().for_each(|watches| watches.watch_new_partitions(call));
     }
 
     /// Returns the paths of files that may have grown since they were last touched. Files that were touched just now
@@ -80,7 +78,7 @@ impl Growing {
     }
 
     /// Counts a closed handle of a growing file.
-    pub(in crate::fs) fn released(&self, ino: u64) {
+    pub(crate) fn released(&self, ino: u64) {
         let mut files = self.files.lock();
         let Some(open) = files.get_mut(&ino) else { return };
         open.opens = open.opens.saturating_sub(1);
@@ -89,49 +87,47 @@ impl Growing {
         drop(files);
         drop(gone);
     }
-}
 
-impl Request<'_> {
     /// Watches a file that was opened, if it grows.
-    pub(in crate::fs) fn growing_opened(&self, ino: u64, node: &Node) {
-        if !self.open_files.growing.is_enabled.load(Ordering::Acquire) {
+    pub(crate) fn opened(&self, call: &Call<'_>, ino: u64, node: &Node) {
+        if !self.is_enabled.load(Ordering::Acquire) {
             return;
         }
-        let Some(path) = self.growing_path(node) else { return };
-        let Some(watches) = Watches::of(self, node).map(Arc::new) else { return };
-        let mut files = self.open_files.growing.files.lock();
+        let Some(path) = growing_path(call, node) else { return };
+        let Some(watches) = Watches::of(call, node).map(Arc::new) else { return };
+        let mut files = self.files.lock();
         let open = files.entry(ino).or_insert_with(|| {
             let changes_at_touch = watches.changes();
             GrowingFile { path: path.into(), watches, changes_at_touch, touched: None, opens: 0 }
         });
         open.opens += 1;
     }
+}
 
-    /// Returns the path of a growing file.
-    fn growing_path(&self, node: &Node) -> Option<String> {
-        let suffix = |isolation: Isolation, topic: &str| {
-            if isolation == self.isolation_of(topic) { "" } else { COMMITTED }
-        };
-        match node {
-            Node::Of(key, Item::Records(records)) if records.end.is_none() => {
-                let PartitionKey { topic, label, isolation } = key;
-                let stem = match records.kind {
-                    RecordsKind::Log => "log".to_owned(),
-                    RecordsKind::Tail => "tail".to_owned(),
-                    RecordsKind::Segment => format!("by-segment/{}", grammar::padded(records.start)),
-                    RecordsKind::Range => return None,
-                };
-                let name = grammar::listed_name(&stem, records.format, self.formats());
-                let suffix = suffix(*isolation, topic);
-                Some(format!("{topic}/{label}{suffix}/{name}"))
-            }
-            Node::OfAll(key, AllItem::Records(records)) if records.ends.is_none() => {
-                let AllKey { topic, isolation } = key;
-                let stem = if records.kind == AllKind::Tail { "tail" } else { "log" };
-                let name = grammar::listed_name(stem, records.format, self.formats());
-                Some(format!("{topic}/all{}/{name}", suffix(*isolation, topic)))
-            }
-            _ => None,
+/// Returns the path of a growing file.
+fn growing_path(call: &Call<'_>, node: &Node) -> Option<String> {
+    let suffix = |isolation: Isolation, topic: &str| {
+        if isolation == call.isolation_of(topic) { "" } else { COMMITTED }
+    };
+    match node {
+        Node::Of(key, Item::Records(records)) if records.end.is_none() => {
+            let PartitionKey { topic, label, isolation } = key;
+            let stem = match records.kind {
+                RecordsKind::Log => "log".to_owned(),
+                RecordsKind::Tail => "tail".to_owned(),
+                RecordsKind::Segment => format!("by-segment/{}", grammar::padded(records.start)),
+                RecordsKind::Range => return None,
+            };
+            let name = grammar::listed_name(&stem, records.format, call.formats());
+            let suffix = suffix(*isolation, topic);
+            Some(format!("{topic}/{label}{suffix}/{name}"))
         }
+        Node::OfAll(key, AllItem::Records(records)) if records.ends.is_none() => {
+            let AllKey { topic, isolation } = key;
+            let stem = if records.kind == AllKind::Tail { "tail" } else { "log" };
+            let name = grammar::listed_name(stem, records.format, call.formats());
+            Some(format!("{topic}/all{}/{name}", suffix(*isolation, topic)))
+        }
+        _ => None,
     }
 }

@@ -2,21 +2,22 @@
 //! caches.
 
 use std::collections::HashMap;
-use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::fs::appending::AppendFile;
+use crate::fs::appending::file::AppendFile;
 use crate::fs::attributes::caching::ReadMode;
+use crate::fs::call::Call;
 use crate::fs::content::manifest::ManifestText;
-use crate::fs::error::FsError;
+use crate::fs::content::merging;
+use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::metrics::topics::TopicCounts;
-use crate::fs::names::by_key::KeyListing;
+use crate::fs::names::key_listing::KeyListing;
 use crate::fs::names::node::Node;
-use crate::fs::open_files::follow::FollowFile;
-use crate::log::files::SourceFile;
+use crate::fs::open_files::follow::{FollowFile, SourceChanges};
+use crate::log::files::{self, SourceFile};
 use crate::log::segment::{LogFile, Segment};
 use crate::view::ahead::Reader;
 use crate::view::dump::file::DumpFile;
@@ -25,6 +26,10 @@ use crate::view::key_history::KeyHistory;
 use crate::view::merged::Merged;
 use crate::view::partition_view::{PartitionView, ViewError};
 use crate::view::record_file::{Effort, RecordFile};
+use crate::view::reply_bytes::ReplyBytes;
+
+#[doc(hidden)]
+pub use crate::fs::names::inodes::Entry;
 
 /// Segments whose files stay open.
 pub type PinnedSegments = Vec<(Arc<Segment>, LogFile)>;
@@ -76,17 +81,53 @@ impl Content {
             _ => Ok(None),
         }
     }
-}
 
-/// An entry of a directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
-    /// Unique in the mount.
-    pub ino: u64,
-    /// Without its directory.
-    pub name: OsString,
-    /// If not, it is a regular file.
-    pub is_dir: bool,
+    /// Reads up to `len` bytes at position `at`, without copying rendered blocks.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub(crate) fn read(&self, call: &Call<'_>, at: u64, len: usize) -> Result<ReplyBytes, FsError> {
+        retry_if_transactions_changed(|| {
+            let mut out = ReplyBytes::default();
+            self.read_once(call, at, len, &mut out)?;
+            Ok(out)
+        })
+    }
+
+    fn read_once(&self, call: &Call<'_>, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), FsError> {
+        match self {
+            Self::RecordFile(record_file, _) => record_file.read(at, len, out)?,
+            Self::Filtered(filtered) => filtered.read(at, len, out)?,
+            Self::Merged(merged) => {
+                merging::add_new_partitions(&call.anew(), merged)?;
+                merged.read(at, len, out.own())?;
+            }
+            Self::Follow(file) => out.own().append(&mut file.wait_for(call, len)?),
+            Self::Dump(dump) => dump.read(at, len, out.own())?,
+            Self::KeyHistory(history) => history.read(at, len, out.own())?,
+            Self::Suspects(view) => {
+                if let Some(suspects) = view.suspects(Effort::All)? {
+                    suspects.read(view, at, len, out.own())?;
+                }
+            }
+            Self::Bytes(bytes) => {
+                let from = usize::try_from(at).unwrap_or(usize::MAX).min(bytes.len());
+                let to = from.saturating_add(len).min(bytes.len());
+                out.own().extend_from_slice(bytes.get(from..to).unwrap_or_default());
+            }
+            Self::Source(file) => {
+                let mut buffer = call.views.shared.buffers.take_sized(len);
+                let read = files::read_full(file, &mut buffer, at)
+                    .map_err(|source| FsError::Source { path: "segments".to_owned(), source })?;
+                out.share(&Arc::new(buffer), 0..read);
+            }
+            Self::Manifest(text) => text.read(at, len, out.own()),
+            // Append files are empty. Reading them is no error.
+            Self::Append(_) => {}
+            Self::Directory(_) | Self::Keys(_) => return Err(FsError::IsADirectory),
+        }
+        Ok(())
+    }
 }
 
 /// An open file or directory.
@@ -170,4 +211,13 @@ impl Handles {
     pub fn remove(&self, number: u64) -> Option<Arc<Handle>> {
         self.state.lock().1.remove(&number)
     }
+}
+
+/// The result of reading an open file.
+#[derive(Debug)]
+pub enum Read {
+    /// The bytes that were read.
+    Bytes(ReplyBytes),
+    /// There are no new records. The reader has to wait.
+    Waits(Arc<FollowFile>, SourceChanges),
 }

@@ -36,7 +36,7 @@ pub struct OpenFiles {
     /// The open files whose growth is reported to the kernel.
     pub growing: Growing,
     /// Set before unmounting, so that `follow` files end.
-    is_ending: Arc<AtomicBool>,
+    pub(super) is_ending: Arc<AtomicBool>,
 }
 
 impl OpenFiles {

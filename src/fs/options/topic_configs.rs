@@ -19,7 +19,6 @@ use std::fmt;
 use crate::format::batch::Codec;
 use crate::format::compression::encoder::Compression;
 use crate::format::uuid::Uuid;
-use crate::fs::mounted::Fs;
 use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::fs::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
 use crate::fs::options::{CleanupPolicy, CompressionType, Options, TimestampType};
@@ -73,7 +72,7 @@ impl TopicConfigs {
     }
 
     /// Combines the choices of the mount's configuration with the configs that a cluster has for the topic.
-    pub(in crate::fs) fn of(chosen: &TopicChoices, cluster: TopicInCluster) -> Self {
+    pub(crate) fn of(chosen: &TopicChoices, cluster: TopicInCluster) -> Self {
         let TopicInCluster { id, configs } = cluster;
         let (mut said, mut rows, mut refused) = (TopicChoices::default(), BTreeMap::new(), Vec::new());
         // If a user sets only a retention time or size, old records are to be deleted, as by Kafka's default.
@@ -213,13 +212,6 @@ impl TopicConfigs {
             needs_keys: options.cleanup_policy.has_compact(),
             into_open_transactions: options.append_to_open_transactions,
         }
-    }
-}
-
-impl Fs {
-    /// Returns the current configs of a topic.
-    pub fn configs_of(&self, topic: &str) -> TopicConfigs {
-        TopicConfigs::new(&self.options, &self.cluster, topic)
     }
 }
 

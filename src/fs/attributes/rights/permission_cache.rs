@@ -20,8 +20,7 @@ use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
 use rustix::io::Errno;
 
-use super::disclosure::Origin;
-use super::permissions::Permissions;
+use crate::fs::attributes::rights::permissions::Permissions;
 use crate::log::bounded;
 use crate::log::files::{self, FileId};
 
@@ -321,6 +320,19 @@ impl<K: Hash + Eq + Clone + Send + 'static, V: Clone + Send + 'static> InBackgro
 /// Returns how long a result is used whose look-up took this long.
 fn lasts(took: Duration) -> Duration {
     LASTS.max(took.saturating_mul(LASTS_TIMES))
+}
+
+/// Files of the source that a file of the mount is made from.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Origin {
+    /// All partitions of a topic.
+    Topic(Arc<str>),
+    /// The partition of a topic with this label.
+    Partition(Arc<str>, Arc<str>),
+    /// The cluster's metadata log, which may lie outside of the data directories.
+    Metadata,
+    /// The broker's `server.properties`.
+    ServerProperties,
 }
 
 #[cfg(test)]

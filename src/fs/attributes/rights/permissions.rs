@@ -19,7 +19,7 @@ const ALL: Bits = READ | WRITE | ENTER;
 
 /// The permissions of a file or directory of the source, from its mode and its ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Permissions {
+pub(crate) struct Permissions {
     uid: u32,
     gid: u32,
     owner: Bits,

@@ -1,0 +1,113 @@
+//! The calls of [`Fs`] that write. They find the open file or the node, and call the part that appends.
+
+use std::ffi::OsStr;
+
+use crate::fs::appending::Writing;
+use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
+use crate::log::append::appender::AppendError;
+use crate::log::append::owned::OwnedDirectory;
+use crate::log::append::remote::RemoteCluster;
+
+impl Fs {
+    /// Begins to append to these directories, which must belong to the source.
+    pub fn write_to(&self, directories: Vec<OwnedDirectory>) {
+        let _ = self.writing.set(Writing::new(directories, &self.options, &self.cluster));
+    }
+
+    /// Begins to append to the live cluster that the source reads.
+    pub fn produce_to(&self, cluster: RemoteCluster) {
+        let _ = self.writing.set(Writing::to_cluster(cluster));
+    }
+
+    /// Notes that a descriptor of the handle was closed, perhaps the last one.
+    pub fn flush(&self, handle: u64) {
+        let _ = self.close_descriptor(handle, 0);
+    }
+
+    /// Whether a writer may take refused input for stored.
+    pub(crate) fn has_lost_input(&self) -> bool {
+        self.writing.get().is_some_and(|writing| writing.refusals.has_losses())
+    }
+
+    /// Closes all logs and data directories that [`Self::write_to`] has opened.
+    ///
+    /// # Errors
+    /// If some of it could not be written. The logs are recovered when they are next opened for writing.
+    pub fn stop_writing(&self) -> Result<(), AppendError> {
+        self.writing.get().map_or(Ok(()), |writing| writing.stop(&self.topic_counts))
+    }
+
+    /// Like [`Self::stop_writing`], while programs still have files open. Their unfinished records are lost.
+    pub(crate) fn stop_writing_while_open(&self) -> Result<(), AppendError> {
+        self.writing.get().map_or(Ok(()), Writing::stop_while_open)
+    }
+
+    /// Writes to an append file. Returns the number of bytes taken: all, or those before a refused line. Every complete
+    /// line is in the log when this returns.
+    ///
+    /// # Errors
+    /// If the first line is refused.
+    pub fn write(&self, handle: u64, bytes: &[u8]) -> Result<usize, FsError> {
+        let handle = self.open_files.handles.get(handle)?;
+        self.writing()?.write(&self.call(), &handle, bytes)
+    }
+
+    /// Makes the complete lines durable that were written to the file's partition. An unfinished line stays unfinished,
+    /// so that a program with `O_SYNC` may write a line in pieces.
+    ///
+    /// # Errors
+    /// If the log can't be synced, or the data directory was moved away.
+    pub fn sync_written(&self, handle: u64) -> Result<(), FsError> {
+        let handle = self.open_files.handles.get(handle)?;
+        self.writing.get().map_or(Ok(()), |writing| writing.sync_written(&self.call(), &handle))
+    }
+
+    /// Makes everything durable that was written to the file's partition, through any descriptor. For a file outside of
+    /// partitions, that is its topic or the whole mount. An unfinished line of this handle becomes a record. Unfinished
+    /// lines of other handles stay as they are, since ending them here would cut a record in two.
+    ///
+    /// # Errors
+    /// If input is not stored, or if a log can't be synced.
+    pub fn fsync(&self, handle: u64) -> Result<(), FsError> {
+        let handle = self.open_files.handles.get(handle)?;
+        self.writing.get().map_or(Ok(()), |writing| writing.fsync(&self.call(), &handle))
+    }
+
+    /// Makes everything durable that was written below a directory of the mount, and checks that this process still
+    /// holds the locks of the data directories. `.topicfs` stands for the whole mount.
+    ///
+    /// # Errors
+    /// The first error. For `.topicfs`, also if any input of this mount is lost or still unfinished.
+    pub fn fsync_directory(&self, ino: u64) -> Result<(), FsError> {
+        self.writing.get().map_or(Ok(()), |writing| writing.fsync_directory(&*self.names.inodes.get(ino)?))
+    }
+
+    /// Like [`Self::flush`], for a descriptor that `thread` closes. Fails if it is certain that input won't be stored.
+    pub(crate) fn close_descriptor(&self, handle: u64, thread: u32) -> Result<(), FsError> {
+        let Ok(handle) = self.open_files.handles.get(handle) else { return Ok(()) };
+        self.writing.get().map_or(Ok(()), |writing| writing.close_descriptor(&handle, thread))
+    }
+
+    /// Creates a topic with one partition if `parent` is the root, or a topic's next partition if `parent` is that
+    /// topic. `mode` is the argument of mkdir(2) without the bits of the caller's umask. A new partition is never more
+    /// open than the topic's others.
+    ///
+    /// # Errors
+    /// [`FsError::Refused`] where no directory can be made, [`FsError::Topic`] if the name is not allowed.
+    pub fn make_directory(&self, parent: u64, name: &OsStr, mode: u32) -> Result<(), FsError> {
+        self.writing()?.make_directory(&self.call(), &*self.names.inodes.get(parent)?, name, mode)
+    }
+
+    /// Deletes a topic, or its last partition.
+    ///
+    /// # Errors
+    /// [`FsError::Refused`] where nothing can be deleted.
+    pub fn remove_directory(&self, parent: u64, name: &OsStr) -> Result<(), FsError> {
+        self.writing()?.remove_directory(&self.call(), &*self.names.inodes.get(parent)?, name)
+    }
+
+    fn writing(&self) -> Result<&Writing, FsError> {
+        self.writing.get().ok_or(FsError::ReadOnly)
+    }
+}

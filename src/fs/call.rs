@@ -1,0 +1,291 @@
+//! The state of one call of `Fs`, which serves one request of the kernel.
+//!
+//! A request needs the topics, and often the same partition several times. Each is listed only once, when it is first
+//! needed.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use jiff::tz::Offset as UtcOffset;
+
+use crate::format::names;
+use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::names::grammar;
+use crate::fs::names::node::{AllKey, Node, PartitionKey};
+use crate::fs::names::time_names::Clock;
+use crate::fs::options::Options;
+use crate::fs::options::topic_options::OfTopic;
+use crate::fs::views::Views;
+use crate::log::catalog::{Catalog, Tree};
+use crate::log::cluster::Cluster;
+use crate::log::coordinators::Coordinators;
+use crate::log::partition::{Partition, look_at_all};
+use crate::log::signal::Signal;
+use crate::log::source::on_demand::{Detail, Visit};
+use crate::log::watch::Watch;
+use crate::view::format::{Format, Formats};
+use crate::view::partition_view::PartitionView;
+use crate::view::snapshot::{Isolation, Snapshot};
+
+/// How many snapshots a request keeps, unless they are of the topic that it reads as a whole. Each one keeps the segments
+/// of its partition in memory.
+const MOST_SNAPSHOTS: usize = 64;
+
+/// A call of `Fs`. It sees the source as it was when each partition was first needed. It has only the parts of the mount
+/// that read the source; functions that need other parts take them as arguments.
+#[derive(Debug)]
+pub(crate) struct Call<'a> {
+    pub(super) source: &'a Catalog,
+    pub(super) options: &'a Options,
+    pub(super) views: &'a Views,
+    pub(super) cluster: &'a Arc<Cluster>,
+    pub(super) coordinators: &'a Coordinators,
+    pub(super) signal: &'a Signal,
+    pub(super) watch: &'a Watch,
+    /// When the mount began.
+    pub(super) started: SystemTime,
+    pub(super) is_writable: bool,
+    pub(super) listed: Listed,
+}
+
+/// The topics and partitions that a call has listed.
+#[derive(Debug, Default)]
+pub(super) struct Listed {
+    tree: RefCell<Option<Arc<Tree>>>,
+    snapshots: RefCell<HashMap<PartitionKey, Rc<Snapshot>>>,
+    /// The topic of which the request needs all partitions.
+    whole_topic: RefCell<Option<Arc<str>>>,
+}
+
+impl Call<'_> {
+    /// Begins another call, which lists the source again.
+    pub(super) fn anew(&self) -> Self {
+        Self { listed: Listed::default(), ..*self }
+    }
+
+    /// Returns the formats. Their extensions are valid in names.
+    pub(super) fn formats(&self) -> &Formats {
+        &self.options.formats
+    }
+
+    /// Returns the options of a topic.
+    pub(super) fn of_topic(&self, topic: &str) -> Arc<OfTopic> {
+        self.views.of_topic(self.options, topic)
+    }
+
+    /// Returns the topics and partitions.
+    pub(super) fn tree(&self) -> Arc<Tree> {
+        self.listed.tree.borrow_mut().get_or_insert_with(|| self.source.tree()).clone()
+    }
+
+    /// Returns the lasting state of a partition.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when the partition is gone.
+    pub(super) fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
+        self.views.get(self.options, &self.tree(), key)
+    }
+
+    /// Like [`Self::view`], for a partition of [`Self::tree`].
+    pub(super) fn view_of(&self, partition: &Partition) -> Result<Arc<PartitionView>, FsError> {
+        let (topic, label) = (partition.name.topic.as_str().into(), partition.label.as_str().into());
+        self.view(&PartitionKey { topic, label, isolation: Isolation::default() })
+    }
+
+    /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.
+    pub(super) fn look_at_topic(&self, topic: &Arc<str>) {
+        if self.listed.whole_topic.replace(Some(topic.clone())).as_ref() != Some(topic) {
+            look_at_all(self.tree().numbered(topic).map(|partition| &**partition), Detail::Offsets);
+        }
+    }
+
+    /// Returns a partition with the records that `key` shows. Under `read_committed` the first request scans the log
+    /// for transactions.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when the partition is gone, or if its log can't be read.
+    pub(super) fn snapshot(&self, key: &PartitionKey) -> Result<Rc<Snapshot>, FsError> {
+        if let Some(known) = self.known(key, key.isolation) {
+            return Ok(known);
+        }
+        let all = self.partition(key)?;
+        match key.isolation {
+            Isolation::ReadUncommitted => Ok(all),
+            isolation => Ok(self.keep(key, all.with_isolation(isolation)?)),
+        }
+    }
+
+    /// Returns a partition with all of its records. It is for values that don't depend on transactions, such as
+    /// segments and the first offset.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`] when the partition is gone.
+    pub(super) fn partition(&self, key: &PartitionKey) -> Result<Rc<Snapshot>, FsError> {
+        match self.known(key, Isolation::ReadUncommitted) {
+            Some(known) => Ok(known),
+            None => Ok(self.keep(key, Snapshot::new(self.view(key)?))),
+        }
+    }
+
+    /// Returns the partitions whose records a node shows.
+    pub(super) fn partitions_in(&self, node: &Node) -> Vec<PartitionKey> {
+        match node {
+            Node::OfAll(key, _) => {
+                self.partitions_of(&key.topic).iter().map(|label| key.partition(label)).collect()
+            }
+            _ => node.partition().cloned().into_iter().collect(),
+        }
+    }
+
+    fn known(&self, key: &PartitionKey, isolation: Isolation) -> Option<Rc<Snapshot>> {
+        self.listed.snapshots.borrow().get(&PartitionKey { isolation, ..key.clone() }).cloned()
+    }
+
+    fn keep(&self, key: &PartitionKey, snapshot: Snapshot) -> Rc<Snapshot> {
+        let (snapshot, mut snapshots) = (Rc::new(snapshot), self.listed.snapshots.borrow_mut());
+        if snapshots.len() < MOST_SNAPSHOTS || self.listed.whole_topic.borrow().as_ref() == Some(&key.topic) {
+            snapshots
+                .insert(PartitionKey { isolation: snapshot.isolation(), ..key.clone() }, snapshot.clone());
+        }
+        snapshot
+    }
+
+    /// Drops what the request has listed, so that it lists the source again.
+    pub(super) fn look_again(&self) {
+        self.listed.tree.take();
+        self.listed.snapshots.take();
+        self.listed.whole_topic.take();
+    }
+
+    /// Calls `work`, and again with new snapshots if transactions have ended or segments were replaced meanwhile.
+    pub(super) fn retry_if_source_changed<T>(
+        &self,
+        mut work: impl FnMut() -> Result<T, FsError>,
+    ) -> Result<T, FsError> {
+        /// A node whose records are gone fails each time, so the number is small.
+        const RETRIES: usize = 3;
+        let failed = |error| {
+            // A search that a broker's cleaner has overtaken doesn't prove that a record is absent.
+            let is_doubtful = matches!(error, FsError::NotFound)
+                && self.listed.snapshots.borrow().values().any(|snapshot| snapshot.has_lost_segments());
+            self.look_again();
+            if is_doubtful { FsError::UnknownHandle } else { error }
+        };
+        let mut attempt = || retry_if_transactions_changed(|| work().map_err(failed));
+        for _ in 0..RETRIES {
+            match attempt() {
+                Err(error) if error.errno() == libc::ESTALE => {}
+                done => return done,
+            }
+        }
+        attempt()
+    }
+
+    /// Returns which records of transactions a topic shows, unless the path says `@committed`.
+    pub(super) fn isolation_of(&self, topic: &str) -> Isolation {
+        self.of_topic(topic).options.isolation
+    }
+
+    pub(super) fn data_directory_of(&self, node: &Node) -> Option<Arc<Path>> {
+        match node {
+            Node::Topic(topic) => self.source.data_directory_of(topic, None),
+            // Readers of a dead topic must not take the threads that serve the root.
+            Node::All(key) | Node::OfAll(key, _) => self.source.data_directory_of_all(&key.topic),
+            node => {
+                let key = node.partition()?;
+                self.source.data_directory_of(&key.topic, Some(&key.label))
+            }
+        }
+    }
+
+    /// Returns the current time in the time zone of a topic's names, or with the offset from UTC in a name.
+    pub(super) fn clock(&self, topic: &str, utc_offset: Option<i32>) -> Clock {
+        let fixed = utc_offset.and_then(|seconds| UtcOffset::from_seconds(seconds).ok());
+        let configured = || self.of_topic(topic).options.timezone.clone();
+        Clock::now(fixed.map_or_else(configured, UtcOffset::to_time_zone))
+    }
+
+    /// Returns the format of `follow` or `follow.EXTENSION`.
+    pub(super) fn follow_format(&self, name: &str) -> Option<Format> {
+        grammar::format_of(name, "follow", self.formats())
+    }
+
+    /// Whether `by-key` lists the keys of a topic.
+    pub(super) fn lists_keys(&self, topic: &str) -> bool {
+        self.of_topic(topic).options.by_key_listed
+    }
+
+    /// Whether a partition has append files.
+    pub(super) fn is_appendable(&self, key: &PartitionKey) -> bool {
+        let is_internal = names::INTERNAL_TOPICS.contains(&&*key.topic);
+        self.is_writable && !is_internal && key.label.bytes().all(|byte| byte.is_ascii_digit())
+    }
+
+    /// Returns the numbers of a topic's partitions in order, without leftovers such as `0.delete`.
+    pub(super) fn partitions_of(&self, topic: &str) -> Vec<Arc<str>> {
+        self.tree().numbered(topic).map(|partition| partition.label.as_str().into()).collect()
+    }
+
+    /// Returns the partitions in order, with the records that `key` shows.
+    pub(super) fn snapshots(&self, key: &AllKey) -> Result<Vec<Rc<Snapshot>>, FsError> {
+        self.partition_keys(key)?.iter().map(|partition| self.snapshot(partition)).collect()
+    }
+
+    /// Returns the partitions in order, with all of their records.
+    pub(super) fn partitions(&self, key: &AllKey) -> Result<Vec<Rc<Snapshot>>, FsError> {
+        self.partition_keys(key)?.iter().map(|partition| self.partition(partition)).collect()
+    }
+
+    fn partition_keys(&self, key: &AllKey) -> Result<Vec<PartitionKey>, FsError> {
+        self.tree().check_listed(&key.topic)?;
+        let labels = self.partitions_of(&key.topic);
+        if labels.is_empty() {
+            return Err(FsError::NotFound);
+        }
+        self.look_at_topic(&key.topic);
+        Ok(labels.iter().map(|label| key.partition(label)).collect())
+    }
+
+    /// Tells a live cluster what the caller does, so that a walk over directories takes few requests.
+    pub(super) fn note_visit(&self, visit: Visit<'_>) {
+        self.source.on_demand().inspect(|source| source.note_visit(visit));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fs::mounted::Fs;
+    use crate::log::files::TIME_GRAIN;
+
+    fn add_segment(partition: &Path, base: i64) {
+        std::fs::write(partition.join(format!("{base:020}.log")), "").unwrap();
+        // A change that follows too soon may not alter the directory's modification time.
+        std::thread::sleep(2 * TIME_GRAIN);
+    }
+
+    #[test]
+    fn a_request_sees_one_state_of_the_source_until_it_meets_an_error() {
+        let directory = tempfile::tempdir().unwrap();
+        let partition = directory.path().join("t-0");
+        std::fs::create_dir(&partition).unwrap();
+        add_segment(&partition, 0);
+        let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
+        let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };
+        let call = fs.call();
+        let segments = |request: &Request<'_>| call.partition(&key).unwrap().segments().unwrap().len();
+        assert_eq!(segments(&request), 1);
+        add_segment(&partition, 9);
+        std::fs::create_dir(directory.path().join("new-0")).unwrap();
+        assert_eq!(segments(&request), 1);
+        assert!(!call.tree().topics.contains_key("new"));
+        assert_eq!(segments(&fs.call()), 2, "the next request looks anew");
+        assert!(call.retry_if_source_changed(|| Err::<(), _>(FsError::UnknownHandle)).is_err());
+        assert_eq!(segments(&request), 2);
+        assert!(call.tree().topics.contains_key("new"));
+    }
+}

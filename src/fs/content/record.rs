@@ -1,0 +1,59 @@
+//! The content of a single record's file.
+
+use std::io;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use crate::format::batch::Decoder;
+use crate::format::record::Record;
+use crate::fs::attributes::record_time;
+use crate::fs::attributes::xattrs::Xattrs;
+use crate::fs::names::grammar::RecordForm;
+use crate::log::LogError;
+use crate::log::files::memory;
+use crate::view::dump;
+use crate::view::dump::entry::Tools;
+use crate::view::format::Format;
+use crate::view::partition_view::PartitionView;
+use crate::view::record_json;
+use crate::view::snapshot::RecordPlace;
+
+/// The content and the attributes of a single record's file.
+#[derive(Debug)]
+pub struct RecordContent {
+    pub(crate) bytes: Arc<Vec<u8>>,
+    pub(crate) mtime: SystemTime,
+    pub(crate) xattrs: Xattrs,
+}
+
+impl RecordContent {
+    /// Renders `record` in `form`.
+    pub(crate) fn new(
+        view: &PartitionView,
+        form: RecordForm,
+        record: &Record<'_>,
+        place: &RecordPlace<'_>,
+    ) -> Result<Self, LogError> {
+        let bytes = match form {
+            RecordForm::Value => memory::copy(record.value.unwrap_or_default()),
+            RecordForm::Key => memory::copy(record.key.unwrap_or_default()),
+            RecordForm::Json => Ok(record_json::render(&view.renderer, record, place)),
+            RecordForm::Rendered(Format::Log) => memory::copy(place.batch.bytes),
+            RecordForm::Rendered(Format::Dump) => dump_of(place),
+            RecordForm::Rendered(format) => {
+                let mut out = format.header().to_vec();
+                view.renderer.try_render(format, record, &mut out).map(|()| out)
+            }
+        };
+        let bytes = bytes.map_err(|error| place.segment.error(error))?;
+        let (mtime, xattrs) = (record_time(record.timestamp), Xattrs::of(record, place));
+        Ok(Self { bytes: Arc::new(bytes), mtime, xattrs })
+    }
+}
+
+/// Returns the text of the batch that holds a record.
+fn dump_of(place: &RecordPlace<'_>) -> io::Result<Vec<u8>> {
+    let (mut out, decoder, limits) = (Vec::new(), &mut Decoder::default(), &place.segment.limits());
+    dump::push_sound(place.batch, place.position, &mut Tools { decoder, limits }, &mut out);
+    memory::check(decoder).map(|()| out)
+}

@@ -1,0 +1,409 @@
+//! The methods of [`Fs`] for the calls of the kernel. Those that write are in `appending/operations.rs`.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use crate::fs::attributes::caching::{NAME_TTL, ReadMode};
+use crate::fs::attributes::callers::SizeNeed;
+use crate::fs::attributes::sizes::Copied;
+use crate::fs::attributes::{Attributes, Owner, exact, stat, xattrs};
+use crate::fs::call::Call;
+use crate::fs::content::opening;
+use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
+use crate::fs::names::inodes::Entry;
+use crate::fs::names::node::{Item, Node};
+use crate::fs::names::{Names, current, lookup, unreadable};
+use crate::fs::open_files::follow::{FollowFile, FollowRead};
+use crate::fs::open_files::handles::{Content, Handle, Read};
+use crate::fs::open_files::waiting::IsWanted;
+use crate::log::files::page_cache::PageCache;
+use crate::log::source::on_demand::{Visit, set_caller};
+use crate::view::ahead::Reader;
+use crate::view::partition_view::CHEAP_BYTES;
+use crate::view::record_file::Effort;
+
+impl Fs {
+    /// Looks up `name` in a directory. Returns the attributes, and how long the kernel may cache the name.
+    ///
+    /// # Errors
+    /// [`FsError::NotFound`], or if the source can't be read.
+    pub fn lookup(&self, parent: u64, name: &OsStr) -> Result<(Attributes, Duration), FsError> {
+        self.lookup_for(0, parent, name)
+    }
+
+    /// Like [`Self::lookup`], for the thread `caller`.
+    pub(crate) fn lookup_for(
+        &self,
+        caller: u32,
+        parent: u64,
+        name: &OsStr,
+    ) -> Result<(Attributes, Duration), FsError> {
+        let call = self.call();
+        let directory = self.names.inodes.get(parent)?;
+        let answer = |node: Node| {
+            let ino = self.names.look_up(parent, &directory, name, &node);
+            let attributes = stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES));
+            attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
+        };
+        let attributes = call
+            .retry_if_source_changed(|| answer(unreadable::child_for(self, &call, caller, &directory, name)?))
+            .or_else(|error| answer(unreadable::stand_in(&call, &directory, name, error)?))?;
+        // With a cached name, a program that has a tail open could get that one again, see `open_for`.
+        let is_open_tail =
+            self.names.inodes.get(attributes.ino).is_ok_and(|node| self.names.tails.is_open(&node));
+        let name_ttl = if is_open_tail { Duration::ZERO } else { NAME_TTL };
+        Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
+    }
+
+    /// Notes the answer that the kernel gets to a look-up; `None` for an error.
+    pub(crate) fn note_answer(&self, parent: u64, name: &OsStr, found: Option<&Attributes>) {
+        self.names.deferred.note_answer(parent, name, found);
+    }
+
+    /// Subtracts `count` look-ups of an inode that the kernel no longer uses.
+    pub fn forget(&self, ino: u64, count: u64) {
+        self.names.deferred.forget(&self.names.inodes, ino, count);
+        self.open_files.reported_sizes.forget(ino);
+    }
+
+    /// Opens a file or directory. Returns the number of the handle, and how the kernel has to read it.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn open_node(&self, ino: u64) -> Result<(u64, ReadMode), FsError> {
+        let call = self.call();
+        let node = self.names.inodes.get(ino)?;
+        let content = opening::content(self, &call, ino, &node)?;
+        Ok(self.add_handle(&call, ino, node, content))
+    }
+
+    /// Like [`Self::open_node`], for the thread `caller`.
+    ///
+    /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
+    /// the tail between the look-up and this call, such a program gets the tail that it follows once more.
+    pub(crate) fn open_for(&self, caller: u32, ino: u64) -> Result<(u64, ReadMode), FsError> {
+        if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
+            return Ok(self.add_handle(&self.call(), ino, self.names.inodes.get(ino)?, text));
+        }
+        if let Ok(node) = self.names.inodes.get(ino) {
+            current::forget_outdated(&self.call(), &self.open_files.handles, &node);
+        }
+        let opened = self.open_node(ino).or_else(|error| {
+            let call = self.call();
+            let followed = self.followed_tails(&call, caller, ino).first().copied();
+            let content = self.open_files.handles.content_of(|handle| Some(handle.ino) == followed);
+            match followed.zip(content) {
+                Some((own, content)) if error.errno() == libc::ESTALE => {
+                    Ok(self.add_handle(&call, own, self.names.inodes.get(own)?, content))
+                }
+                _ => Err(error),
+            }
+        })?;
+        self.note_caller(opened.0, caller);
+        self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
+        Ok(opened)
+    }
+
+    fn followed_tails(&self, call: &Call<'_>, caller: u32, ino: u64) -> Vec<u64> {
+        let Ok(node) = self.names.inodes.get(ino) else { return Vec::new() };
+        self.names.tails.followed(call, &self.open_files.handles, caller, &node)
+    }
+
+    fn add_handle(&self, call: &Call<'_>, ino: u64, node: Arc<Node>, content: Content) -> (u64, ReadMode) {
+        let read_mode = stat::read_mode(self, call, ino, &node, &content);
+        self.names.inodes.opened(ino);
+        self.open_files.growing.opened(call, ino, &node);
+        self.names.tails.opened(&node);
+        let counts = self.topic_counts.of(node.topic().filter(|_| !node.is_dir()));
+        let handle = Handle { ino, node, content, read_mode, reader: Reader::default(), counts };
+        self.open_files.reported_sizes.report_first_size(call, &handle);
+        (self.open_files.handles.add(handle), read_mode)
+    }
+
+    /// Notes the thread that has opened a handle, or that writes to it. 0 stands for one in another container.
+    pub(crate) fn note_caller(&self, number: u64, thread: u32) {
+        let Ok(handle) = self.open_files.handles.get(number) else { return };
+        if let Content::Append(file) = &handle.content {
+            file.note_caller(thread);
+        }
+        self.names.tails.note_opener(number, &handle.node, thread);
+    }
+
+    /// Closes a handle.
+    pub fn release(&self, number: u64) {
+        let Some(handle) = self.open_files.handles.remove(number) else { return };
+        self.names.tails.released(number, &handle.node);
+        if let (Content::Append(file), Some(writing)) = (&handle.content, self.writing.get()) {
+            writing.finish(file, &handle.counts);
+        }
+        self.open_files.growing.released(handle.ino);
+        self.names.inodes.released(handle.ino);
+        self.open_files.reported_sizes.released(handle.ino, number, || self.names.inodes.opens(handle.ino));
+    }
+
+    /// Reads up to `len` bytes at `at`. Returns fewer only at the end of the file.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn read(&self, handle: u64, at: u64, len: usize, is_wanted: IsWanted<'_>) -> Result<Read, FsError> {
+        let handle = self.open_files.handles.get(handle)?;
+        let waiting = self.waiting(is_wanted);
+        waiting.before_read(&handle, at)?;
+        let out = match &handle.content {
+            Content::Follow(file) => {
+                return Ok(match self.read_follow(file, len)? {
+                    FollowRead::Bytes(bytes) => Read::Bytes(bytes.into()),
+                    FollowRead::Nothing(seen) => Read::Waits(file.clone(), seen),
+                });
+            }
+            content => content.read(&waiting.call, at, len)?,
+        };
+        self.not_text.check(&waiting.call, &handle.node, &handle.content, at, out.iter());
+        handle.counts.read_bytes.add(out.len() as u64);
+        if handle.read_mode == ReadMode::Cached {
+            PageCache::of_process().filled_mount(handle.ino, at..at + out.len() as u64);
+        }
+        Ok(Read::Bytes(out))
+    }
+
+    /// Makes a provisional inode for a name, without a look at the source. `None` if the look-up has to go on.
+    pub(crate) fn defer_lookup(&self, parent: u64, name: &OsStr) -> Option<Attributes> {
+        let Names { inodes, deferred, .. } = &self.names;
+        let is_dir =
+            lookup::is_directory_name(&self.call(), &*inodes.get(parent).ok()?, &name.to_string_lossy())?;
+        let ino = deferred.add(inodes, parent, name, is_dir)?;
+        let attributes =
+            Attributes { is_dir, mode: 0, ..Attributes::new(ino, None, self.started, Owner::only(0, 0)) };
+        deferred.note_answer(parent, name, Some(&attributes));
+        Some(attributes)
+    }
+
+    /// Finds the node of a provisional inode for the thread `caller`. Does nothing for other inodes.
+    ///
+    /// # Errors
+    /// If the name doesn't exist, or the topics can't be listed.
+    pub(crate) fn finish_lookup(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<(), FsError> {
+        let Some(lookup) = self.names.deferred.pending(ino) else { return Ok(()) };
+        self.wait_before_lookup(lookup.parent, &lookup.name, is_wanted)?;
+        if !is_wanted() {
+            return Err(FsError::UnknownHandle);
+        }
+        let call = self.call();
+        let parent = self.names.inodes.get(lookup.parent)?;
+        let node = call
+            .retry_if_source_changed(|| unreadable::child_for(self, &call, caller, &parent, &lookup.name))
+            .or_else(|error| unreadable::stand_in(&call, &parent, &lookup.name, error))?;
+        // A new topic may have taken the name of a file in the root.
+        if node.is_dir() != lookup.is_dir {
+            return Err(FsError::UnknownHandle);
+        }
+        self.names.deferred.finish(&self.names.inodes, ino, node);
+        Ok(())
+    }
+
+    /// Reads up to `len` bytes without waiting.
+    ///
+    /// # Errors
+    /// If the source can't be read. `ESTALE` if the log was cut or its front deleted, so that the records after the
+    /// last read are missing.
+    pub fn read_follow(&self, file: &FollowFile, len: usize) -> Result<FollowRead, FsError> {
+        file.read(&self.call(), len)
+    }
+
+    /// Ends all `follow` files, including those that are opened later. Otherwise their readers would keep the mount
+    /// from being unmounted.
+    pub fn end_follows(&self) {
+        self.open_files.is_ending.store(true, Ordering::Release);
+        self.signal.raise();
+    }
+
+    /// Answers `stat`. Waits while the size of an open file is measured.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn stat_measured(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<Attributes, FsError> {
+        self.stat_for(0, ino, is_wanted)
+    }
+
+    /// Like [`Self::stat_measured`], for the thread `caller`. A program that follows a tail sees the inode number with
+    /// which it has opened the tail.
+    pub(crate) fn stat_for(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Attributes, FsError> {
+        let followed = self.followed_tails(&self.call(), caller, ino);
+        let stat =
+            |ino| exact::stat_or_last(self, &exact::Stat { caller, ino, followed: &followed, is_wanted });
+        let attributes = match (stat(ino), followed.first()) {
+            // See `open_for`.
+            (Err(error), Some(own)) if error.errno() == libc::ESTALE => stat(*own)?,
+            (attributes, _) => attributes?,
+        };
+        Ok(Attributes {
+            ino: self.names.shown_number(followed.first().copied().unwrap_or(ino)),
+            ..attributes
+        })
+    }
+
+    /// Returns the size from which `lseek` finds data and holes. `None` for a program that reads as a stream: `grep`
+    /// takes a file for binary if it has a hole before the estimate that `grep` was given.
+    pub(crate) fn size_for_holes(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Option<u64>, FsError> {
+        if SizeNeed::of(caller) == SizeNeed::Streams {
+            return Ok(None);
+        }
+        Ok(Some(self.stat_for(caller, ino, is_wanted)?.size))
+    }
+
+    /// Answers `setattr`, which changes nothing.
+    ///
+    /// # Errors
+    /// If the source can't be read.
+    pub fn touched(&self, ino: u64) -> Result<Attributes, FsError> {
+        let attributes =
+            self.open_files.reported_sizes.answer_unseen(exact::unmeasured(self, &self.call(), ino, &[])?);
+        Ok(Attributes { ino: self.names.shown_number(ino), ..attributes })
+    }
+
+    /// Returns the value of an extended attribute. Names without the prefix are refused without a look at the file,
+    /// since `ls -l` asks for two of them per file.
+    ///
+    /// # Errors
+    /// [`FsError::NoAttribute`] if the file has no such attribute, [`FsError::NoAttributes`] if the mount has none at
+    /// all, or if the source can't be read.
+    pub fn xattr(&self, ino: u64, name: &OsStr) -> Result<Vec<u8>, FsError> {
+        if self.options.noxattr {
+            return Err(FsError::NoAttributes);
+        }
+        if !name.as_bytes().starts_with(xattrs::PREFIX.as_bytes()) {
+            return Err(FsError::NoAttribute);
+        }
+        let node = self.names.inodes.get(ino)?;
+        if !matches!(&*node, Node::Of(_, Item::Record(..))) {
+            return Err(FsError::NoAttribute);
+        }
+        let content = self.contents.record_content(&self.call(), &node)?;
+        content.xattrs.get(name).map(<[u8]>::to_vec).ok_or(FsError::NoAttribute)
+    }
+
+    /// Returns the names of a file's extended attributes, each followed by a NUL.
+    ///
+    /// # Errors
+    /// [`FsError::NoAttributes`] if the mount has none, or if the source can't be read.
+    pub fn xattr_names(&self, ino: u64) -> Result<Vec<u8>, FsError> {
+        if self.options.noxattr {
+            return Err(FsError::NoAttributes);
+        }
+        let node = self.names.inodes.get(ino)?;
+        match &*node {
+            Node::Of(_, Item::Record(..)) => {
+                Ok(self.contents.record_content(&self.call(), &node)?.xattrs.names())
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Whether `ino` is an append file.
+    pub fn is_append(&self, ino: u64) -> bool {
+        self.names.inodes.get(ino).is_ok_and(|node| matches!(*node, Node::Of(_, Item::Append(_))))
+    }
+
+    /// Calls `add` with the entries of an open directory after `cookie`, and with the cookie of each, until it returns
+    /// true. The entries are those at the time of opening.
+    ///
+    /// # Errors
+    /// [`FsError::NotADirectory`], or if the source can't be read.
+    pub fn read_directory(
+        &self,
+        handle: u64,
+        cookie: u64,
+        mut add: impl FnMut(u64, &Entry) -> bool,
+    ) -> Result<(), FsError> {
+        match &self.open_files.handles.get(handle)?.content {
+            Content::Directory(entries) => {
+                let skip = usize::try_from(cookie).unwrap_or(usize::MAX);
+                let mut entries = entries.iter().enumerate().skip(skip);
+                entries.any(|(index, entry)| add(index as u64 + 1, entry));
+                Ok(())
+            }
+            Content::Keys(listing) => listing.read(&self.names.inodes, cookie, &mut add),
+            _ => Err(FsError::NotADirectory),
+        }
+    }
+
+    /// Notes that the thread `caller` reads the names of the topics, so that it may walk through all of them.
+    pub(crate) fn note_root_read(&self, caller: u32) {
+        set_caller(caller);
+        self.call().note_visit(Visit::Root);
+    }
+
+    /// Records that the waiting requests of a data directory have failed. `None` stands for requests that concern
+    /// several directories.
+    pub fn note_silence(&self, directory: Option<&Path>) {
+        self.silences.note(directory.unwrap_or(Path::new(&self.source.spec)));
+    }
+
+    /// Returns the data directories that have stopped answering, and when their requests last failed.
+    pub fn silent_directories(&self) -> Vec<(PathBuf, SystemTime)> {
+        self.silences.all()
+    }
+
+    /// Waits for the index or the time that is needed to look up `name`.
+    ///
+    /// # Errors
+    /// If the partition can't be listed.
+    pub fn wait_before_lookup(
+        &self,
+        parent: u64,
+        name: &OsStr,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<(), FsError> {
+        self.waiting(is_wanted).before_lookup(parent, name)
+    }
+
+    /// Waits for the index whose keys a directory lists.
+    ///
+    /// # Errors
+    /// If the partition can't be listed.
+    pub fn wait_before_opendir(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<(), FsError> {
+        self.waiting(is_wanted).before_opendir(&*self.names.inodes.get(ino)?)
+    }
+
+    /// Lets `store` raise sizes in the kernel, by storing the last byte of a file in its page cache.
+    pub fn raise_sizes_by(&self, store: impl Fn(u64, u64, &[u8]) + Send + Sync + 'static) {
+        self.open_files.reported_sizes.raise_by(store);
+    }
+
+    /// Reads `len` bytes at `at` for the kernel's page cache, which takes a shorter answer for the end of the file.
+    ///
+    /// # Errors
+    /// If the file can't be read.
+    pub fn read_for_page_cache(
+        &self,
+        handle: u64,
+        at: u64,
+        len: usize,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Read, FsError> {
+        let open = self.open_files.handles.get(handle)?;
+        let read = |at, len, is_wanted: IsWanted<'_>| self.read(handle, at, len, is_wanted);
+        let file = Copied { number: handle, handle: &open, read: &read };
+        self.open_files.reported_sizes.read_for_page_cache(&file, at, len, is_wanted)
+    }
+}
