@@ -2,6 +2,7 @@
 
 mod examples;
 mod replicas;
+mod shared;
 pub mod upkeep;
 
 use std::path::PathBuf;
@@ -9,13 +10,14 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 
 use super::logging::Level;
-use crate::config::{Caller, Config};
+
 use examples::{
     APPEND_EXAMPLES, CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE,
     GROUPS_EXAMPLES, MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP,
     mount_examples,
 };
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
+pub use shared::{OptionArgs, ReportFormat};
 
 /// For example `0.2.0 (commit 446b328a1b2c, features: none)`.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUILD"), ")");
@@ -80,27 +82,6 @@ pub enum Command {
     Completions(CompletionsArgs),
     /// Print the manual page, or write all of them
     Man(ManArgs),
-}
-
-/// The options that choose how data is shown. `mount` and the commands that work without a mount share them.
-#[derive(Debug, Clone, Default, Args)]
-pub struct OptionArgs {
-    /// Options, separated by commas; `topicfs mount --help` lists them
-    #[arg(short = 'o', value_name = "OPT,..")]
-    pub options: Vec<String>,
-    /// A YAML file with the same options; -o overrides it
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-}
-
-impl OptionArgs {
-    /// Loads the configuration from the file and the options.
-    ///
-    /// # Errors
-    /// If the file can't be read, or for the first invalid option.
-    pub fn load(&self, caller: Caller) -> anyhow::Result<Config> {
-        Ok(Config::load(self.config.as_deref(), &self.options, caller)?)
-    }
 }
 
 /// `topicfs mount`
@@ -381,15 +362,6 @@ pub struct VerifyArgs {
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
-}
-
-/// The output format of a report.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum ReportFormat {
-    /// Text for people
-    Text,
-    /// JSON for scripts
-    Json,
 }
 
 /// `topicfs dump`

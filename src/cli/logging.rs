@@ -14,6 +14,9 @@ use tracing_subscriber::fmt::MakeWriter;
 
 use crate::units::printable::Printable;
 
+#[doc(hidden)]
+pub use LogDestination as To;
+
 /// Which messages are logged. Each level includes those above it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Level {

@@ -31,6 +31,9 @@ use crate::mount::signals::{Hangup, Signals};
 use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
 
+#[doc(hidden)]
+pub use run_as_mount_helper as help_mount;
+
 /// A mount to make, whose options and mountpoint have been checked.
 struct MountJob {
     /// The SOURCE with absolute paths, since a mount in the background leaves the working directory.

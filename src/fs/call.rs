@@ -18,8 +18,8 @@ use crate::fs::names::grammar;
 use crate::fs::names::node::{AllKey, Node, PartitionKey};
 use crate::fs::names::time_names::Clock;
 use crate::fs::options::Options;
-use crate::fs::options::topic_options::OfTopic;
-use crate::fs::views::Views;
+
+use crate::fs::views::{OfTopic, Views};
 use crate::log::catalog::{Catalog, Tree};
 use crate::log::cluster::Cluster;
 use crate::log::coordinators::Coordinators;
@@ -277,15 +277,15 @@ mod tests {
         let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
         let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };
         let call = fs.call();
-        let segments = |request: &Request<'_>| call.partition(&key).unwrap().segments().unwrap().len();
-        assert_eq!(segments(&request), 1);
+        let segments = |call: &Call<'_>| call.partition(&key).unwrap().segments().unwrap().len();
+        assert_eq!(segments(&call), 1);
         add_segment(&partition, 9);
         std::fs::create_dir(directory.path().join("new-0")).unwrap();
-        assert_eq!(segments(&request), 1);
+        assert_eq!(segments(&call), 1);
         assert!(!call.tree().topics.contains_key("new"));
-        assert_eq!(segments(&fs.call()), 2, "the next request looks anew");
+        assert_eq!(segments(&fs.call()), 2, "the next call looks anew");
         assert!(call.retry_if_source_changed(|| Err::<(), _>(FsError::UnknownHandle)).is_err());
-        assert_eq!(segments(&request), 2);
+        assert_eq!(segments(&call), 2);
         assert!(call.tree().topics.contains_key("new"));
     }
 }

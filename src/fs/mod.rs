@@ -12,9 +12,18 @@
 //! | [`coordinators`] | consumer groups and transactions as files |
 //! | [`metrics`] | statistics of the mount |
 //!
-//! [`mounted`] has the type `Fs` with one method for each call of the kernel. [`request`] keeps the topics and
-//! partitions that one such call has listed. `views` keeps the state of topics and partitions between calls. `idle`
-//! closes unused files and forgets deleted partitions. `silence` records which data directories do not answer.
+//! Each module imports only from those after it in this list:
+//!
+//! 1. `operations` has one method of `Fs` for each call of the kernel. `idle` closes unused files.
+//! 2. Functions that need most parts take an `Fs`: they open a node, find its attributes, or report on the mount.
+//! 3. [`mounted`] has the type `Fs`, which holds the parts.
+//! 4. The parts own their methods: `Names`, `OpenFiles`, `ContentCache`, `Rights` and `Writing`. `silence` records
+//!    which data directories do not answer.
+//! 5. `call` keeps the topics and partitions that one call has listed, and `metadata` reads their configs.
+//! 6. `views` keeps the state of topics and partitions between calls.
+//! 7. Nodes, the grammar of names, options and errors.
+//!
+//! [`request`] only has wrappers for programs that were written against an earlier release.
 
 pub mod appending;
 pub mod attributes;
@@ -34,5 +43,15 @@ pub mod request;
 mod silence;
 mod views;
 
+// The paths of the first release.
 #[doc(hidden)]
-pub use {error::FsError, mounted::Fs, names::node::Node};
+pub use {
+    appending::topics,
+    attributes::{caching, stat},
+    content::{files, manifest, overview},
+    error::FsError,
+    mounted::Fs,
+    names::{by_key, forgetting, inodes, key_names, listing, lookup, node, node::Node, time_names, walk},
+    open_files::{follow, growing, handles, measuring, waiting},
+    options::{topic_configs, topic_options},
+};

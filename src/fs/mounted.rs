@@ -22,9 +22,9 @@ use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::waiting::Waiting;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
-use crate::fs::options::topic_options::OfTopic;
+
 use crate::fs::silence::Silences;
-use crate::fs::views::Views;
+use crate::fs::views::{OfTopic, Views};
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
 use crate::log::cluster::Cluster;

@@ -7,11 +7,15 @@ use parking_lot::Mutex;
 
 use crate::fs::error::FsError;
 use crate::fs::names::node::PartitionKey;
-use crate::fs::options::Options;
-use crate::fs::options::topic_options::OfTopic;
+use crate::fs::options::topic_options::TopicOptions;
+use crate::fs::options::{ByTime, From, OnDamage, Options, UpTo};
 use crate::log::catalog::Tree;
 use crate::log::partition::Partition;
+use crate::view::formats::encoding::Encodings;
+use crate::view::formats::format::{Format, Formats};
+use crate::view::formats::renderer::Rendering;
 use crate::view::partition_view::PartitionView;
+use crate::view::scope::Scope;
 use crate::view::shared::Shared;
 
 /// A topic, and the directory name of one of its partitions.
@@ -102,5 +106,43 @@ impl Views {
     fn create(&self, of_topic: &OfTopic, partition: &Arc<Partition>) -> Arc<PartitionView> {
         let (scope, rendering) = (of_topic.scope(), of_topic.rendering());
         Arc::new(PartitionView::new(partition.clone(), scope, rendering, self.shared.clone()))
+    }
+}
+
+/// The options of one topic, in the form that the file system needs.
+#[derive(Debug)]
+pub struct OfTopic {
+    /// The topic's options, with defaults for those that are not set.
+    pub options: TopicOptions,
+    /// The formats that directories list.
+    pub formats_listed: Vec<Format>,
+    formats: Arc<Formats>,
+}
+
+impl OfTopic {
+    /// Combines the options that apply to `topic`.
+    pub fn new(options: &Options, topic: &str) -> Self {
+        let (options, formats) = (options.of_topic(topic), options.formats.clone());
+        let listed = options.formats_listed.iter();
+        let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
+        Self { options, formats_listed, formats }
+    }
+
+    /// Returns which records of a partition are shown.
+    pub fn scope(&self) -> Scope {
+        Scope {
+            up_to_high_watermark: self.options.up_to == UpTo::HighWatermark,
+            from_first_segment: self.options.from == From::FirstSegment,
+            fail_on_damage: self.options.on_damage == OnDamage::Error,
+            exact_periods: self.options.by_time == ByTime::Exact,
+        }
+    }
+
+    /// Returns how records are rendered.
+    pub fn rendering(&self) -> Rendering {
+        let TopicOptions { key, value, ref timezone, csv_formulas_as_text: formulas_as_text, .. } =
+            self.options;
+        let (encodings, timezone) = (Encodings { key, value }, timezone.clone());
+        Rendering { encodings, timezone, formulas_as_text, formats: self.formats.clone() }
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use fuser::{FileHandle, PollNotifier, ReplyData};
 use parking_lot::Mutex;
 
-use super::call;
+use super::calls::call;
 use super::requests::Answer;
 use super::threads::{SourceName, Threads};
 use crate::fs::metrics::requests::{Requests, Wait, WaitsFor};

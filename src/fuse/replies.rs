@@ -9,7 +9,7 @@ use fuser::{
     ReplyLseek, ReplyXattr,
 };
 
-use super::call;
+use super::calls::call;
 use super::requests::Answer;
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::{NAME_TTL, ReadMode};

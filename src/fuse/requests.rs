@@ -20,7 +20,7 @@ use fuser::{
 };
 use parking_lot::Mutex;
 
-use super::count_error;
+use super::calls::count_error;
 use crate::fs::metrics::requests::Operation;
 
 /// How often to check the signals of interrupted callers. The kernel only reports the first signal of a

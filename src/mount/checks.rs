@@ -4,9 +4,12 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::mountinfo::{Mount, Mounts};
+use super::mountinfo::{Mount, Mounts, is_dead, resolve};
 use super::unmount::{self, UnmountMode};
 use super::{FS_TYPE, MountError, sys};
+
+#[doc(hidden)]
+pub use {MountpointOptions as Wishes, check_overlap as apart};
 
 /// The mount options that change these checks.
 #[derive(Debug, Clone, Copy, Default)]
@@ -84,28 +87,6 @@ pub fn check_outside_mounts(sources: &[PathBuf]) -> Result<(), MountError> {
         }
     }
     Ok(())
-}
-
-/// Returns the absolute path without symbolic links. This also works for mountpoints of dead mounts and of
-/// other users' mounts, which can't be accessed.
-pub(super) fn resolve(path: &Path) -> io::Result<PathBuf> {
-    match path.canonicalize() {
-        Err(error) if is_dead(&error) || error.kind() == io::ErrorKind::PermissionDenied => {
-            match (path.parent(), path.file_name()) {
-                (Some(parent), Some(name)) => {
-                    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-                    Ok(parent.canonicalize()?.join(name))
-                }
-                _ => Err(error),
-            }
-        }
-        resolved => resolved,
-    }
-}
-
-/// Whether the error means that the process of a FUSE mount has ended.
-pub(super) fn is_dead(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::ENOTCONN)
 }
 
 /// Checks that the mount wouldn't hide another mount. Removes a dead topicfs mount at `path` and returns it.

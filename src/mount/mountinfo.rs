@@ -1,5 +1,5 @@
 //! Reads the mounts from `/proc/self/mountinfo` (see proc(5)). This doesn't access the mounts themselves, so
-//! it can't hang at a dead one.
+//! it can't hang at a dead one. Also finds the path under which it lists a mountpoint.
 
 use std::ffi::OsString;
 use std::io;
@@ -76,6 +76,28 @@ fn unescape(field: &[u8]) -> Vec<u8> {
         }
     }
     bytes
+}
+
+/// Returns the absolute path without symbolic links. This also works for mountpoints of dead mounts and of
+/// other users' mounts, which can't be accessed.
+pub(super) fn resolve(path: &Path) -> io::Result<PathBuf> {
+    match path.canonicalize() {
+        Err(error) if is_dead(&error) || error.kind() == io::ErrorKind::PermissionDenied => {
+            match (path.parent(), path.file_name()) {
+                (Some(parent), Some(name)) => {
+                    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+                    Ok(parent.canonicalize()?.join(name))
+                }
+                _ => Err(error),
+            }
+        }
+        resolved => resolved,
+    }
+}
+
+/// Whether the error means that the process of a FUSE mount has ended.
+pub(super) fn is_dead(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(libc::ENOTCONN)
 }
 
 #[cfg(test)]

@@ -21,6 +21,9 @@ use super::unmount::{self, UnmountMode, one_line};
 use super::{FIRST_REPLY_TIMEOUT, FS_TYPE, MountError, sys};
 use crate::fuse::request_threads;
 
+#[doc(hidden)]
+pub use MountPlan as Plan;
+
 /// How long readers have to close their files before a busy mount is detached.
 const BUSY_TIMEOUT: Duration = Duration::from_millis(400);
 

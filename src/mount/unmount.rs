@@ -8,9 +8,11 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use super::checks::{is_dead, resolve};
-use super::mountinfo::{Mount, Mounts};
+use super::mountinfo::{Mount, Mounts, is_dead, resolve};
 use super::{FS_TYPE, sys};
+
+#[doc(hidden)]
+pub use UnmountMode as How;
 
 /// The reason why nothing was unmounted. The message is one line.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{OptionArgs, ReportFormat};
+use super::shared::{OptionArgs, ReportFormat};
 
 /// `topicfs diff`
 #[derive(Debug, Args)]

@@ -3,23 +3,21 @@
 mod sample;
 mod tour;
 
-use std::io::{self, Write};
-use std::path::Path;
 use std::process::ExitCode;
 
 use super::args::DemoArgs;
 use super::logging::{self, Level, LogDestination};
 use super::messages::with_causes;
 use super::mount::{self, open};
-use super::output::Stdout;
+
 use crate::config::Config;
 use crate::mount::checks::{self, MountpointOptions};
 use crate::mount::session::{MountPlan, Mounted};
 use crate::mount::signals::Signals;
 use crate::mount::sys::{self, ClosedPipe};
-use crate::units::printable::escape_lines;
+
 use sample::Sample;
-use tour::TourLocation;
+use tour::{TourLocation, say};
 
 /// Runs `topicfs demo`.
 ///
@@ -70,19 +68,4 @@ fn welcome(sample: &Sample) -> String {
     }
     text.push_str("\n^C here ends it and removes everything.\n");
     text
-}
-
-/// Prints to stdout. It is no error if the reader has ended.
-fn say(text: &str) -> io::Result<()> {
-    match Stdout.write_all(escape_lines(text).as_bytes()) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        said => said,
-    }
-}
-
-/// The directory in which the tour's commands run.
-fn working_directory<'a>(location: &TourLocation<'a>) -> &'a Path {
-    match location {
-        TourLocation::Mount(path) | TourLocation::Source(path) => path,
-    }
 }

@@ -1,13 +1,15 @@
 //! The tour: shell commands on the sample data. Each has a variant that works without a mount.
 
+use std::io::{self, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 
-use super::{say, working_directory};
 use crate::cli::FOUND_WRONG;
+use crate::cli::output::Stdout;
+use crate::units::printable::escape_lines;
 
 /// The place in which the tour runs.
 pub(super) enum TourLocation<'a> {
@@ -97,9 +99,9 @@ pub(super) fn run(location: &TourLocation<'_>) -> anyhow::Result<ExitCode> {
         };
         say(&format!("\n# {}\n$ {command}\n", step.about))?;
         let script = format!("topicfs() {{ \"$TOPICFS\" \"$@\"; }}\n{command}\n");
+        let (TourLocation::Mount(directory) | TourLocation::Source(directory)) = location;
         let mut shell = Command::new("sh");
-        let shell =
-            shell.arg("-c").arg(script).env("TOPICFS", &program).current_dir(working_directory(location));
+        shell.arg("-c").arg(script).env("TOPICFS", &program).current_dir(directory);
         let status = shell.status().context("running sh")?;
         if status.signal() == Some(libc::SIGINT) || status.code() == Some(128 + libc::SIGINT) {
             return Ok(ExitCode::from(FOUND_WRONG));
@@ -110,4 +112,12 @@ pub(super) fn run(location: &TourLocation<'_>) -> anyhow::Result<ExitCode> {
         }
     }
     Ok(code)
+}
+
+/// Prints to stdout. It is no error if the reader has ended.
+pub(super) fn say(text: &str) -> io::Result<()> {
+    match Stdout.write_all(escape_lines(text).as_bytes()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        said => said,
+    }
 }

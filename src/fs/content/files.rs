@@ -16,6 +16,12 @@ use crate::log::verify;
 use crate::view::partition_view::PartitionView;
 use crate::view::problems;
 
+#[doc(hidden)]
+pub use crate::fs::content::readmes::{
+    BY_KEY as BY_KEY_README, BY_OFFSET as BY_OFFSET_README, BY_TIME as BY_TIME_README, FOR_APPENDING,
+    OFFSETS as OFFSETS_README, READ_ONLY, README,
+};
+
 /// How long `.topicfs/problems` waits for a remote file system.
 const TIMEOUT: Duration = Duration::from_millis(200);
 

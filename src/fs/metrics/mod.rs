@@ -32,7 +32,7 @@ use requests::Requests;
 use topics::TopicCounts;
 
 #[doc(hidden)]
-pub use crate::fs::appending::cleaner::RemovalCounts;
+pub use crate::fs::appending::cleaner::{RemovalCounts, RemovalCounts as Removed};
 
 /// Returns the content of the file as of now.
 pub(super) fn text(fs: &Fs) -> Vec<u8> {

@@ -332,6 +332,8 @@ pub(super) fn has_item(call: &Call<'_>, key: &PartitionKey, item: &Item) -> Resu
 
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsString;
+
     use super::*;
     use crate::fs::mounted::Fs;
     use crate::fs::options::Options;

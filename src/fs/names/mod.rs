@@ -47,6 +47,12 @@ use crate::fs::names::tails::Tails;
 use crate::fs::views::PartitionName;
 use crate::log::catalog::Tree;
 
+#[doc(hidden)]
+pub use grammar::{
+    ByOffset, OffsetExpr as Place, RangeEnd, RecordForm, format_of, listed_name, padded, push_escaped,
+    push_hex,
+};
+
 /// The names that the kernel knows.
 #[derive(Debug, Default)]
 pub struct Names {

@@ -18,6 +18,9 @@ use crate::view::lines::LineFormat;
 use crate::view::manifest::Form;
 use crate::view::snapshot::Isolation;
 
+#[doc(hidden)]
+pub use {FollowStart as Since, PeriodFile as Timed};
+
 /// Where a tail begins if that is found when it is opened: a look-up must not fetch records from a cluster.
 pub(crate) const AT_OPENING: Offset = Offset(i64::MAX);
 

@@ -15,6 +15,9 @@ use crate::view::ahead::Reader;
 use crate::view::format::Format;
 use crate::view::record_file::Effort;
 
+#[doc(hidden)]
+pub use ExistingPath as Found;
+
 /// A path that exists, and its node.
 #[derive(Debug, Clone)]
 pub struct ExistingPath {

@@ -16,6 +16,9 @@ use crate::view::following::{FollowResult, Following};
 use crate::view::passing::Filter;
 use crate::view::snapshot::{Isolation, Snapshot};
 
+#[doc(hidden)]
+pub use {FollowRead as Come, SourceChanges as Seen};
+
 /// Reads of at least this length leave the last byte free. If a read were filled completely, the kernel could ask for
 /// more on behalf of the same program, and hold back the records until more arrive.
 const NEVER_FILLED: usize = 64 * 1024;

@@ -1,6 +1,6 @@
 //! Parses and writes values of Kafka's configs in Kafka's form: numbers have no units, and lists have commas.
 
-use crate::fs::options::{CleanupPolicy, CompressionType, TimestampType};
+use crate::fs::options::choices::{CleanupPolicy, CompressionType, TimestampType};
 use crate::log::upkeep::policy::Ratio;
 
 /// The value is not valid for this config.

@@ -3,20 +3,22 @@
 //! Rules are applied in order, and each sets some options. The last matching rule that sets an option wins. Rules
 //! override the values for all topics.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use globset::{Glob, GlobBuilder, GlobMatcher};
 use jiff::tz::TimeZone;
 
-use crate::fs::options::config_value::{ConfigValue, NoValue};
-use crate::fs::options::{
-    ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Options, TimestampType, UpTo,
+use crate::fs::options::choices::{
+    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, TimestampType, UpTo,
 };
+use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::log::append::config::LogConfig;
 use crate::log::upkeep::policy::{Policy, Ratio};
-use crate::view::encoding::{Encoding, Encodings};
-use crate::view::format::{Format, Formats, Rendering};
-use crate::view::partition_view::Scope;
+use crate::view::encoding::Encoding;
+use crate::view::snapshot::Isolation;
+
+#[doc(hidden)]
+pub use crate::fs::views::OfTopic;
 
 /// Kafka's defaults.
 const LOG: LogConfig = LogConfig::KAFKAS;
@@ -232,47 +234,10 @@ impl PartialEq for TopicPattern {
 
 impl Eq for TopicPattern {}
 
-/// The options of one topic, in the form that the file system needs.
-#[derive(Debug)]
-pub struct OfTopic {
-    /// The topic's options, with defaults for those that are not set.
-    pub options: TopicOptions,
-    /// The formats that directories list.
-    pub formats_listed: Vec<Format>,
-    formats: Arc<Formats>,
-}
-
-impl OfTopic {
-    /// Combines the options that apply to `topic`.
-    pub fn new(options: &Options, topic: &str) -> Self {
-        let (options, formats) = (options.of_topic(topic), options.formats.clone());
-        let listed = options.formats_listed.iter();
-        let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
-        Self { options, formats_listed, formats }
-    }
-
-    /// Returns which records of a partition are shown.
-    pub fn scope(&self) -> Scope {
-        Scope {
-            up_to_high_watermark: self.options.up_to == UpTo::HighWatermark,
-            from_first_segment: self.options.from == From::FirstSegment,
-            fail_on_damage: self.options.on_damage == OnDamage::Error,
-            exact_periods: self.options.by_time == ByTime::Exact,
-        }
-    }
-
-    /// Returns how records are rendered.
-    pub fn rendering(&self) -> Rendering {
-        let TopicOptions { key, value, ref timezone, csv_formulas_as_text: formulas_as_text, .. } =
-            self.options;
-        let (encodings, timezone) = (Encodings { key, value }, timezone.clone());
-        Rendering { encodings, timezone, formulas_as_text, formats: self.formats.clone() }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fs::options::Options;
 
     fn rule(pattern: &str, tail_records: Option<u64>, from: Option<From>) -> TopicRule {
         let choices = TopicChoices { tail_records, from, ..TopicChoices::default() };
