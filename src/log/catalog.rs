@@ -24,7 +24,8 @@ use crate::log::source::cluster::{ClusterSource, settings_of};
 use crate::log::source::local::LocalSource;
 use crate::log::source::local::roots::{Root, expand, not_a_source, split_spec};
 use crate::log::source::on_demand::OnDemand;
-use crate::log::source::{PartitionInfo, PartitionList, SharedSource, Source};
+use crate::log::source::services::Services;
+use crate::log::source::{PartitionInfo, PartitionList, ReadCost, SharedSource, Source};
 use crate::log::touches::Touches;
 use crate::log::watch::{Watch, Watched};
 use crate::units::PartitionId;
@@ -260,6 +261,22 @@ impl Catalog {
     /// Like [`Self::data_directory_of`], for all partitions of a topic. `None` if they are in several sources.
     pub(crate) fn data_directory_of_all(&self, topic: &str) -> Option<Arc<Path>> {
         self.last_tree()?.common_sources.get(topic).cloned()
+    }
+
+    /// The highest cost of a read in any of the sources.
+    pub fn read_cost(&self) -> ReadCost {
+        self.sources.iter().map(|shared| shared.source.read_cost()).max().unwrap_or_default()
+    }
+
+    /// Returns the optional parts of the first source that has any.
+    pub fn services(&self) -> Services<'_> {
+        let mut all = self.sources.iter().map(|shared| shared.source.services());
+        all.find(|services| !services.is_empty()).unwrap_or_default()
+    }
+
+    /// Returns the client that reaches the coordinators, with the name of its source for messages.
+    pub(in crate::log) fn coordinators(&self) -> Option<(&Cluster, &Arc<Path>)> {
+        self.sources.iter().find_map(|shared| Some((shared.source.services().coordinators?, &shared.name)))
     }
 
     /// The live cluster that SOURCE names, with its name for people.

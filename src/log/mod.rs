@@ -9,7 +9,7 @@
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
 //! | [`catalog`] | the topics and partitions of all sources that the user named |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
-//! | [`cluster`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
+//! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
 //! | [`listed`] | caches a partition's segments in bounded memory |
 //! | [`batches`] | reads the batches of a log, past damage |
@@ -41,7 +41,6 @@ pub mod batches;
 pub mod bounded;
 mod cache;
 pub mod catalog;
-pub mod cluster;
 pub mod coordinators;
 pub mod counter;
 pub mod derived;
@@ -52,6 +51,7 @@ pub mod keys;
 pub(crate) mod known_partitions;
 pub mod listed;
 pub mod manifest;
+pub mod metadata;
 pub mod partition;
 pub mod problem;
 pub mod quick_summary;
@@ -69,3 +69,5 @@ pub mod verify;
 pub mod watch;
 
 pub use error::LogError;
+#[doc(hidden)]
+pub use metadata as cluster;

@@ -20,7 +20,9 @@ use crate::log::files::{TIME_GRAIN, memory};
 use crate::log::listed::{InPlaceCheck, LastListing, SegmentListing, is_cheap_to_check};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::{Segment, SegmentUid};
-use crate::log::source::{Bound, PartitionInfo, SegmentId, SharedSource, TimeAnswer, TimeQuery, Version};
+use crate::log::source::{
+    Bound, PartitionInfo, ReadCost, SegmentId, SharedSource, TimeAnswer, TimeQuery, Version,
+};
 use crate::log::touches::{Touched, Touches};
 use crate::log::verify::small;
 use crate::log::watch::{Watch, Watched};
@@ -195,7 +197,8 @@ impl Partition {
         let listed = self.last_listed()?;
         let (version, old) = (version?, listed.version?);
         let is_fresh = !old.is_young || listed.at.elapsed() < TIME_GRAIN;
-        let is_whole = || self.is_live() || listed.segments.last().is_none_or(|active| active.is_unchanged());
+        let is_whole =
+            || self.makes_segments() || listed.segments.last().is_none_or(|active| active.is_unchanged());
         let is_current = version.number == old.number
             && is_fresh
             && is_whole()
@@ -237,7 +240,7 @@ impl Partition {
                 && let Some(next) = segments.iter().find(|segment| segment.base > gone.base)
             {
                 // A fetched segment raises its bound to the end of its last batch.
-                gone.set_next_segment_offset(if self.is_live() {
+                gone.set_next_segment_offset(if self.makes_segments() {
                     gone.base
                 } else {
                     gone.end().map_or(next.min_offset(), |end| end.next_offset)
@@ -384,9 +387,20 @@ impl Partition {
         self.shared.source.last_stable(&self.info)
     }
 
-    /// Whether the source makes its segments itself, as a live cluster does. Reading records may then download them.
+    /// How expensive it is to read records. Segments that the source makes always have to be fetched.
+    pub fn read_cost(&self) -> ReadCost {
+        let least = if self.makes_segments() { ReadCost::Range } else { ReadCost::Local };
+        self.shared.source.read_cost().max(least)
+    }
+
+    /// See [`Source::makes_segments`](crate::log::source::Source::makes_segments).
+    pub fn makes_segments(&self) -> bool {
+        self.shared.source.makes_segments()
+    }
+
+    /// Whether the source makes its segments itself.
     pub fn is_live(&self) -> bool {
-        self.shared.source.has_loose_bounds()
+        self.makes_segments()
     }
 
     /// Returns the smallest offset that may still be on disk.

@@ -73,7 +73,7 @@ pub struct CoordinatorEntries<T> {
 impl Coordinators {
     /// Creates the coordinators of a source.
     pub fn of(source: &Catalog) -> Self {
-        let live = source.live_cluster().map(|(cluster, path)| Reporters::new(cluster.clone(), path.clone()));
+        let live = source.coordinators().map(|(cluster, path)| Reporters::new(cluster.clone(), path.clone()));
         Self { written: StateTopics::default(), live }
     }
 

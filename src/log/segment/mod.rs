@@ -17,6 +17,9 @@ pub(in crate::log) mod resting;
 pub mod time_hint;
 pub mod times;
 
+#[doc(hidden)]
+pub use crate::log::batches::{entries, index_check, scan, start, suspects};
+
 use std::io;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -29,7 +32,8 @@ use crate::format::batch::Limits;
 use crate::format::index::{AbortedTxn, TxnIndex};
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::batches::heads;
+#[doc(hidden)]
+pub use crate::log::batches::heads;
 use crate::log::batches::scan::{BatchHead, LastBatchRead, Scanner, Start, Step, Tail};
 use crate::log::files::{self, ReadAt};
 use crate::log::segment::facts::Facts;
@@ -183,7 +187,7 @@ impl Segment {
     /// # Errors
     /// If the segment can't be opened, see [`Self::open`].
     pub(in crate::log) fn begins_behind(&self, offset: Offset) -> Result<bool, LogError> {
-        if self.shared.source.has_loose_bounds() && !self.is_missing() {
+        if self.shared.source.makes_segments() && !self.is_missing() {
             self.open()?;
         }
         Ok(self.min_offset() > offset)
@@ -195,7 +199,7 @@ impl Segment {
     /// [`LogError::Stale`] if records are missing, or if the segment can't be opened.
     #[deprecated = "a listed segment of topicfs's own sources always has all of its records"]
     pub fn check_whole_from(&self, offset: Offset) -> Result<(), LogError> {
-        if self.shared.source.has_loose_bounds() && self.open()?.0.deleted_below() > offset {
+        if self.shared.source.makes_segments() && self.open()?.0.deleted_below() > offset {
             return Err(self.stale());
         }
         Ok(())
@@ -251,7 +255,7 @@ impl Segment {
 
     /// Whether a broker keeps indexes beside the log. A segment that the source has made has none.
     pub fn has_files_beside(&self) -> bool {
-        !self.shared.source.has_loose_bounds()
+        !self.shared.source.makes_segments()
     }
 
     /// Opens a file beside the log, such as an index, and returns its length. `None` if there is no such file, or it can't be

@@ -3,11 +3,13 @@
 //! A [`Source`] has four calls: which partitions there are, which segments one of them has, open a segment, and watch for new records. All layers above
 //! read any source. [`local`] reads directories, and [`cluster`] a live cluster.
 //!
-//! Some calls have a default, which is right for sources whose segments only grow. Local files can also change in place.
+//! The other calls have a default, which is right for a source on this machine whose segments only grow. Nothing above asks which kind
+//! of source it reads. It asks what a read costs ([`ReadCost`]), whether the segments are stored ones, or for an optional part.
 
 pub mod cluster;
 pub mod local;
 pub(crate) mod on_demand;
+pub mod services;
 
 pub use local::roots::{CLUSTER_HAS_NO_FILES, data_directories};
 
@@ -28,6 +30,7 @@ use crate::log::files::unpacked::Room;
 use crate::log::listed::Listings;
 use crate::log::problem::Problem;
 use crate::log::source::on_demand::OnDemand;
+use crate::log::source::services::Services;
 use crate::log::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
@@ -109,8 +112,24 @@ pub trait Source: Debug + Send + Sync {
         Some(listed)
     }
 
-    /// Whether batches may cross the bounds of the segments in a listing. A segment then learns its bounds when it is opened, see
-    /// [`OpenFile::offsets`].
+    /// How expensive it is to read records. A single segment may cost more, see [`SegmentInfo::cost`].
+    fn read_cost(&self) -> ReadCost {
+        if self.live_cluster().is_some() { ReadCost::Range } else { ReadCost::Local }
+    }
+
+    /// Whether the source makes segments of the records that it fetches, rather than listing those that a broker has written.
+    /// Such segments have no indexes and aren't shown as files. Batches may cross their listed bounds, so a segment learns its
+    /// bounds when it is opened, see [`OpenFile::offsets`].
+    fn makes_segments(&self) -> bool {
+        self.has_loose_bounds()
+    }
+
+    /// The optional parts that answer questions which aren't about records.
+    fn services(&self) -> Services<'_> {
+        self.live_cluster().map(Services::from_brokers).unwrap_or_default()
+    }
+
+    /// Gives the default of [`Self::makes_segments`].
     fn has_loose_bounds(&self) -> bool {
         false
     }
@@ -125,7 +144,7 @@ pub trait Source: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// The live cluster that the source reads, for questions that aren't about records.
+    /// Gives the defaults of [`Self::read_cost`] and [`Self::services`].
     fn live_cluster(&self) -> Option<&Cluster> {
         None
     }
@@ -284,6 +303,25 @@ pub struct SegmentInfo {
 /// Identifies a segment. Only the source knows how it is made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SegmentId(pub [u8; 16]);
+
+/// How expensive it is to read records of a source, from the cheapest to the most expensive.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReadCost {
+    /// The bytes are on this machine.
+    #[default]
+    Local,
+    /// A read fetches about the requested range over the network.
+    Range,
+    /// The first read of a segment downloads all of it.
+    Download,
+}
+
+impl ReadCost {
+    /// Whether a read may wait for the network. Then listings and `stat` must not read records.
+    pub fn is_far(self) -> bool {
+        self != Self::Local
+    }
+}
 
 /// The work before the first read of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

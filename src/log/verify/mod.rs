@@ -156,7 +156,7 @@ impl Plan {
         let mut work = Vec::new();
         for (number, job) in jobs.iter().enumerate() {
             // The segments of a live cluster come about while it is read.
-            match if job.partition.is_live() { 0 } else { job.segments.len() } {
+            match if job.partition.makes_segments() { 0 } else { job.segments.len() } {
                 0 => work.push((number, None)),
                 count => work.extend((0..count).map(|segment| (number, Some(segment)))),
             }
@@ -196,7 +196,7 @@ impl Plan {
         progress: Progress<'_>,
     ) -> Option<Report> {
         let job = &self.jobs[job];
-        if job.partition.is_live() {
+        if job.partition.makes_segments() {
             return Some(job.fetch_and_check(progress));
         }
         if let Some(number) = segment {

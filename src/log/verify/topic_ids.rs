@@ -11,7 +11,7 @@ use crate::format::names::{self, Kind as DirKind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
 use crate::log::catalog::{Catalog, SourceOptions};
-use crate::log::cluster::Cluster;
+use crate::log::metadata::Cluster;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::Origin;

@@ -221,7 +221,7 @@ impl RecordFile {
     /// If a segment can't be read.
     pub fn measure_backward(&self) -> Result<(), ViewError> {
         // A cluster's segments are fetched ahead of one sequential reader, which a second thread would disturb.
-        if self.is_within_segment || self.view.partition.is_live() {
+        if self.is_within_segment || self.view.partition.makes_segments() {
             return Ok(());
         }
         let snapshot = &self.snapshot()?.in_background(true);

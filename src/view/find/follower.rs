@@ -127,7 +127,7 @@ impl Follower {
                 Ok(Stop::NextSegment)
             }
             // This fails if the cluster refuses to send new records.
-            Stop::End if self.view.partition.is_live() => {
+            Stop::End if self.view.partition.makes_segments() => {
                 self.view.partition.fetch_segment(self.next..Offset(i64::MAX))?;
                 Ok(Stop::End)
             }
@@ -153,7 +153,7 @@ impl Follower {
     /// Finds the position of the next offset.
     fn find(&self, segments: &[Arc<Segment>], was_replaced: bool) -> Result<Option<NextBatch>, ViewError> {
         let Some(first) = segments.first() else { return Ok(None) };
-        let segment = match self.view.partition.is_live() {
+        let segment = match self.view.partition.makes_segments() {
             // A cluster reports its truncations, so the last batch needn't be compared.
             true => self.view.partition.fetch_segment(self.next..Offset(i64::MAX))?,
             false if first.min_offset() > self.next || was_replaced && !self.goes_on()? => {

@@ -104,7 +104,7 @@ impl Passing {
 
     /// Finds the next segment that may have records to select, or makes a step towards it.
     fn next_segment(&self, snapshot: &Snapshot, walk: &mut Walk, left: &mut u64) -> Result<Step, LogError> {
-        if snapshot.partition.is_live() {
+        if snapshot.partition.makes_segments() {
             return self.next_fetched_segment(snapshot, walk, left);
         }
         let (from, end) = (walk.finished_to, self.range.end.min(snapshot.limit()));
@@ -255,7 +255,7 @@ impl Passing {
                 // A cluster's new records may be in another segment, which only a new listing shows.
                 let partition = &self.view.partition;
                 let is_sealed =
-                    partition.is_live() && partition.segments().map(|_| !map.segment.is_active())?;
+                    partition.makes_segments() && partition.segments().map(|_| !map.segment.is_active())?;
                 return Ok(if is_sealed { Step::On } else { Step::Done });
             }
             self.leave_map(walk, stop);

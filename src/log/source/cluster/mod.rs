@@ -76,9 +76,10 @@ use crate::log::source::cluster::topics::Topics;
 use crate::log::source::cluster::walks::Walks;
 use crate::log::source::local::roots::not_a_source;
 use crate::log::source::on_demand::{Detail, OnDemand, Visit};
+use crate::log::source::services::Services;
 use crate::log::source::{
-    Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, SegmentInfo, Source, TimeAnswer,
-    TimeQuery, Version,
+    Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, ReadCost, SegmentInfo, Source,
+    TimeAnswer, TimeQuery, Version,
 };
 use crate::log::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
@@ -290,6 +291,14 @@ impl Source for ClusterSource {
 
     fn stored_bytes(&self, partition: &PartitionInfo, _listed: u64) -> Option<u64> {
         self.shared.sizes.of(&partition.name, self.shared.walks.current().as_ref())
+    }
+
+    fn read_cost(&self) -> ReadCost {
+        ReadCost::Range
+    }
+
+    fn services(&self) -> Services<'_> {
+        Services::from_brokers(&self.shared.cluster)
     }
 
     fn live_cluster(&self) -> Option<&Cluster> {

@@ -76,7 +76,7 @@ impl RecordFile {
         };
         let from =
             parts.last().map_or(self.start, |last| last.map.segment.next_segment_offset().max(self.start));
-        let segment = match self.view.partition.is_live() {
+        let segment = match self.view.partition.makes_segments() {
             true => self.next_fetched_segment(snapshot, parts.last(), from, &segments)?,
             false => self.next_segment(snapshot, parts.last(), &segments)?,
         };
@@ -85,10 +85,11 @@ impl RecordFile {
             return Ok(NextPart::Missing(from..self.current_end(snapshot)));
         }
         // After a truncation, a cluster's new segment may begin before the end of the last part.
-        let (map, skip) = match parts.is_empty() || (self.view.partition.is_live() && segment.base < from) {
-            true => (snapshot.segment_map_near(segment, self.format, from)?, OnceLock::new()),
-            false => (snapshot.segment_map(segment), OnceLock::from(0)),
-        };
+        let (map, skip) =
+            match parts.is_empty() || (self.view.partition.makes_segments() && segment.base < from) {
+                true => (snapshot.segment_map_near(segment, self.format, from)?, OnceLock::new()),
+                false => (snapshot.segment_map(segment), OnceLock::from(0)),
+            };
         let (is_entered, cut, sealed_len) = (AtomicBool::new(false), OnceLock::new(), OnceLock::new());
         let part = Arc::new(Part { map, from, is_entered, continuity, skip, cut, sealed_len });
         parts.push(part.clone());

@@ -7,6 +7,7 @@ use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
+use crate::log::source::ReadCost;
 use crate::units::Offset;
 use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
@@ -232,7 +233,7 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
 pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, LogError> {
     let segments = snapshot.segments()?;
     let Some(active) = segments.last().filter(|active| is_quick(snapshot, active)) else { return Ok(None) };
-    if !snapshot.partition.is_live() {
+    if !snapshot.partition.makes_segments() {
         let near = active.start_before(Offset(i64::MAX), CHEAP_BYTES / 4)?.position;
         if active.end()?.position.since(near) > CHEAP_BYTES {
             return Ok(None);
@@ -243,7 +244,7 @@ pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, 
     Ok(found.map(|timestamp| (offset.0, timestamp)))
 }
 
-/// `info` may fetch a segment of a live cluster, which is small. It doesn't unpack an archive, which may have a gigabyte.
+/// `info` may fetch a range over the network, which is small. It doesn't unpack an archive, which may have a gigabyte.
 fn is_quick(snapshot: &Snapshot, segment: &Segment) -> bool {
-    segment.is_local() || snapshot.partition.is_live()
+    segment.is_local() || snapshot.partition.read_cost() == ReadCost::Range
 }

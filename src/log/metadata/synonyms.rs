@@ -2,7 +2,7 @@
 //!
 //! If there are several names, the first one has priority.
 
-use crate::log::cluster::metadata::Configs;
+use crate::log::metadata::image::Configs;
 
 /// For each topic configuration, the broker's names for its default.
 const SYNONYMS: &[(&str, &[&str])] = &[

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::format::metadata_record::{MetadataRecord, Resource};
 use crate::format::node_record::NodeRecord;
 use crate::format::uuid::Uuid;
-use crate::log::cluster::synonyms;
+use crate::log::metadata::synonyms;
 use crate::units::Timestamp;
 
 /// Configuration values by name.

@@ -6,9 +6,9 @@ use std::sync::OnceLock;
 
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir};
 use crate::format::properties::{MetaProperties, Properties};
-use crate::log::cluster::metadata::Configs;
-use crate::log::cluster::synonyms;
 use crate::log::files;
+use crate::log::metadata::image::Configs;
+use crate::log::metadata::synonyms;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::cluster::CLUSTER_SCHEME;
 use crate::log::source::local::roots::{

@@ -1,21 +1,26 @@
 //! Reads the ids and configurations of topics from the cluster's metadata log `__cluster_metadata` (KIP-500) and from
-//! `server.properties`. A live cluster is asked for them.
+//! `server.properties`. A source that knows them, such as a live cluster, is asked instead.
 //!
 //! | module | content |
 //! |---|---|
 //! | [`broker_files`] | finds the metadata log, and reads the broker's own files |
 //! | [`metadata_log`] | reads the newest complete snapshot and the metadata log |
-//! | [`metadata`] | builds topics and configurations from metadata records |
+//! | [`image`] | builds topics and configurations from metadata records |
 //! | [`synonyms`] | a broker's names for default topic configurations |
-//! | `live` | asks the brokers of a live cluster |
+//! | `reported` | caches the configurations that a source reports itself |
 //!
 //! Nothing here returns an error. Whatever can be read is used, and the rest is reported as a [`Problem`].
 
 pub mod broker_files;
-mod live;
-pub mod metadata;
+pub mod image;
 pub mod metadata_log;
+mod reported;
 pub mod synonyms;
+
+#[doc(hidden)]
+pub use image as metadata;
+
+pub use crate::log::source::services::{Layer, TopicInCluster};
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,27 +31,12 @@ use parking_lot::Mutex;
 
 use crate::format::uuid::Uuid;
 use crate::log::catalog::{Catalog, SourceOptions};
-use crate::log::cluster::broker_files::BrokerFiles;
-use crate::log::cluster::live::LiveConfigs;
-use crate::log::cluster::metadata::{Configs, Metadata, Replicas};
-use crate::log::cluster::metadata_log::MetadataLog;
+use crate::log::metadata::broker_files::BrokerFiles;
+use crate::log::metadata::image::{Configs, Metadata, Replicas};
+use crate::log::metadata::metadata_log::MetadataLog;
+use crate::log::metadata::reported::ReportedConfigs;
 use crate::log::problem::Problem;
 use crate::units::{PartitionId, Timestamp};
-
-/// Where a configuration was set. The first one has the highest priority.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Layer {
-    /// In the topic itself.
-    Topic,
-    /// In the dynamic configuration of this broker.
-    Broker,
-    /// In the dynamic configuration of all brokers.
-    AllBrokers,
-    /// In the broker's `server.properties`.
-    ServerProperties,
-    /// Nowhere: a live cluster reports its own defaults.
-    Default,
-}
 
 /// The cluster to which a source belongs. Nothing is read before the first call.
 #[derive(Debug)]
@@ -54,7 +44,7 @@ pub struct Cluster {
     spec: String,
     options: SourceOptions,
     state: Mutex<CachedConfigs>,
-    live: Option<LiveConfigs>,
+    reported: Option<ReportedConfigs>,
 }
 
 #[derive(Debug, Default)]
@@ -92,19 +82,10 @@ pub struct ClusterConfigs {
     pub problems: Vec<Problem>,
 }
 
-/// The id and the configurations of one topic.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TopicInCluster {
-    /// The topic's id; `None` if the metadata doesn't have the topic.
-    pub id: Option<Uuid>,
-    /// For each configuration its value, as Kafka writes it, and where it was set.
-    pub configs: BTreeMap<String, (String, Layer)>,
-}
-
 impl Cluster {
     /// The cluster of the source that `spec` names.
     pub fn new(spec: &str, options: SourceOptions) -> Self {
-        Self { spec: spec.to_owned(), options, state: Mutex::default(), live: None }
+        Self { spec: spec.to_owned(), options, state: Mutex::default(), reported: None }
     }
 
     /// Like [`Self::new`], for the directories and files of a source.
@@ -116,27 +97,34 @@ impl Cluster {
 
     /// The cluster of an open source.
     pub fn of(source: &Catalog, options: SourceOptions) -> Self {
-        let live = source.live_cluster().map(|(cluster, _)| LiveConfigs::new(cluster.clone()));
-        Self { live, ..Self::new(&source.spec, options) }
+        Self {
+            reported: source.services().configs.map(ReportedConfigs::new),
+            ..Self::new(&source.spec, options)
+        }
     }
 
-    /// Whether the source is a live cluster, where each call ends within a time limit.
+    /// Whether each call ends within a time limit. Reading files has none, since a file system may hang.
+    pub const fn has_time_limit(&self) -> bool {
+        self.reported.is_some()
+    }
+
+    /// Whether the source is a live cluster.
     pub const fn is_live(&self) -> bool {
-        self.live.is_some()
+        self.has_time_limit()
     }
 
-    /// The id and the configurations of a topic, see [`ClusterConfigs::of_topic`]. A live cluster is asked for them.
+    /// The id and the configurations of a topic, see [`ClusterConfigs::of_topic`]. A source that knows them is asked.
     pub fn of_topic(&self, topic: &str) -> TopicInCluster {
-        match &self.live {
-            Some(live) => live.of_topic(topic),
+        match &self.reported {
+            Some(reported) => reported.of_topic(topic),
             None => self.now().of_topic(topic),
         }
     }
 
     /// Whether [`Self::of_topic`] reads at most `bytes`: because it was called before, or because the metadata is
-    /// small. Always false for a live cluster.
+    /// small. Always false if the source has to be asked.
     pub fn is_near(&self, bytes: u64) -> bool {
-        if self.is_live() {
+        if self.reported.is_some() {
             return false;
         }
         let mut state = self.state.lock();
