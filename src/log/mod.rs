@@ -23,7 +23,7 @@
 //! | [`bounded`] | caches with a limit |
 //! | [`watch`], [`signal`] | notice changes of a source, and wake readers |
 //! | [`touches`] | finds the logs that were written to |
-//! | [`side_threads`] | runs work that may hang on other threads than requests |
+//! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
 //! | `cache` | keeps fetched bytes on disk, within a limit |
@@ -37,6 +37,7 @@
 //! | [`upkeep`] | retention, compaction, truncation and rebuilding of indexes |
 
 pub mod append;
+pub(crate) mod background;
 pub mod batches;
 pub mod bounded;
 mod cache;

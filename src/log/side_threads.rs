@@ -1,18 +1,14 @@
 //! Runs work that may hang on other threads than those that serve requests.
 //!
-//! A system call on a dead network file system can't be interrupted. So there is one thread for each kind of work and file system. If
-//! it hangs, it only delays work of the same kind on the same file system. A thread starts with its first work, and ends when nothing
-//! is left to do.
+//! Each kind of work has one thread of the background pool for each file system. A caller waits only while it makes progress.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use parking_lot::Mutex;
+use crate::log::background::{Kind, Queue};
 
 /// Identifies a thread by its kind of work, and by the file system or directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SideThread {
     /// Closes files of the device with this number, and drops them from the page cache.
     Close(u64),
@@ -26,49 +22,14 @@ pub enum SideThread {
     Cluster(usize),
 }
 
-type Work = Box<dyn FnOnce() + Send>;
-
-/// The remaining work of a running thread.
-struct Queue {
-    waiting: VecDeque<Work>,
-    /// When the thread last began or finished work.
-    progress: Instant,
-}
-
-static QUEUES: Mutex<BTreeMap<SideThread, Queue>> = Mutex::new(BTreeMap::new());
-
 impl SideThread {
     /// Queues `work` for this thread, and starts it if necessary.
     pub fn run(self, work: impl FnOnce() + Send + 'static) {
-        let mut queues = QUEUES.lock();
-        if let Some(queue) = queues.get_mut(&self) {
-            return queue.waiting.push_back(Box::new(work));
-        }
-        let waiting = VecDeque::from([Box::new(work) as Work]);
-        queues.insert(self, Queue { waiting, progress: Instant::now() });
-        drop(queues);
-        if let Err(error) = std::thread::Builder::new().name("source".into()).spawn(move || self.serve()) {
-            tracing::warn!(%error, "could not start the thread {self:?}");
-            self.serve();
-        }
+        self.queue().run(work);
     }
 
-    fn serve(self) {
-        while let Some(work) = self.next() {
-            // The panic hook has logged the panic. Go on with the next work.
-            let _ = catch_unwind(AssertUnwindSafe(work));
-        }
-    }
-
-    fn next(self) -> Option<Work> {
-        let mut queues = QUEUES.lock();
-        let queue = queues.get_mut(&self)?;
-        queue.progress = Instant::now();
-        let work = queue.waiting.pop_front();
-        if work.is_none() {
-            queues.remove(&self);
-        }
-        work
+    fn queue(self) -> Queue {
+        Kind::serial("source").queue(self)
     }
 
     /// Returns the result of `work`, or `None` if this thread makes no progress for `patience`.
@@ -88,7 +49,7 @@ impl SideThread {
         work: impl Fn(I) -> T + Send + 'static,
     ) -> Vec<T> {
         // Don't queue more work for a thread that hangs.
-        if self.is_silent_for(patience) {
+        if self.queue().is_silent_for(patience) {
             return Vec::new();
         }
         let (sender, results) = channel();
@@ -97,9 +58,7 @@ impl SideThread {
                 if sender.send(work(item)).is_err() {
                     return;
                 }
-                if let Some(queue) = QUEUES.lock().get_mut(&self) {
-                    queue.progress = Instant::now();
-                }
+                self.queue().note_progress();
             }
         });
         std::iter::from_fn(|| self.wait_for(&results, patience)).collect()
@@ -110,19 +69,17 @@ impl SideThread {
             match results.recv_timeout(patience) {
                 Ok(result) => return Some(result),
                 Err(RecvTimeoutError::Disconnected) => return None,
-                Err(RecvTimeoutError::Timeout) if self.is_silent_for(patience) => return None,
+                Err(RecvTimeoutError::Timeout) if self.queue().is_silent_for(patience) => return None,
                 Err(RecvTimeoutError::Timeout) => {}
             }
         }
-    }
-
-    fn is_silent_for(self, patience: Duration) -> bool {
-        QUEUES.lock().get(&self).is_some_and(|queue| queue.progress.elapsed() >= patience)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
     use super::*;
 
     const PATIENCE: Duration = Duration::from_millis(200);

@@ -7,13 +7,13 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 
+use crate::log::background::{Kind, Queue};
 use crate::log::segment::SegmentUid;
 use crate::view::caches::rendered_blocks::RenderedKey;
 use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
@@ -33,34 +33,62 @@ const READS_IN_A_ROW: u32 = 2;
 const MAX_BYTES: usize = 16 * 1024 * 1024;
 /// More threads than this would have nothing to do.
 const MAX_THREADS: usize = 8;
-/// A thread that needs longer for a block is probably waiting for its disk. Then another thread takes its place.
-const STUCK_AFTER: Duration = Duration::from_secs(1);
 /// How many threads may wait for their disks at the same time.
 const MAX_STUCK: usize = 32;
+/// A thread waits this long for the next block, so that a sequential reader doesn't start one for each read.
+const LINGER: Duration = Duration::from_secs(1);
 
-/// The threads that render ahead, and their queue.
+/// The threads that render ahead, and the memory for their blocks.
 #[derive(Debug)]
 pub struct Ahead {
-    queue: Arc<Queue>,
-}
-
-#[derive(Debug)]
-struct Queue {
-    state: Mutex<QueueState>,
-    added: Condvar,
-    most_threads: usize,
+    queue: Queue,
     /// The size of all blocks that are queued or rendered, but not read yet.
-    bytes: AtomicUsize,
+    bytes: Arc<AtomicUsize>,
 }
 
-#[derive(Debug, Default)]
-struct QueueState {
-    waiting: VecDeque<Task>,
-    threads: usize,
-    idle: usize,
-    /// When each busy thread began with its block.
-    begun: Vec<Instant>,
-    closed: bool,
+/// The part of one block in that memory.
+#[derive(Debug)]
+pub(in crate::view) struct Reservation {
+    len: usize,
+    all_bytes: Arc<AtomicUsize>,
+}
+
+impl Default for Ahead {
+    /// Uses one thread less than there are processors. They start when there is something to render.
+    fn default() -> Self {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = processors.saturating_sub(1).clamp(1, MAX_THREADS);
+        let kind = Kind { threads, spare_threads: MAX_STUCK, linger: LINGER, ..Kind::serial("ahead") };
+        let bytes = Arc::<AtomicUsize>::default();
+        // All sources share the threads, since rendering is limited by the processors.
+        Self { queue: kind.queue(Arc::as_ptr(&bytes)), bytes }
+    }
+}
+
+impl Ahead {
+    /// Reserves memory for a block. Returns `None` if there is none left.
+    pub(in crate::view) fn reserve(&self, len: usize) -> Option<Reservation> {
+        let reserve = |bytes: usize| bytes.checked_add(len).filter(|all| *all <= MAX_BYTES);
+        self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
+        Some(Reservation { len, all_bytes: self.bytes.clone() })
+    }
+
+    /// Queues the rendering of a block of `segment`. Returns whether there is a thread for it.
+    pub(in crate::view) fn add(&self, segment: SegmentUid, render: impl FnOnce() + Send + 'static) -> bool {
+        self.queue.try_run(segment, render)
+    }
+
+    /// Renders the next queued block of `segment`. Returns whether there was one. Blocks of other segments may be on a
+    /// disk that doesn't answer.
+    pub(in crate::view) fn help(&self, segment: SegmentUid) -> bool {
+        self.queue.help(segment)
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.all_bytes.fetch_sub(self.len, Ordering::Relaxed);
+    }
 }
 
 /// A block that is to be rendered.
@@ -73,12 +101,6 @@ pub(super) struct BlockToRender {
     pub(in crate::view) in_file: BlockInFile,
 }
 
-#[derive(Debug)]
-struct Task {
-    wanted: BlockToRender,
-    is_wanted: Arc<AtomicBool>,
-}
-
 /// A block that was rendered ahead, or will be. It is dropped when it has been read, or when the reader continues
 /// elsewhere.
 #[derive(Debug)]
@@ -86,10 +108,9 @@ struct BlockAhead {
     /// The position in the file at which the block ends.
     end: u64,
     key: RenderedKey,
-    len: usize,
     is_wanted: Arc<AtomicBool>,
     view: Arc<PartitionView>,
-    queue: Arc<Queue>,
+    _memory: Reservation,
 }
 
 /// A program that reads a file, and the blocks that are rendered ahead of it.
@@ -113,121 +134,28 @@ struct ReadPattern {
     last: Option<Instant>,
 }
 
-impl Default for Ahead {
-    /// Uses one thread less than there are processors. They start when there is something to render.
-    fn default() -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let most_threads = processors.saturating_sub(1).clamp(1, MAX_THREADS);
-        let (state, added, bytes) = (Mutex::default(), Condvar::new(), AtomicUsize::new(0));
-        Self { queue: Arc::new(Queue { state, added, most_threads, bytes }) }
-    }
-}
-
-impl Ahead {
-    /// Queues a block that ends at position `end` of its file. Returns `None` if there is no memory left for it.
-    fn make(&self, wanted: BlockToRender, end: u64) -> Option<BlockAhead> {
-        let queue = &self.queue;
-        let key = wanted.map.rendered_key(wanted.format, &wanted.in_file.block);
-        let len = usize::try_from(wanted.in_file.end - wanted.in_file.start).ok()?;
-        let reserve = |bytes: usize| bytes.checked_add(len).filter(|all| *all <= MAX_BYTES);
-        queue.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
-        let (is_wanted, view) = (Arc::new(AtomicBool::new(true)), wanted.view.clone());
-        let made = BlockAhead { end, key, len, is_wanted: is_wanted.clone(), view, queue: queue.clone() };
-        (made.view.shared.blocks.contains(&key) || queue.add(Task { wanted, is_wanted })).then_some(made)
-    }
-
-    /// Renders the next queued block of `segment`. Returns whether there was one. Blocks of other segments may be on a
-    /// disk that doesn't answer.
-    pub(in crate::view) fn help(&self, segment: SegmentUid) -> bool {
-        let mut state = self.queue.state.lock();
-        let next = state.waiting.iter().position(|task| task.wanted.map.segment.uid == segment);
-        let next = next.and_then(|index| state.waiting.remove(index));
-        drop(state);
-        next.map(Task::run).is_some()
-    }
-}
-
-impl Drop for Ahead {
-    fn drop(&mut self) {
-        let mut state = self.queue.state.lock();
-        state.closed = true;
-        let waiting = std::mem::take(&mut state.waiting);
-        drop(state);
-        drop(waiting);
-        self.queue.added.notify_all();
-    }
-}
-
 impl Drop for BlockAhead {
     fn drop(&mut self) {
         self.is_wanted.store(false, Ordering::Relaxed);
         self.view.shared.blocks.forget_unread(&self.key);
-        self.queue.bytes.fetch_sub(self.len, Ordering::Relaxed);
-    }
-}
-
-impl Queue {
-    /// Adds a task. Returns whether there is a thread for it.
-    fn add(self: &Arc<Self>, task: Task) -> bool {
-        let mut state = self.state.lock();
-        state.waiting.push_back(task);
-        if state.idle > 0 {
-            drop(state);
-            self.added.notify_one();
-            return true;
-        }
-        let stuck = state.begun.iter().filter(|begun| begun.elapsed() > STUCK_AFTER).count();
-        if state.threads < self.most_threads + stuck.min(MAX_STUCK) {
-            let queue = self.clone();
-            let spawned = std::thread::Builder::new().name("ahead".into()).spawn(move || queue.work());
-            state.threads += usize::from(spawned.is_ok());
-        }
-        let has_thread = state.threads > 0;
-        if !has_thread {
-            state.waiting.pop_back();
-        }
-        has_thread
-    }
-
-    fn work(&self) {
-        while let Some((task, begun)) = self.next() {
-            task.run();
-            let mut state = self.state.lock();
-            let own = state.begun.iter().position(|other| *other == begun);
-            own.map(|own| state.begun.swap_remove(own));
-        }
-    }
-
-    fn next(&self) -> Option<(Task, Instant)> {
-        let mut state = self.state.lock();
-        loop {
-            if state.closed {
-                return None;
-            }
-            if let Some(next) = state.waiting.pop_front() {
-                let now = Instant::now();
-                state.begun.push(now);
-                return Some((next, now));
-            }
-            state.idle += 1;
-            self.added.wait(&mut state);
-            state.idle -= 1;
-        }
-    }
-}
-
-impl Task {
-    /// Renders the block if it is still needed. A panic doesn't reach the caller, which may be a thread that serves
-    /// another request.
-    fn run(self) {
-        let is_wanted = self.is_wanted.load(Ordering::Relaxed);
-        if is_wanted && catch_unwind(AssertUnwindSafe(|| self.wanted.render())).is_err() {
-            tracing::error!("rendering ahead panicked; this is a bug in topicfs, readers go on without it");
-        }
     }
 }
 
 impl BlockToRender {
+    /// Queues the block, which ends at position `end` of its file. Returns `None` if there is no memory left for it.
+    fn queue(self, ahead: &Ahead, end: u64) -> Option<BlockAhead> {
+        let (key, segment) = (self.map.rendered_key(self.format, &self.in_file.block), self.map.segment.uid);
+        let memory = ahead.reserve(usize::try_from(self.in_file.end - self.in_file.start).ok()?)?;
+        let (is_wanted, view) = (Arc::new(AtomicBool::new(true)), self.view.clone());
+        let made = BlockAhead { end, key, is_wanted: is_wanted.clone(), view, _memory: memory };
+        let render = move || {
+            if is_wanted.load(Ordering::Relaxed) {
+                self.render();
+            }
+        };
+        (made.view.shared.blocks.contains(&key) || ahead.add(segment, render)).then_some(made)
+    }
+
     /// Renders the block unless it exists already. The reader will meet any error itself, and report it.
     fn render(&self) {
         let snapshot = self.view.snapshot(self.isolation);
@@ -275,7 +203,7 @@ impl Reader {
 
     /// Queues a block that ends at position `end` of the file. Returns whether there was memory for it.
     pub(super) fn make(&self, ahead: &Ahead, wanted: BlockToRender, end: u64) -> bool {
-        let made = ahead.make(wanted, end);
+        let made = wanted.queue(ahead, end);
         let mut pattern = self.pattern.lock();
         let is_made = made.is_some();
         if is_made && pattern.until < end {

@@ -13,7 +13,6 @@ use std::hash::Hash;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use lru::LruCache;
@@ -21,6 +20,7 @@ use parking_lot::{Condvar, Mutex};
 use rustix::io::Errno;
 
 use crate::fs::attributes::rights::permissions::Permissions;
+use crate::log::background::Kind;
 use crate::log::bounded;
 use crate::log::files::{self, FileId};
 
@@ -305,6 +305,7 @@ impl<K: Hash + Eq + Clone + Send + 'static, V: Clone + Send + 'static> InBackgro
 
     /// Starts a look-up. Returns whether a thread could be started.
     fn begin(&self, key: K, look_up: impl FnOnce() -> Option<V> + Send + 'static) -> bool {
+        let queue = Kind::serial("rights").queue((Arc::as_ptr(&self.0), &key));
         let shared = self.0.clone();
         let body = move || {
             let begun = Instant::now();
@@ -313,7 +314,7 @@ impl<K: Hash + Eq + Clone + Send + 'static, V: Clone + Send + 'static> InBackgro
             shared.answers.lock().push(key, Answer { value, until, since: None });
             shared.has_ended.notify_all();
         };
-        thread::Builder::new().name("rights".to_owned()).spawn(body).is_ok()
+        queue.try_run((), body)
     }
 }
 
@@ -338,6 +339,7 @@ pub(crate) enum Origin {
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
+    use std::thread;
 
     use super::*;
 
