@@ -1,10 +1,16 @@
 //! The disk cache: entries of bytes, with one limit and one eviction.
 //!
-//! An entry with a name is a file below `CACHE/clusters`, which later processes find again. An entry without a name is a part of
-//! a temporary file. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced,
-//! so an owner has to check the bytes that an earlier process has left.
+//! | content | where | option for the limit |
+//! |---|---|---|
+//! | measurements and key indexes, see [`sidecar`](super::sidecar) | files in `CACHE` | `cache_limit` |
+//! | the batches of clusters | files below `CACHE/clusters`, or parts of a temporary file | `unpack_limit` |
+//!
+//! Each content has its own [`DiskCache`], so that a large download doesn't evict all measurements. Later processes find the entries
+//! that have a name. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced, so
+//! an owner has to check the bytes that an earlier process has left.
 
 mod eviction;
+pub(in crate::log) mod room;
 
 use std::collections::VecDeque;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -20,14 +26,11 @@ use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::client::{share_buffer, take_buffer};
+use crate::log::cache::eviction::{Content, EXTENSION};
+use crate::log::cache::room::{Room, create_temporary, nameless_in};
 use crate::log::files::disk::DiskFile;
 use crate::log::files::read_full;
-use crate::log::files::unpacked::{Room, UnpackedFiles};
 
-/// The directory may hold the user's data too. So eviction deletes only these files, and the marked cache of an earlier release.
-const EXTENSION: &str = "cached";
-/// The size of the cache is checked this many times while as many bytes as its limit are added.
-const CHECKS: u64 = 32;
 /// Leaves room for connections and other files within the usual limit of 1024 descriptors.
 const MAX_OPEN: usize = 256;
 /// The limit for entries without a name. The directory for temporary files may be in memory.
@@ -39,9 +42,10 @@ const BLOCK_BYTES: u64 = 4096;
 /// The kernel allocates page cache in pieces as large as a write. Pieces of a megabyte slow a first read by a tenth.
 const WRITE_BYTES: u64 = 128 * 1024;
 
-/// The cache of one process.
+/// The cache of one process. By default it holds batches.
 #[derive(Debug, Default)]
 pub(in crate::log) struct DiskCache {
+    content: Content,
     room: Mutex<Room>,
     /// The limit after the last look at the free space; 0 before the first one.
     capacity: AtomicU64,
@@ -78,6 +82,12 @@ struct Places {
 }
 
 impl DiskCache {
+    /// Creates the cache of the measurements in a directory.
+    pub(in crate::log) fn for_measurements(directory: &Path, limit_bytes: u64) -> Self {
+        let room = Mutex::new(Room { directories: vec![directory.to_owned()], limit_bytes });
+        Self { content: Content::Measurements, room, ..Self::default() }
+    }
+
     /// Keeps entries in this room from now on.
     pub(in crate::log) fn move_to(&self, room: Room) {
         *self.room.lock() = room;
@@ -94,7 +104,12 @@ impl DiskCache {
     /// Returns the directory of named entries. The one for temporary files is shared with other users, so it has none.
     fn root(&self) -> Option<PathBuf> {
         let first = self.room.lock().directories.first().cloned();
-        first.filter(|first| *first != std::env::temp_dir()).map(|first| first.join("clusters"))
+        match self.content {
+            Content::Measurements => first,
+            Content::Batches => {
+                first.filter(|first| *first != std::env::temp_dir()).map(|first| first.join("clusters"))
+            }
+        }
     }
 
     fn path(&self, folder: &Path, name: &str) -> Option<PathBuf> {
@@ -151,15 +166,28 @@ impl DiskCache {
                 return self.set_aside(bytes, 0);
             }
         };
-        let (len, place) = (bytes.len() as u64, self.keep_open(file, bytes.len() as u64));
-        if self
-            .unchecked
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(len))
-            .is_err()
-        {
-            self.trim();
-        }
+        let place = self.keep_open(file, bytes.len() as u64);
+        self.count_added(bytes.len() as u64);
         Ok(Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) })
+    }
+
+    /// Fills a temporary file with `write`, and renames it to `path`. So a reader never sees a part of it.
+    ///
+    /// # Errors
+    /// If the file can't be written.
+    pub(in crate::log) fn replace<T>(
+        &self,
+        path: &Path,
+        write: impl FnOnce(File) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let (file, temporary) = create_temporary(path)?;
+        let written = write(file).and_then(|result| {
+            let len = fs::metadata(&temporary)?.len();
+            fs::rename(&temporary, path)?;
+            self.count_added(len);
+            Ok(result)
+        });
+        written.inspect_err(|_| drop(fs::remove_file(&temporary)))
     }
 
     /// Keeps bytes without a name. The entry can grow to `room` bytes by [`Self::append`].
@@ -194,7 +222,7 @@ impl DiskCache {
         let mut spool = self.spool.lock();
         let (file, position) = match spool.take().filter(|(_, position)| *position < SPOOL_BYTES) {
             Some(current) => current,
-            None => (Arc::new(UnpackedFiles::new(self.room.lock().clone()).nameless()?), 0),
+            None => (Arc::new(nameless_in(&self.room.lock().directories)?), 0),
         };
         *spool = Some((file.clone(), position + reserved));
         Ok(Place { file, position, reserved })
@@ -227,12 +255,22 @@ impl DiskCache {
         place
     }
 
+    /// Counts a new file, and trims the cache if that is due.
+    fn count_added(&self, len: u64) {
+        let subtract = |left: u64| left.checked_sub(len.max(BLOCK_BYTES));
+        if self.unchecked.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract).is_err() {
+            self.trim();
+        }
+    }
+
     /// Deletes the entries that were used longest ago, until the cache is within its limit.
     fn trim(&self) {
         let limit = self.room.lock().limit_bytes;
-        let capacity = self.root().map_or(limit.min(MAX_NAMELESS_BYTES), |root| eviction::trim(&root, limit));
+        let capacity = self
+            .root()
+            .map_or(limit.min(MAX_NAMELESS_BYTES), |root| eviction::trim(&root, self.content, limit));
         self.capacity.store(capacity.max(1), Ordering::Relaxed);
-        self.unchecked.store(capacity / CHECKS, Ordering::Relaxed);
+        self.unchecked.store(eviction::headroom(capacity), Ordering::Relaxed);
     }
 }
 
@@ -283,7 +321,7 @@ impl Places {
 }
 
 /// Opens the file of an entry, and returns its length.
-fn open_file(path: &Path) -> io::Result<(File, u64)> {
+pub(in crate::log) fn open_file(path: &Path) -> io::Result<(File, u64)> {
     let file = File::open(path)?;
     // Eviction deletes the entries that were used longest ago.
     let _ = file.set_modified(SystemTime::now());

@@ -26,7 +26,7 @@
 //! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
-//! | `cache` | keeps fetched bytes on disk, within a limit |
+//! | `cache` | keeps fetched bytes and measurements on disk, within a limit |
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`manifest`] | lists files with checksums, times and the contents of segments |

@@ -17,16 +17,16 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use memmap2::Mmap;
-use parking_lot::Mutex;
 use zerocopy::byteorder::big_endian::{I64, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::format::crc32c::crc32c;
+use crate::log::cache::{DiskCache, open_file};
 use crate::log::files;
 use crate::log::source::{OpenFile, SegmentId};
 
@@ -116,8 +116,7 @@ impl Payload {
 #[derive(Debug)]
 pub struct Sidecars {
     directory: PathBuf,
-    limit_bytes: u64,
-    writing: Mutex<()>,
+    cache: DiskCache,
 }
 
 impl Sidecars {
@@ -126,13 +125,16 @@ impl Sidecars {
     /// # Errors
     /// If it can't be created. `PermissionDenied` if it belongs to another user, or others can write to it.
     pub fn open(directory: &Path, limit_bytes: u64) -> io::Result<Self> {
-        let sidecars = Self { directory: directory.to_owned(), limit_bytes, writing: Mutex::default() };
+        let sidecars = Self {
+            directory: directory.to_owned(),
+            cache: DiskCache::for_measurements(directory, limit_bytes),
+        };
         sidecars.make_directory()?;
         Ok(sidecars)
     }
 
     /// Creates the directory if it is missing. Users may delete it while a mount uses it.
-    pub(super) fn make_directory(&self) -> io::Result<()> {
+    fn make_directory(&self) -> io::Result<()> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
         let meta = fs::symlink_metadata(&self.directory)?;
         if !meta.is_dir() || meta.uid() != crate::log::files::sys::effective_uid() || meta.mode() & 0o022 != 0
@@ -146,18 +148,12 @@ impl Sidecars {
     /// Loads the payload that was saved for `file` and `kind`. Returns `None` if there is none or the file has changed.
     pub fn load(&self, file: &impl OpenFile, kind: &str) -> Option<Payload> {
         let path = self.path(file, kind).ok()?;
-        let entry = File::open(&path).ok()?;
+        let (entry, _) = open_file(&path).ok()?;
         // SAFETY: the cache is this user's alone (mode 0700) and its files are replaced whole by a rename, never
-        // truncated or written in place; `save` and `evict` are the only ones that touch them.
+        // truncated or written in place; only saving and eviction touch them.
         let map = unsafe { Mmap::map(&entry) }.ok()?;
         let (header, payload) = Header::ref_from_prefix(&map).ok()?;
-        let expected = Header::of(file, payload).ok()?;
-        if *header != expected {
-            return None;
-        }
-        // Eviction deletes the entries that were used longest ago.
-        let _ = entry.set_modified(SystemTime::now());
-        Some(Payload(map))
+        (*header == Header::of(file, payload).ok()?).then_some(Payload(map))
     }
 
     /// Saves a payload for `file` and `kind`. If the cache is too large then, deletes the entries that were used longest ago.
@@ -165,21 +161,16 @@ impl Sidecars {
     /// # Errors
     /// If a file can't be read or written.
     pub fn save(&self, file: &impl OpenFile, kind: &str, payload: &[u8]) -> io::Result<()> {
-        let _one_at_a_time = self.writing.lock();
+        let header = Header::of(file, payload)?;
+        self.replace(&self.path(file, kind)?, |mut entry| {
+            entry.write_all(&[header.as_bytes(), payload].concat())
+        })
+    }
+
+    /// See [`DiskCache::replace`].
+    pub(super) fn replace<T>(&self, path: &Path, write: impl FnOnce(File) -> io::Result<T>) -> io::Result<T> {
         self.make_directory()?;
-        let path = self.path(file, kind)?;
-        let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
-        let mut entry =
-            fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-        let written = entry
-            .write_all(Header::of(file, payload)?.as_bytes())
-            .and_then(|()| entry.write_all(payload))
-            .and_then(|()| fs::rename(&temporary, &path));
-        if written.is_err() {
-            let _ = fs::remove_file(&temporary);
-        }
-        written?;
-        self.evict()
+        self.cache.replace(path, write)
     }
 
     pub(super) fn directory(&self) -> &Path {
@@ -187,28 +178,8 @@ impl Sidecars {
     }
 
     /// The size limit for all entries together.
-    pub(super) const fn limit_bytes(&self) -> u64 {
-        self.limit_bytes
-    }
-
-    /// Deletes the entries that were used longest ago, until the cache is below its limit.
-    pub(super) fn evict(&self) -> io::Result<()> {
-        let mut entries = Vec::new();
-        for entry in fs::read_dir(&self.directory)? {
-            let entry = entry?;
-            let Ok(meta) = entry.metadata() else { continue };
-            entries.push((meta.modified()?, meta.len(), entry.path()));
-        }
-        let mut total: u64 = entries.iter().map(|(_, len, _)| len).sum();
-        entries.sort_unstable();
-        for (_, len, path) in entries {
-            if total <= self.limit_bytes {
-                break;
-            }
-            let _ = fs::remove_file(path);
-            total = total.saturating_sub(len);
-        }
-        Ok(())
+    pub(super) fn capacity(&self) -> u64 {
+        self.cache.capacity()
     }
 
     fn path(&self, file: &impl OpenFile, kind: &str) -> io::Result<PathBuf> {

@@ -5,11 +5,10 @@
 //! and a problem is reported. A segment is at most 2 GiB long, which also bounds the size of an unpacked file.
 
 use std::collections::HashMap;
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -17,6 +16,8 @@ use lru::LruCache;
 use parking_lot::Mutex;
 
 use crate::format::names::Packing;
+pub use crate::log::cache::room::Room;
+use crate::log::cache::room::nameless_in;
 use crate::log::files::{self, FileId, Sequential, SourceFile};
 use crate::log::source::SegmentId;
 
@@ -28,21 +29,6 @@ const PIECE: usize = 256 * 1024;
 const MAX_KEPT: usize = 64;
 /// How long an unused file is kept.
 const IDLE: Duration = Duration::from_secs(600);
-
-/// Where unpacked segments are stored.
-#[derive(Debug, Clone)]
-pub struct Room {
-    /// The first of these directories that can be written to is used. It is created for the user alone if it is missing.
-    pub directories: Vec<PathBuf>,
-    /// The largest total size in bytes.
-    pub limit_bytes: u64,
-}
-
-impl Default for Room {
-    fn default() -> Self {
-        Self { directories: vec![std::env::temp_dir()], limit_bytes: 8 << 30 }
-    }
-}
 
 /// Unpacked segments.
 #[derive(Debug, Default)]
@@ -146,6 +132,11 @@ impl UnpackedSet {
         self.loose.retain(|(_, file, _)| file.strong_count() > 0);
     }
 
+    /// Gives up the file that was used longest ago. Returns whether there was one.
+    fn give_up_oldest(&mut self) -> bool {
+        self.kept.pop_lru().map(|(id, kept)| self.give_up(id, kept)).is_some()
+    }
+
     fn bytes(&self) -> u64 {
         let kept: u64 = self.kept.iter().map(|(_, kept)| kept.bytes).sum();
         let loose: u64 = self.loose.iter().filter(|(_, f, _)| f.strong_count() > 0).map(|(.., b)| b).sum();
@@ -203,8 +194,7 @@ impl UnpackedFiles {
         let bytes = file.metadata()?.len();
         state.kept.put(id, CachedFile { file: file.clone(), bytes, used: Instant::now() });
         while state.kept.len() > MAX_KEPT {
-            let Some((id, kept)) = state.kept.pop_lru() else { break };
-            state.give_up(id, kept);
+            state.give_up_oldest();
         }
         if let Some(problem) = problem {
             tracing::warn!(file = %path.display(), problem, "a compressed segment is damaged");
@@ -234,8 +224,7 @@ impl UnpackedFiles {
     pub fn expire(&self) {
         let mut state = self.state.lock();
         while state.kept.peek_lru().is_some_and(|(_, kept)| kept.used.elapsed() >= IDLE) {
-            let Some((id, kept)) = state.kept.pop_lru() else { return };
-            state.give_up(id, kept);
+            state.give_up_oldest();
         }
     }
 
@@ -269,20 +258,9 @@ impl UnpackedFiles {
         }
     }
 
-    /// Creates a file without a name.
-    /// Creates a file without a name. The caller counts its bytes.
-    pub(in crate::log) fn nameless(&self) -> io::Result<File> {
+    fn nameless(&self) -> io::Result<File> {
         let room = self.room.lock().clone();
-        let mut failed = io::Error::new(io::ErrorKind::NotFound, "there is no directory to unpack in");
-        for directory in &room.directories {
-            match nameless_in(directory) {
-                Ok(file) => return Ok(file),
-                Err(error) => {
-                    failed = io::Error::new(error.kind(), format!("in {}: {error}", directory.display()));
-                }
-            }
-        }
-        Err(failed)
+        nameless_in(&room.directories)
     }
 }
 
@@ -298,14 +276,13 @@ impl Share<'_> {
         let limit = self.files.room.lock().limit_bytes;
         let mut state = self.files.state.lock();
         while state.bytes() + bytes > limit {
-            let Some((id, kept)) = state.kept.pop_lru() else {
+            if !state.give_up_oldest() {
                 let message = format!(
                     "unpacked segments take more than unpack_limit = {limit} bytes: raise it, or unpack the file \
                      with gunzip or zstd -d"
                 );
                 return Err(io::Error::new(io::ErrorKind::StorageFull, message));
-            };
-            state.give_up(id, kept);
+            }
         }
         state.in_progress += bytes;
         self.bytes += bytes;
@@ -341,25 +318,11 @@ pub fn head(path: &Path, packing: Packing, len: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Creates a file without a name in a directory, which is created for the user alone if it is missing.
-pub(in crate::log) fn nameless_in(directory: &Path) -> io::Result<File> {
-    static NUMBER: AtomicU64 = AtomicU64::new(0);
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).mode(0o600);
-    if let Ok(file) = options.clone().custom_flags(libc::O_TMPFILE).open(directory) {
-        return Ok(file);
-    }
-    // Not all file systems can create a file without a name.
-    let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    let path = directory.join(format!("unpacked-{}-{number}.tmp", std::process::id()));
-    let file = options.create_new(true).open(&path)?;
-    std::fs::remove_file(&path)?;
-    Ok(file)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs::OpenOptions;
+    use std::path::PathBuf;
+
     use super::*;
     use crate::log::files::read_full;
 

@@ -4,7 +4,7 @@ use crate::format::batch::{Batch, PREFIX_LEN, Prefix};
 use crate::log::LogError;
 use crate::log::files::memory;
 use crate::log::files::read_full;
-use crate::log::keys::Entry;
+use crate::log::keys::entry::Entry;
 use crate::log::partition::{LocatedBatch, Partition};
 
 /// Bytes of the first read. Most batches are smaller.

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::entry::{ENTRY_LEN, Entry, Order, order};
 use super::sorted_file::{BLOCK_ENTRIES, Block, SortedFile};
-use crate::log::files::unpacked::nameless_in;
+use crate::log::cache::room::nameless_in;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::units::Offset;
 
@@ -41,17 +41,7 @@ impl KeySpace {
     }
 
     pub(super) fn nameless(&self) -> io::Result<File> {
-        let mut failed =
-            io::Error::new(io::ErrorKind::NotFound, "there is no directory for an index of keys");
-        for directory in &self.directories {
-            match nameless_in(directory) {
-                Ok(file) => return Ok(file),
-                Err(error) => {
-                    failed = io::Error::new(error.kind(), format!("in {}: {error}", directory.display()));
-                }
-            }
-        }
-        Err(failed)
+        nameless_in(&self.directories)
     }
 }
 

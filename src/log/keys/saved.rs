@@ -3,16 +3,15 @@
 //! A file's name contains the id of the partition's directory, and the first and last base offset. The file itself says
 //! exactly for which segments it is valid.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use super::entry::{ENTRY_LEN, Entry};
 use super::run::{CoveredSegment, KeySpace, Run};
 use super::sorted_file::{SortedFile, StoredSegment};
+use crate::log::cache::open_file;
 use crate::log::files::FileId;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
@@ -36,7 +35,7 @@ impl<'a> SavedRun<'a> {
         covers: &[CoveredSegment],
         entries: u64,
     ) -> Option<Self> {
-        if entries.saturating_mul(ENTRY_LEN as u64) > cache.limit_bytes() / 2 {
+        if entries.saturating_mul(ENTRY_LEN as u64) > cache.capacity() / 2 {
             return None;
         }
         let mut known = Vec::with_capacity(covers.len());
@@ -56,24 +55,14 @@ impl<'a> SavedRun<'a> {
         Some(Self { cache, path, covers: known })
     }
 
-    /// Writes a run to a temporary file, and renames it when it is complete.
+    /// Writes the entries of the run. Returns the file and its path.
     pub(super) fn write(
         self,
         count: u64,
         entries: impl Iterator<Item = io::Result<Entry>>,
     ) -> io::Result<(SortedFile, PathBuf)> {
         let Self { cache, path, covers } = self;
-        cache.make_directory()?;
-        let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
-        let mut options = OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-        let written = SortedFile::write(file, &covers, count, entries)
-            .and_then(|file| fs::rename(&temporary, &path).map(|()| file));
-        if written.is_err() {
-            let _ = fs::remove_file(&temporary);
-        }
-        let file = written?;
-        cache.evict()?;
+        let file = cache.replace(&path, |file| SortedFile::write(file, &covers, count, entries))?;
         Ok((file, path))
     }
 }
@@ -93,9 +82,7 @@ pub(super) fn load(
         if path.extension().is_some() {
             continue;
         }
-        let Ok(file) = File::open(&path) else { continue };
-        // Eviction removes the files that were used longest ago.
-        let _ = file.set_modified(SystemTime::now());
+        let Ok((file, _)) = open_file(&path) else { continue };
         let found =
             SortedFile::open(file).ok().and_then(|(file, covers)| Some((file, fit(&covers, segments)?)));
         let Some((file, covers)) = found else {
