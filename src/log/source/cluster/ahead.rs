@@ -1,18 +1,24 @@
-//! Chooses the size of fetches, and fetches what readers will probably need next.
+//! Waits for the records that a reader needs, and fetches those that it will probably need next.
 //!
 //! A reader begins with a small fetch. Each time that it reads on, the size doubles, and up to two fetches are kept ahead of
 //! it. So at most about twice as much is downloaded as was read.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use crate::log::source::cluster::Shared;
+use parking_lot::MutexGuard;
+
+use crate::log::source::cluster::answers::{Need, Question};
 use crate::log::source::cluster::failures::Failure;
 use crate::log::source::cluster::offsets::Patience;
+use crate::log::source::cluster::outages::CHECK_INTERVAL;
 use crate::log::source::cluster::partition::{ClusterPartition, State};
 use crate::log::source::cluster::queues::Work;
-use crate::log::source::cluster::wants::Want;
+use crate::log::source::cluster::readers::Reader;
+use crate::log::source::cluster::shared::Shared;
+use crate::log::source::cluster::sweep::{PAUSE, Progress, Start};
+use crate::log::source::cluster::wants::{Want, Wants};
 use crate::units::Offset;
 
 /// The size of a reader's first fetch. It is a little more than the largest batch that brokers accept by default.
@@ -20,57 +26,11 @@ const FIRST_BYTES: u64 = 1088 << 10;
 /// The largest size of a fetch. One partition gets this many bytes in each round trip.
 const MAX_FETCH_BYTES: u64 = 8 << 20;
 /// The smallest size of a fetch. It has room for two batches of Java's producer.
-pub(super) const MIN_FETCH_BYTES: u64 = 32 << 10;
+const MIN_FETCH_BYTES: u64 = 32 << 10;
 /// The limit for the bytes that were fetched for one file, but not read yet.
 const MAX_AHEAD_BYTES: u64 = 192 << 20;
-/// The number of readers of one partition whose place is remembered.
-const REMEMBERED: usize = 8;
-
-/// The places at which a partition was read last.
-#[derive(Debug, Default)]
-pub(super) struct Readers(VecDeque<Reader>);
-
-#[derive(Debug)]
-struct Reader {
-    /// The offsets of the run that it reads. Before the first one, the range is empty and at the offset that it wants.
-    run: Range<Offset>,
-    until: Offset,
-    /// The bytes of the runs that it has come to.
-    read_bytes: u64,
-    fetch_bytes: u64,
-    max_fetch_bytes: u64,
-    /// Whether it reads other partitions side by side, and none of them has needed a second run yet.
-    is_in_step: bool,
-}
-
-impl Readers {
-    /// Returns the reader that has come to an offset, or is in its run.
-    fn at(&mut self, offset: Offset) -> Option<&mut Reader> {
-        let arriving = self.0.iter().rposition(|reader| reader.run.end == offset);
-        let index = arriving.or_else(|| self.0.iter().rposition(|reader| reader.run.contains(&offset)))?;
-        self.0.get_mut(index)
-    }
-
-    fn add(&mut self, reader: Reader) {
-        if self.0.len() == REMEMBERED {
-            self.0.pop_front();
-        }
-        self.0.push_back(reader);
-    }
-}
-
-impl Reader {
-    fn new(offsets: &Range<Offset>, first_bytes: u64, max_fetch_bytes: u64) -> Self {
-        let (run, fetch_bytes) = (offsets.start..offsets.start, first_bytes.min(max_fetch_bytes));
-        Self { run, until: offsets.end, read_bytes: 0, fetch_bytes, max_fetch_bytes, is_in_step: false }
-    }
-
-    /// Returns the want for the records after the reader's run.
-    fn want(&self) -> Want {
-        let bytes = self.read_bytes.clamp(self.fetch_bytes, 2 * self.fetch_bytes);
-        Want::ahead(self.run.end..self.until, bytes, self.fetch_bytes)
-    }
-}
+/// The bytes that may be fetched ahead, beyond as many as were read.
+const HEAD_START_BYTES: u64 = 256 << 10;
 
 impl State {
     /// Moves a reader into the run at `offsets.start`. Returns the bytes of that run, and whether the partition has to be queued.
@@ -86,6 +46,25 @@ impl State {
         reader.fetch_bytes = doubled.clamp(MIN_FETCH_BYTES, reader.max_fetch_bytes);
         let ahead = has_read_on.then(|| reader.want());
         Some((extent.len, ahead.is_some_and(|want| self.want(want))))
+    }
+}
+
+impl Start {
+    fn guess(state: &State, offset: Offset) -> Self {
+        match state.answers.time_of(offset) {
+            _ if offset == state.offsets().start => Self::Oldest,
+            Some(time) => Self::Time(time),
+            None => Self::BeforeEnd(state.offsets().end.0.saturating_sub(offset.0)),
+        }
+    }
+
+    fn offset_in(self, state: &State, need: Need) -> Option<Offset> {
+        let Range { start, end } = state.offsets();
+        match self {
+            Self::Oldest => Some(start),
+            Self::BeforeEnd(count) => Some(end.plus(-count).max(start)),
+            Self::Time(time) => Some(state.answer(Question::Time(time), need)??.0),
+        }
     }
 }
 
@@ -111,6 +90,62 @@ impl Shared {
         self.wait_for_records(partition, offsets, fetch_bytes)?;
         self.enter_run(partition, offsets);
         Ok(())
+    }
+
+    /// Waits until a run holds `offsets.start`, unless the log ends before.
+    fn wait_for_records(
+        self: &Arc<Self>,
+        partition: &Arc<ClusterPartition>,
+        offsets: &Range<Offset>,
+        fetch_bytes: u64,
+    ) -> Result<(), Failure> {
+        let (began, from) = (Instant::now(), offsets.start);
+        let mut state = partition.state.lock();
+        let failure = loop {
+            if state.is_suspect {
+                MutexGuard::unlocked(&mut state, || self.look(partition, Patience::Full))?;
+                continue;
+            }
+            match (state.runs.holding(from), state.offsets()) {
+                (Some(_), _) => return Ok(()),
+                (None, readable) if from < readable.start => return Err(Failure::gone()),
+                (None, readable) if from >= readable.end => {
+                    return state.follow_refusal.clone().map_or(Ok(()), Err);
+                }
+                (None, _) => {}
+            }
+            let refusal =
+                state.wants.refusal.clone().filter(|(at, _)| *at >= began).map(|(_, refusal)| refusal);
+            if let Some(failure) =
+                refusal.or_else(|| self.outages.check_worth_waiting(partition, &state).err())
+            {
+                break failure;
+            }
+            if state.want(Want { offsets: offsets.clone(), bytes: 1, fetch_bytes, is_urgent: true }) {
+                self.queue(Work::Records, [partition.clone()]);
+            }
+            let left = self.time_left(partition, &state, began);
+            if left.is_zero() {
+                let failure = self.outages.time_out(partition, state.wants.trouble.failure.as_ref());
+                self.outages.give_up(partition, &mut state, &failure);
+                break failure;
+            }
+            partition.changed.wait_for(&mut state, left.min(CHECK_INTERVAL));
+        };
+        state.wants.cancel(from);
+        Err(failure)
+    }
+
+    /// Returns how long a reader still waits. Bytes that keep arriving, and a quota's pause, are no time-out. Answers that
+    /// bring the reader nothing are.
+    fn time_left(&self, partition: &ClusterPartition, state: &State, began: Instant) -> Duration {
+        let heard =
+            self.broker_for(Work::Records, partition).and_then(|broker| self.cluster.last_heard(broker));
+        let Wants { sent, trouble, .. } = &state.wants;
+        let is_progress =
+            |heard: &Instant| trouble.failure.is_none() || sent.is_some_and(|sent| *heard > sent);
+        let since = heard.filter(is_progress).map_or(began, |heard| heard.max(began));
+        self.cluster.settings().timeout.saturating_sub(since.elapsed())
     }
 
     /// See [`OnDemand::read_on`](crate::log::source::on_demand::OnDemand::read_on).
@@ -188,5 +223,74 @@ impl Shared {
             state.want(first_run)
         };
         self.queue(Work::Records, wants.into_iter().filter(has_new_want).map(|(partition, _)| partition));
+    }
+
+    /// Notes that a reader begins in a partition. During a sweep, fetches ahead and returns the size of the reader's first fetch.
+    fn sweep_to(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) -> Option<u64> {
+        let (id, mut sweep) = (partition.info.name.partition, partition.topic.sweep.lock());
+        let state = partition.state.lock();
+        let progress = match sweep.0.as_mut().filter(|old| old.last_read.elapsed() < PAUSE) {
+            // Counting back from the end may take several steps in one partition.
+            Some(old) if old.current == id => return None,
+            Some(old) if old.start.offset_in(&state, old.began) == Some(offsets.start) => old,
+            _ => {
+                sweep.0 = Some(Progress::new(id, Start::guess(&state, offsets.start), self.need_now()));
+                return None;
+            }
+        };
+        drop(state);
+        Some(self.fetch_following(progress, partition, offsets))
+    }
+
+    /// Moves a sweep to a partition, and fetches it and the following ones. Returns the size of these fetches.
+    fn fetch_following(
+        self: &Arc<Self>,
+        progress: &mut Progress,
+        partition: &Arc<ClusterPartition>,
+        offsets: &Range<Offset>,
+    ) -> u64 {
+        let (name, metadata) = (&partition.info.name, self.cluster.last_metadata());
+        let count = metadata
+            .topic(&name.topic)
+            .and_then(|topic| topic.partitions.last())
+            .map_or(0, |last| last.id + 1);
+        progress.move_to(name.partition, count);
+        let each = (progress.read_bytes / progress.finished).max(1024);
+        let after = progress
+            .order
+            .next(progress.fetched_to, count)
+            .and_then(|id| self.partition_named(&name.topic, id));
+        let looked_at = after.and_then(|after| after.state.lock().looked_at);
+        let is_pattern =
+            looked_at.is_some_and(|at| progress.began.since.saturating_duration_since(at) < PAUSE);
+        let budget = if is_pattern { u64::MAX } else { progress.read_bytes + HEAD_START_BYTES }
+            .min(self.ahead_bytes() / 2);
+        let bytes = (each + each / 4).min(budget) + MIN_FETCH_BYTES;
+        let fetch_bytes = bytes.min(self.max_fetch_bytes(1));
+        let want = |from: Offset| {
+            let until = from.plus(offsets.end.0.saturating_sub(offsets.start.0));
+            Want::ahead(from..until, bytes, fetch_bytes)
+        };
+        let mut wanted =
+            Vec::from_iter(partition.state.lock().want(want(offsets.start)).then(|| partition.clone()));
+        // Small partitions are requested when a part of them was used, which makes fewer and larger requests.
+        let goal = usize::try_from(budget / each).unwrap_or(usize::MAX).max(1);
+        let is_due = progress.fetched_ahead.len() <= goal - goal / 4;
+        while is_due
+            && progress.fetched_ahead.len() < goal
+            && let Some(id) = progress.order.next(progress.fetched_to, count)
+            && let Some(next) = self.partition_named(&name.topic, id)
+        {
+            progress.fetched_to = id;
+            let mut state = next.state.lock();
+            if let Some(from) =
+                progress.start.offset_in(&state, progress.began).filter(|from| *from < state.offsets().end)
+            {
+                progress.fetched_ahead.insert(id);
+                wanted.extend(state.want(want(from)).then(|| next.clone()));
+            }
+        }
+        self.queue(Work::Records, wanted);
+        fetch_bytes
     }
 }

@@ -1,11 +1,11 @@
-//! What brokers have said about a partition's offsets, and how long that can be believed.
+//! The questions about a partition's offsets, the brokers' answers, and how long these can be believed.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::log::source::TimeAnswer;
 use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::partition::State;
 use crate::units::{Offset, Timestamp};
 
 /// Answers that are younger than this are not requested again.
@@ -32,6 +32,48 @@ pub(super) enum Question {
     Largest,
     /// The first record at or after a time.
     Time(Timestamp),
+}
+
+/// The questions about a partition that are queued or under way.
+#[derive(Debug, Default)]
+pub(super) struct Questions {
+    pub(super) open: Vec<Question>,
+    /// When the first one was asked, and until when failed requests are repeated.
+    pub(super) times: Option<(Instant, Instant)>,
+    /// The error of the last attempt.
+    pub(super) failure: Option<Failure>,
+}
+
+impl Questions {
+    /// Adds a question. Returns whether it is new.
+    pub(super) fn add(&mut self, question: Question, timeout: Duration) -> bool {
+        let is_new = !self.open.contains(&question);
+        self.open.extend(is_new.then_some(question));
+        self.keep_for(timeout);
+        is_new
+    }
+
+    /// Has failed requests repeated for at least this long.
+    pub(super) fn keep_for(&mut self, time: Duration) {
+        let now = Instant::now();
+        let (since, until) = self.times.unwrap_or((now, now));
+        self.times =
+            (!self.open.is_empty()).then(|| (since, until.max(now.checked_add(time).unwrap_or(now))));
+    }
+
+    /// Drops the questions if no caller waits for them any more. Returns whether there are any.
+    pub(super) fn keep_if_wanted(&mut self) -> bool {
+        if self.times.is_none_or(|(_, until)| until < Instant::now()) {
+            *self = Self::default();
+        }
+        !self.open.is_empty()
+    }
+
+    pub(super) fn close(&mut self, answered: &[Question]) {
+        self.open.retain(|question| !answered.contains(question));
+        let times = self.times.filter(|_| !self.open.is_empty());
+        (self.times, self.failure) = (times.map(|(_, until)| (Instant::now(), until)), None);
+    }
 }
 
 /// When an answer was true.
@@ -143,22 +185,24 @@ impl Answers {
         let (time, last) = self.times.front()?;
         last.found.filter(|(found, _)| *found == offset).map(|_| *time)
     }
-}
 
-impl State {
-    /// Returns the known answer to a question. For [`Question::Bounds`] and [`Question::Stable`], it has the end.
-    pub(super) fn answer(&self, question: Question, need: Need) -> Option<TimeAnswer> {
-        let bounds = self.bounds.filter(|_| !self.is_suspect)?;
+    /// Returns the known answer to a question, for a partition with these offsets of this age.
+    pub(super) fn get(
+        &self,
+        question: Question,
+        need: Need,
+        bounds: &Range<Offset>,
+        age: Age,
+    ) -> Option<TimeAnswer> {
         let end = |offset| Some((offset, Timestamp::NONE));
         let is_recent = |known: &TimeFound| known.age.answered.elapsed() < TIME_ANSWER_AGE;
         let is_current =
             |known: &TimeFound| known.age.meets(need) || (known.end == bounds.end && is_recent(known));
-        let largest = self.answers.largest.filter(is_current).map(|known| known.found);
+        let largest = self.largest.filter(is_current).map(|known| known.found);
         match question {
-            Question::Bounds => bounds.age.meets(need).then(|| end(bounds.end)),
+            Question::Bounds => age.meets(need).then(|| end(bounds.end)),
             Question::Stable => {
-                let known =
-                    self.answers.stable.filter(|(stable, age)| *stable == bounds.end || age.meets(need));
+                let known = self.stable.filter(|(stable, age)| *stable == bounds.end || age.meets(need));
                 known.map(|(stable, _)| end(stable))
             }
             Question::Largest => largest,
@@ -166,7 +210,7 @@ impl State {
                 Some(None)
             }
             // The answer about an earlier time holds until the time of its record.
-            Question::Time(time) => self.answers.times.iter().find_map(|(asked, known)| {
+            Question::Time(time) => self.times.iter().find_map(|(asked, known)| {
                 let holds = match known.found {
                     Some((offset, found)) => {
                         let exists = known.age.meets(need) || (bounds.start <= offset && is_recent(known));

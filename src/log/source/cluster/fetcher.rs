@@ -4,14 +4,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::client::{At, BrokerId, ClientError, ErrorCode, ErrorKind, FetchOptions, FetchPosition, Fetched};
-use crate::log::source::cluster::Shared;
+use crate::client::{At, BrokerId, ClientError, ErrorKind, FetchOptions, FetchPosition, Fetched};
 use crate::log::source::cluster::answers::Need;
 use crate::log::source::cluster::check::Doubt;
-use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::failures::{Failure, is_out_of_range};
 use crate::log::source::cluster::intake::{Keep, Position};
 use crate::log::source::cluster::partition::{ClusterPartition, State};
 use crate::log::source::cluster::queues::Work;
+use crate::log::source::cluster::shared::Shared;
 use crate::log::source::cluster::wants::{Silence, Want};
 use crate::units::Offset;
 
@@ -51,11 +51,6 @@ struct Before {
     bytes: u64,
     /// The space that was left.
     room: u64,
-}
-
-/// Whether the offset of a fetch lies outside of the log.
-pub(super) fn is_out_of_range(error: &ClientError) -> bool {
-    error.code() == Some(ErrorCode(1))
 }
 
 impl Job {
@@ -153,7 +148,9 @@ impl Shared {
             let mut state = partition.state.lock();
             if partition.needs_validation(&state, term) {
                 unvalidated.extend(state.has_wants().then(|| partition.clone()));
-            } else if let Some(want) = state.begin_fetch() {
+            } else if state.has_wants()
+                && let Some(want) = state.wants.begin_fetch()
+            {
                 let job = Job::new(
                     Position::new(partition.clone(), &state, term, want.offsets.start),
                     &want,
@@ -174,7 +171,8 @@ impl Shared {
         for (Job { at, .. }, next) in jobs {
             let mut state = at.partition.state.lock();
             let has_got_records = state.runs.holding(at.from).is_some();
-            if state.end_fetch() {
+            state.wants.sent = None;
+            if state.has_wants() {
                 let list = match next {
                     Next::Continue if has_got_records => &mut served,
                     Next::Continue => &mut starved,

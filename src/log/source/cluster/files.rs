@@ -7,12 +7,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::client::{FetchOptions, Pauses};
 use crate::log::files::ReadAt;
-use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::check::{Expected, check, fingerprint};
 use crate::log::source::cluster::failures::Failure;
 use crate::log::source::cluster::fetcher::FETCH_WAIT;
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::log::source::cluster::runs::{Extent, Run, Stored, copy_from};
+use crate::log::source::cluster::shared::Shared;
 use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::units::{Offset, Timestamp};
 

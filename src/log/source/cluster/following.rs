@@ -7,19 +7,18 @@
 //! An outage ends no follower: it waits until a leader answers again.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use crate::client::{BrokerId, ClientError, FetchSession, Fetched, Metadata, Pauses};
-use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::answers::Need;
-use crate::log::source::cluster::fetcher::is_out_of_range;
+use crate::log::source::cluster::failures::is_out_of_range;
+use crate::log::source::cluster::followed::{FollowedSet, WatchedPartition};
 use crate::log::source::cluster::intake::{Keep, Position};
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::log::source::cluster::queues::Work;
+use crate::log::source::cluster::shared::Shared;
 use crate::log::watch::{Watch, Watched};
 use crate::units::Offset;
 
@@ -35,28 +34,6 @@ const CURRENT_FOR: Duration = WAIT.saturating_mul(2);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest part of one partition in an answer.
 const PARTITION_BYTES: i32 = 1 << 20;
-
-/// The followed partitions.
-#[derive(Debug, Default)]
-pub(super) struct Followed {
-    all: Mutex<FollowedSet>,
-    /// Counts the partitions that were added.
-    added: AtomicU64,
-}
-
-#[derive(Debug, Default)]
-struct FollowedSet {
-    partitions: HashMap<u64, WatchedPartition>,
-    /// The brokers that have a thread. `None` stands for partitions without a leader.
-    threads: HashSet<Option<BrokerId>>,
-}
-
-#[derive(Debug)]
-struct WatchedPartition {
-    partition: Arc<ClusterPartition>,
-    watched: Weak<Watched>,
-    since: Instant,
-}
 
 /// The state of one broker's thread.
 struct BrokerFollower {

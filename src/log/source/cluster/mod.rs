@@ -7,18 +7,20 @@
 //! | module | content |
 //! |---|---|
 //! | `address` | recognises a SOURCE that names a cluster |
-//! | `topics`, `known` | the list of partitions, and those that programs have looked at |
-//! | `partition`, `runs` | the state of one partition, and its runs |
+//! | `failures`, `check` | errors; checks the batches of an answer |
+//! | `runs`, `store` | the fetched batches of a partition, and the names of their files |
+//! | `answers`, `wants`, `readers` | the offsets that are known and asked for; the records that are wanted; the places of readers |
+//! | `sweep`, `walks` | recognise programs that read or list one partition after the other |
+//! | `topics`, `partition` | the list of partitions; the state of one topic, and of one partition |
+//! | `outages`, `sizes`, `followed` | the brokers that don't answer; the sizes on their disks; the partitions that are followed |
+//! | `shared` | all of that state together. The modules below add methods to it |
 //! | `queues` | the threads of each broker, and the pauses between attempts |
-//! | `failures` | errors, and how long readers wait in an outage |
-//! | `offsets`, `answers` | requests for offsets, and how long their answers hold |
-//! | `walks`, `sizes` | which partitions share a request; the sizes on the brokers' disks |
+//! | `offsets` | requests for offsets, and which partitions share one |
 //! | `validation` | notices that a new leader lacks records that were fetched |
-//! | `wants`, `fetcher` | the records that readers want, and the requests for them |
-//! | `check`, `intake` | check an answer, and make a run of it |
-//! | `ahead`, `sweep` | fetch what a reader needs next: in its partition, and in the following ones |
+//! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
+//! | `fetcher`, `intake` | requests for records; makes a run of an answer |
 //! | `following` | waits for new records |
-//! | `store`, `files` | runs in the disk cache, and as open files |
+//! | `saved`, `files` | runs in the disk cache, and as open files |
 
 mod address;
 mod ahead;
@@ -27,13 +29,17 @@ mod check;
 mod failures;
 mod fetcher;
 mod files;
+mod followed;
 mod following;
 mod intake;
-mod known;
 mod offsets;
+mod outages;
 mod partition;
 mod queues;
+mod readers;
 mod runs;
+mod saved;
+mod shared;
 mod sizes;
 mod store;
 mod sweep;
@@ -51,29 +57,20 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-
-use parking_lot::{Mutex, RwLock};
 
 use crate::client::{Cluster, ErrorKind, Settings};
 use crate::format::batch::Limits;
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::cache::DiskCache;
 use crate::log::files::unpacked::Room;
 use crate::log::source::cluster::answers::Question;
-use crate::log::source::cluster::failures::Outages;
 use crate::log::source::cluster::files::{JoinedRuns, OpenRun, file_state};
-use crate::log::source::cluster::following::Followed;
-use crate::log::source::cluster::known::KnownPartitions;
 use crate::log::source::cluster::offsets::Patience;
 use crate::log::source::cluster::partition::{Bounds, ClusterPartition, Listed};
-use crate::log::source::cluster::queues::Queues;
 use crate::log::source::cluster::runs::Run;
-use crate::log::source::cluster::sizes::Sizes;
-use crate::log::source::cluster::topics::Topics;
-use crate::log::source::cluster::walks::Walks;
+use crate::log::source::cluster::shared::Shared;
 use crate::log::source::local::roots::not_a_source;
 use crate::log::source::on_demand::{Detail, OnDemand, Visit};
 use crate::log::source::services::Services;
@@ -89,26 +86,6 @@ use crate::units::{LeaderEpoch, Offset, Timestamp};
 pub struct ClusterSource {
     path: Arc<Path>,
     shared: Arc<Shared>,
-}
-
-/// The state that readers share with the threads of the brokers.
-#[derive(Debug)]
-struct Shared {
-    path: Arc<Path>,
-    cluster: Cluster,
-    limits: Limits,
-    cache: DiskCache,
-    topics: Topics,
-    known: Mutex<KnownPartitions>,
-    queues: Queues,
-    followed: Followed,
-    outages: Outages,
-    walks: Walks,
-    sizes: Arc<Sizes>,
-    /// Set when the source is dropped, so that nothing more is fetched ahead.
-    is_closed: AtomicBool,
-    /// Shared by the threads that write runs to the cache. A command waits for them before it ends.
-    saving: RwLock<()>,
 }
 
 /// The part of a partition that a listed segment stands for.
@@ -131,22 +108,7 @@ impl ClusterSource {
             let cause = format!("broker {id} is not running; the running brokers are {}", running.join(", "));
             return Err(not_a_source(&path, &cause));
         }
-        let shared = Shared {
-            topics: Topics::new(cluster.clone(), path.clone()),
-            sizes: Arc::new(Sizes::new(&cluster)),
-            path: path.clone(),
-            cluster,
-            limits,
-            cache: DiskCache::default(),
-            known: Mutex::default(),
-            queues: Queues::default(),
-            followed: Followed::default(),
-            outages: Outages::default(),
-            walks: Walks::default(),
-            is_closed: AtomicBool::new(false),
-            saving: RwLock::default(),
-        };
-        Ok(Self { path, shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(Shared::new(path.clone(), cluster, limits)), path })
     }
 
     /// Names the cluster in messages: `kafka://HOST:PORT`.

@@ -10,16 +10,23 @@ use parking_lot::MutexGuard;
 
 use crate::client::{At, BrokerId, ClientError};
 use crate::log::source::TimeAnswer;
-use crate::log::source::cluster::Shared;
-use crate::log::source::cluster::answers::{Age, Need, Question};
-use crate::log::source::cluster::failures::{CHECK_INTERVAL, Failure};
+use crate::log::source::cluster::answers::{Age, KEPT_TIMES, Need, Question};
+use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::outages::CHECK_INTERVAL;
 use crate::log::source::cluster::partition::{Bounds, ClusterPartition, State, Term};
 use crate::log::source::cluster::queues::Work;
-use crate::log::source::cluster::walks::Walk;
-use crate::units::Offset;
+use crate::log::source::cluster::shared::Shared;
+use crate::log::source::cluster::walks::{Reach, Walk};
+use crate::log::source::on_demand::{Detail, caller};
+use crate::units::{Offset, Timestamp};
 
 /// The time limit of [`Patience::Short`].
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The largest number of times that brokers search in one round trip. Each search reads their disk.
+const MAX_SEARCHES: usize = 20_000;
+const HOUR_MS: i64 = 3600 * 1000;
+/// The question whose answer is the first record.
+const FIRST_RECORD: Question = Question::Time(Timestamp(0));
 
 /// How long a caller waits for a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,48 +35,6 @@ pub(super) enum Patience {
     Short,
     /// The user's time limit, which outlasts a change of leader.
     Full,
-}
-
-/// The questions about a partition that are queued or under way.
-#[derive(Debug, Default)]
-pub(super) struct Questions {
-    open: Vec<Question>,
-    /// When the first one was asked, and until when failed requests are repeated.
-    times: Option<(Instant, Instant)>,
-    /// The error of the last attempt.
-    failure: Option<Failure>,
-}
-
-impl Questions {
-    /// Adds a question. Returns whether it is new.
-    pub(super) fn add(&mut self, question: Question, timeout: Duration) -> bool {
-        let is_new = !self.open.contains(&question);
-        self.open.extend(is_new.then_some(question));
-        self.keep_for(timeout);
-        is_new
-    }
-
-    /// Has failed requests repeated for at least this long.
-    fn keep_for(&mut self, time: Duration) {
-        let now = Instant::now();
-        let (since, until) = self.times.unwrap_or((now, now));
-        self.times =
-            (!self.open.is_empty()).then(|| (since, until.max(now.checked_add(time).unwrap_or(now))));
-    }
-
-    /// Drops the questions if no caller waits for them any more. Returns whether there are any.
-    pub(super) fn keep_if_wanted(&mut self) -> bool {
-        if self.times.is_none_or(|(_, until)| until < Instant::now()) {
-            *self = Self::default();
-        }
-        !self.open.is_empty()
-    }
-
-    fn close(&mut self, answered: &[Question]) {
-        self.open.retain(|question| !answered.contains(question));
-        let times = self.times.filter(|_| !self.open.is_empty());
-        (self.times, self.failure) = (times.map(|(_, until)| (Instant::now(), until)), None);
-    }
 }
 
 /// A place in a partition, and its offset or the broker's refusal.
@@ -166,7 +131,7 @@ impl Shared {
                 return Ok(answer);
             }
             state.answers.refusal(question, need).map_or(Ok(()), |refusal| Err(refusal.clone()))?;
-            self.check_worth_waiting(partition, &state)?;
+            self.outages.check_worth_waiting(partition, &state)?;
             let left = timeout.saturating_sub(began.elapsed());
             if !state.questions.open.contains(&question) && !left.is_zero() {
                 MutexGuard::unlocked(&mut state, || self.ask_around(partition, question, need, walk));
@@ -182,24 +147,82 @@ impl Shared {
         }
     }
 
+    /// See [`OnDemand::look_at_all`](crate::log::source::on_demand::OnDemand::look_at_all).
+    pub(super) fn look_at_all(self: &Arc<Self>, partitions: &[Arc<ClusterPartition>], detail: Detail) {
+        let Some(first) = partitions.first() else { return };
+        first.topic.note_question(None);
+        let now = self.need_now();
+        let need = Need { since: self.walks.current().map_or(now.since, |walk| walk.began), ..now };
+        self.ask_all(partitions.to_vec(), need, |state| {
+            let mut questions = vec![Question::Bounds];
+            questions
+                .extend((detail == Detail::Summary || needs_file_time(state)).then_some(Question::Largest));
+            if let Detail::Time(time) = detail {
+                questions.push(Question::Time(time.max(Timestamp(0))));
+            }
+            questions
+        });
+        // After the offsets, the requests for sizes can use the same connections. A new one would take two more round trips.
+        if detail == Detail::Summary && self.look(first, Patience::Short).is_ok() {
+            self.sizes.request_all(now.since);
+        }
+    }
+
+    /// Asks a question about a partition, and about the others that the caller will probably come to.
+    fn ask_around(
+        self: &Arc<Self>,
+        partition: &Arc<ClusterPartition>,
+        question: Question,
+        need: Need,
+        walk: Option<&Walk>,
+    ) {
+        let name = &partition.info.name;
+        let is_asked_widely = partition.topic.note_question(Some(name.partition));
+        let mut partitions = match walk.map(|walk| &walk.reach) {
+            Some(Reach::Cluster) => self.partitions_of(None),
+            Some(Reach::Topic(topic)) if *topic == name.topic => self.partitions_of(Some(topic)),
+            _ if is_asked_widely => self.partitions_of(Some(&name.topic)),
+            _ => Vec::new(),
+        };
+        if !partitions.iter().any(|other| Arc::ptr_eq(other, partition)) {
+            partitions.push(partition.clone());
+        }
+        let (count, is_deep) = (partitions.len(), walk.is_some_and(|walk| walk.is_deep));
+        self.ask_all(partitions, need, |state| {
+            let mut questions = vec![question];
+            match question {
+                Question::Bounds if is_deep => questions.extend([Question::Largest, FIRST_RECORD]),
+                Question::Bounds if walk.is_some() || needs_file_time(state) => {
+                    questions.push(Question::Largest);
+                }
+                Question::Time(time) if is_deep => {
+                    let open = hours(state, time, need).filter(|hour| state.answer(*hour, need).is_none());
+                    questions.extend(open.take(MAX_SEARCHES / count));
+                }
+                _ => {}
+            }
+            questions
+        });
+    }
+
     /// Returns how long a partition or its broker has been asked in vain.
     fn silence(&self, partition: &ClusterPartition, state: &State) -> Duration {
         let of_broker =
-            self.cluster.broker_of(&partition.info.name).and_then(|broker| self.silent_since(broker));
+            self.cluster.broker_of(&partition.info.name).and_then(|broker| self.outages.silent_since(broker));
         let since = state.questions.times.map(|(since, _)| since).into_iter().chain(of_broker).min();
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     fn stop_waiting(&self, partition: &ClusterPartition, state: &mut State, began: Instant) -> Failure {
-        let failure = self.time_out(partition, state.questions.failure.as_ref());
+        let failure = self.outages.time_out(partition, state.questions.failure.as_ref());
         if began.elapsed() >= self.cluster.settings().timeout {
-            self.give_up(partition, state, &failure);
+            self.outages.give_up(partition, state, &failure);
         }
         failure
     }
 
     /// Puts to each partition those of its `questions` whose answer isn't known, without waiting.
-    pub(super) fn ask_all(
+    fn ask_all(
         self: &Arc<Self>,
         partitions: Vec<Arc<ClusterPartition>>,
         need: Need,
@@ -232,7 +255,7 @@ impl Shared {
         broker: BrokerId,
         partitions: Vec<Arc<ClusterPartition>>,
     ) {
-        self.note_request(broker);
+        self.outages.note_request(broker);
         // Requests name topics, so only recent metadata shows that one was created again.
         let metadata = self.cluster.metadata().unwrap_or_else(|_| self.cluster.last_metadata());
         let prepare = |partition: Arc<ClusterPartition>| {
@@ -252,7 +275,7 @@ impl Shared {
         let mut asked: Vec<Asked> = partitions.into_iter().filter_map(prepare).collect();
         let request = self.need_now();
         if self.send_questions(broker, &mut asked) {
-            self.forget_silence(broker);
+            self.outages.forget_silence(broker);
         }
         self.validate(broker, &mut asked);
         let age = Age::new(request, asked.len());
@@ -319,4 +342,22 @@ fn take_answers(asked: &Asked, age: Age) -> bool {
     }
     state.set_bounds(bounds);
     true
+}
+
+/// Whether the largest timestamp will be needed too: each look-up in a mount returns it as the time of a file.
+fn needs_file_time(state: &State) -> bool {
+    state.bounds.is_none() && caller() != 0
+}
+
+/// Returns the questions that a listing of `by-time` may ask: each full hour between the first and the newest record. `time` is
+/// a full hour in the user's time zone. Longer logs are searched one listed hour after the other.
+fn hours(state: &State, time: Timestamp, need: Need) -> impl Iterator<Item = Question> {
+    let time_of = |question| Some(state.answer(question, need)??.1.0);
+    let span = time_of(FIRST_RECORD).zip(time_of(Question::Largest));
+    let hours = span.map_or(0..0, |(first, newest)| {
+        let hour = |ms: i64| ms.saturating_sub(time.0).div_euclid(HOUR_MS) + 1;
+        hour(first)..hour(newest)
+    });
+    let is_short = hours.end - hours.start < KEPT_TIMES as i64 - 2;
+    hours.take_while(move |_| is_short).map(move |hour| Question::Time(Timestamp(time.0 + hour * HOUR_MS)))
 }

@@ -11,14 +11,13 @@ use parking_lot::{Condvar, Mutex};
 use crate::client::{BrokerId, Cluster, EpochEnd, Metadata, Target};
 use crate::format::names::{FileType, SegmentFile};
 use crate::format::uuid::Uuid;
-use crate::log::source::cluster::ahead::Readers;
-use crate::log::source::cluster::answers::{Age, Answers};
+use crate::log::source::cluster::answers::{Age, Answers, Need, Question, Questions};
 use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::offsets::Questions;
+use crate::log::source::cluster::readers::Readers;
 use crate::log::source::cluster::runs::{Run, Runs};
 use crate::log::source::cluster::topics::{ClusterTopic, is_older_than_a_cleaning};
-use crate::log::source::cluster::wants::Wants;
-use crate::log::source::{Cost, PartitionInfo, SegmentId, SegmentInfo};
+use crate::log::source::cluster::wants::{Want, Wants};
+use crate::log::source::{Cost, PartitionInfo, SegmentId, SegmentInfo, TimeAnswer};
 use crate::units::{LeaderEpoch, Offset};
 
 /// Brokers without topic ids don't show that a topic was deleted, created again and filled beyond its old end. That may
@@ -201,6 +200,22 @@ impl State {
     /// Returns the offsets that can be read, as far as they are known.
     pub(super) fn offsets(&self) -> Range<Offset> {
         self.bounds.map(|bounds| bounds.start..bounds.end).unwrap_or_default()
+    }
+
+    /// Returns the known answer to a question. For [`Question::Bounds`] and [`Question::Stable`], it has the end.
+    pub(super) fn answer(&self, question: Question, need: Need) -> Option<TimeAnswer> {
+        let bounds = self.bounds.filter(|_| !self.is_suspect)?;
+        self.answers.get(question, need, &self.offsets(), bounds.age)
+    }
+
+    /// See [`Wants::add`].
+    pub(super) fn want(&mut self, new: Want) -> bool {
+        self.wants.add(new, &self.runs, &self.offsets())
+    }
+
+    /// See [`Wants::advance`].
+    pub(super) fn has_wants(&mut self) -> bool {
+        self.wants.advance(&self.runs, &self.offsets())
     }
 
     /// Returns the run that was listed with this number, if it is still valid.

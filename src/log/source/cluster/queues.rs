@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use crate::client::{BrokerId, Pauses, reuse_buffers};
-use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::partition::ClusterPartition;
+use crate::log::source::cluster::shared::Shared;
 
 /// How long a thread waits for more work before it ends.
 const IDLE_TIME: Duration = Duration::from_millis(500);
@@ -140,7 +140,7 @@ impl Shared {
             match work {
                 Work::Offsets if state.questions.keep_if_wanted() => true,
                 Work::Offsets => {
-                    self.broker_for(work, partition).inspect(|broker| self.forget_silence(*broker));
+                    self.broker_for(work, partition).inspect(|broker| self.outages.forget_silence(*broker));
                     false
                 }
                 Work::Records => state.wants.keep_if_wanted(),

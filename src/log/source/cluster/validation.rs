@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use crate::client::{At, BrokerId, ClientError, EpochEnd, FetchPosition, Fetched};
 use crate::format::batch::Header;
-use crate::log::source::cluster::Shared;
 use crate::log::source::cluster::check::{LastBatch, entries, fingerprint};
-use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::fetcher::is_out_of_range;
+use crate::log::source::cluster::failures::{Failure, is_out_of_range};
 use crate::log::source::cluster::offsets::Asked;
 use crate::log::source::cluster::partition::{ClusterPartition, Term};
+use crate::log::source::cluster::shared::Shared;
 use crate::units::{LeaderEpoch, Offset};
 
 /// Offsets that were seen, and that the log of `term` may lack.

@@ -1,18 +1,47 @@
-//! The partitions that programs have looked at.
+//! The state of a live cluster, with the partitions that programs have looked at.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, RwLock};
 
-use crate::log::source::cluster::Shared;
+use crate::client::Cluster;
+use crate::format::batch::Limits;
+use crate::log::cache::DiskCache;
+use crate::log::source::cluster::followed::Followed;
+use crate::log::source::cluster::outages::Outages;
 use crate::log::source::cluster::partition::{ClusterPartition, Term};
-use crate::log::source::cluster::topics::{self, ClusterTopic};
+use crate::log::source::cluster::queues::Queues;
+use crate::log::source::cluster::sizes::Sizes;
+use crate::log::source::cluster::topics::{self, ClusterTopic, Topics};
+use crate::log::source::cluster::walks::Walks;
 use crate::log::source::{PartitionInfo, PartitionList, SegmentId};
 use crate::units::{PartitionId, TopicPartition};
 
+/// The state that readers share with the threads of the brokers.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) path: Arc<Path>,
+    pub(super) cluster: Cluster,
+    pub(super) limits: Limits,
+    pub(super) cache: DiskCache,
+    pub(super) topics: Topics,
+    known: Mutex<KnownPartitions>,
+    pub(super) queues: Queues,
+    pub(super) followed: Followed,
+    pub(super) outages: Outages,
+    pub(super) walks: Walks,
+    pub(super) sizes: Arc<Sizes>,
+    /// Set when the source is dropped, so that nothing more is fetched ahead.
+    pub(super) is_closed: AtomicBool,
+    /// Shared by the threads that write runs to the cache. A command waits for them before it ends.
+    pub(super) saving: RwLock<()>,
+}
+
 #[derive(Debug, Default)]
-pub(super) struct KnownPartitions {
+struct KnownPartitions {
     by_name: HashMap<TopicPartition, Arc<ClusterPartition>>,
     by_number: HashMap<u64, Arc<ClusterPartition>>,
     topics: HashMap<(String, Option<SegmentId>), Arc<ClusterTopic>>,
@@ -22,6 +51,24 @@ pub(super) struct KnownPartitions {
 }
 
 impl Shared {
+    pub(super) fn new(path: Arc<Path>, cluster: Cluster, limits: Limits) -> Self {
+        Self {
+            topics: Topics::new(cluster.clone(), path.clone()),
+            outages: Outages::new(&cluster),
+            sizes: Arc::new(Sizes::new(&cluster)),
+            path,
+            cluster,
+            limits,
+            cache: DiskCache::default(),
+            known: Mutex::default(),
+            queues: Queues::default(),
+            followed: Followed::default(),
+            walks: Walks::default(),
+            is_closed: AtomicBool::new(false),
+            saving: RwLock::default(),
+        }
+    }
+
     /// Returns the term of a partition in the newest metadata; `None` if its topic was deleted, or created again.
     pub(super) fn term_of(&self, partition: &ClusterPartition) -> Option<Term> {
         partition.term_in(&self.cluster.last_metadata())
