@@ -4,11 +4,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::client::{At, BrokerId, ClientError, ErrorKind, FetchOptions, FetchPosition, Fetched};
+use crate::client::{BrokerId, ClientError, FetchOptions, FetchPosition, Fetched};
 use crate::log::source::cluster::answers::Need;
 use crate::log::source::cluster::check::Doubt;
 use crate::log::source::cluster::failures::{Failure, is_out_of_range};
 use crate::log::source::cluster::intake::{Keep, Position};
+use crate::log::source::cluster::log_end::SilentEnd;
 use crate::log::source::cluster::partition::{ClusterPartition, State};
 use crate::log::source::cluster::queues::Work;
 use crate::log::source::cluster::shared::Shared;
@@ -22,9 +23,11 @@ const ALL_ANSWERS_BYTES: u64 = 96 << 20;
 const MIN_ANSWER_BYTES: u64 = 2 << 20;
 /// How long the broker may wait for records that exist. It needs some time to read a tiered segment.
 pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
-/// An empty answer proves nothing. So it takes this many in a row, and this long, until offsets count as having no batch.
+/// An empty answer proves nothing. So it takes this many in a row, and this long, until the broker is asked whether the log ends there.
 const SILENT_ANSWERS: u32 = 4;
 const SILENT_TIME: Duration = Duration::from_secs(2);
+/// The time limit for each step of that.
+const CONFIRMATION_TIME: Duration = Duration::from_secs(5);
 
 /// The part of one partition in a request.
 #[derive(Debug)]
@@ -231,16 +234,12 @@ impl Shared {
         }
     }
 
-    /// Notes that the log's offsets up to `until` have no batch (KAFKA-17076), unless a later record is known.
+    /// Notes that the log's offsets up to `until` have no batch, if the broker confirms that.
     fn add_end_without_batches(&self, at: &Position, until: Offset) -> bool {
-        let partition = &at.partition;
-        let newest = self.cluster.with_timeout(SILENT_TIME).offset(&partition.info.name, At::MaxTimestamp);
-        let may_have_records = match newest {
-            // A record beyond `until` counts too: the broker would have sent it if the offsets before it had no batch.
-            Ok(newest) => newest.is_some_and(|(offset, _)| offset >= at.from),
-            Err(error) => error.kind() != ErrorKind::Unsupported,
-        };
-        !may_have_records && at.add_gap(until)
+        let (cluster, partition) = (&self.cluster.with_timeout(CONFIRMATION_TIME), &at.partition.info.name);
+        let log_start = at.partition.state.lock().offsets().start;
+        let end = SilentEnd { cluster, partition, log_start, gap: at.from..until, wait: FETCH_WAIT };
+        end.is_confirmed() && at.add_gap(until)
     }
 }
 

@@ -19,6 +19,7 @@
 //! | `validation` | notices that a new leader lacks records that were fetched |
 //! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
 //! | `fetcher`, `intake` | requests for records; makes a run of an answer |
+//! | `log_end` | finds out whether a log ends in offsets without a batch |
 //! | `following` | waits for new records |
 //! | `saved`, `files` | runs in the disk cache, and as open files |
 
@@ -32,6 +33,7 @@ mod files;
 mod followed;
 mod following;
 mod intake;
+mod log_end;
 mod offsets;
 mod outages;
 mod partition;
