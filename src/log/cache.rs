@@ -280,6 +280,11 @@ impl Entry {
         self.place.lock().strong_count() > 0 || self.path.as_ref().is_some_and(|path| path.exists())
     }
 
+    /// Whether later processes can find the entry. Such an entry never grows.
+    pub(in crate::log) const fn has_name(&self) -> bool {
+        self.path.is_some()
+    }
+
     /// Deletes the entry's file, since its bytes are outdated.
     pub(in crate::log) fn remove(&self) {
         self.path.as_ref().inspect(|path| drop(fs::remove_file(path)));

@@ -13,6 +13,8 @@
 //! 64        ...    payload
 //! ```
 //!
+//! The id of a cluster's run is a hash of its content, so other bytes never have the same entry.
+//!
 //! An entry is ignored if its file has changed or one of its own checksums is wrong. You can delete entries at any time.
 
 use std::fs::{self, File};
@@ -28,10 +30,11 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 use crate::format::crc32c::crc32c;
 use crate::log::cache::{DiskCache, open_file};
 use crate::log::files;
+use crate::log::segment::{LogFile, Segment};
 use crate::log::source::{OpenFile, SegmentId};
 
 const MAGIC: [u8; 8] = *b"topicfs\x02";
-/// Measurements of smaller files aren't saved, since reading these files takes little time.
+/// Measurements of smaller local files aren't saved, since reading these files takes little time.
 pub const WORTH_SAVING: u64 = 1024 * 1024;
 const SAMPLE_LEN: u64 = 4096;
 const HEADER_LEN: usize = 64;
@@ -89,6 +92,19 @@ impl FileIdentity {
     pub(super) fn is_of(&self, id: SegmentId) -> bool {
         self.id == id.0
     }
+}
+
+/// Opens a segment if measurements are saved for it, and returns its length. Never fetches or unpacks it.
+pub(crate) fn open_if_saved(segment: &Segment) -> Option<(LogFile, u64)> {
+    // A wide topic of a cluster consists of many small runs.
+    let least = if segment.is_fetched() { 1 } else { WORTH_SAVING };
+    let opened = segment.is_local().then(|| segment.open().ok())?;
+    opened.filter(|(file, len)| *len >= least && file.id().is_some())
+}
+
+/// Like [`open_if_saved`], for measurements that aren't saved while a segment grows. A fetched file with an id never does.
+pub(crate) fn open_if_final(segment: &Segment) -> Option<(LogFile, u64)> {
+    (segment.is_fetched() || !segment.is_active()).then(|| open_if_saved(segment))?
 }
 
 fn id_of(file: &impl OpenFile) -> io::Result<SegmentId> {

@@ -9,7 +9,7 @@
 //! Entries are sorted in runs. Each run belongs to neighbouring segments. New runs are in memory, and are merged when there are many.
 //! They move to files when all indexes of the mount take more than `by_key.max_memory`. The entries of sealed segments are saved in
 //! the cache, where the next mount finds them. A saved file names its segments by device, inode, size, ctime and checksums of their
-//! first and last bytes.
+//! first and last bytes. The entries of a cluster's log are saved for each fetched segment.
 //!
 //! We don't use a store such as RocksDB or redb. It would add a log, transactions and recovery for data that is written once, in
 //! order, and can be rebuilt.
@@ -185,14 +185,14 @@ impl KeyIndex {
             true => {
                 for segment in partition.segments_in(segments, ALL_OFFSETS)? {
                     let todo = work.todo(&[segment?]);
-                    self.scan(work, &todo, 0, &read)?;
+                    self.scan(work, &todo, 0, options.cache, &read)?;
                 }
                 let segments = partition.fetched_segments()?;
                 (segments.clone(), work.todo(&segments))
             }
             false => (segments, todo),
         };
-        let active_len = self.scan(work, &todo, bytes, &read)?;
+        let active_len = self.scan(work, &todo, bytes, options.cache, &read)?;
         work.tidy(&self.space, partition, &segments, options.cache)
             .map_err(|error| index_error(partition, error))?;
         let entries = Entries { runs: work.runs().into() };
@@ -207,12 +207,13 @@ impl KeyIndex {
         work: &mut RunSet,
         todo: &[Arc<Segment>],
         bytes: u64,
+        cache: Option<&Sidecars>,
         read: &(dyn Fn(u64) + Sync),
     ) -> Result<Option<u64>, LogError> {
         let mut scan = || {
             let mut active_len = Some(0);
             for segment in todo {
-                active_len = work.scan(&self.space, segment, read)?;
+                active_len = work.scan(&self.space, segment, cache, read)?;
             }
             Ok(active_len)
         };

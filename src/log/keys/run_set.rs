@@ -123,6 +123,7 @@ impl RunSet {
         &mut self,
         space: &Arc<KeySpace>,
         segment: &Arc<Segment>,
+        cache: Option<&Sidecars>,
         read: &(dyn Fn(u64) + Sync),
     ) -> Result<Option<u64>, LogError> {
         let known = self.at.filter(|(uid, _)| *uid == segment.uid).map(|(_, start)| start);
@@ -135,7 +136,9 @@ impl RunSet {
         if is_active {
             self.at = Some((segment.uid, start));
         }
-        match self.scan_from(space, segment, start, read) {
+        let saved =
+            cache.filter(|_| known.is_none()).and_then(|cache| saved::SavedSegment::new(cache, segment));
+        match self.scan_from(space, segment, start, saved, read) {
             Ok((at, len, tail)) => {
                 self.at = self.at.filter(|(uid, _)| *uid != segment.uid);
                 if is_active {
@@ -155,9 +158,14 @@ impl RunSet {
         space: &Arc<KeySpace>,
         segment: &Arc<Segment>,
         start: Start,
+        mut saved: Option<saved::SavedSegment<'_>>,
         read: &(dyn Fn(u64) + Sync),
     ) -> Result<(Start, u64, Tail), LogError> {
         let (file, len) = segment.open()?;
+        if let Some(entries) = saved.as_ref().and_then(saved::SavedSegment::load) {
+            self.add(space, segment, entries)?;
+            return Ok((Start { position: Position(len), ..start }, len, Tail::Clean));
+        }
         let mut scanner = segment.scanner(file, len, start);
         let mut collected = EntryCollector::default();
         let mut reported = start.position;
@@ -176,9 +184,12 @@ impl RunSet {
             }
             if collected.entries.len() >= space.chunk() {
                 self.add(space, segment, std::mem::take(&mut collected.entries))?;
+                // Saving would need all entries in memory.
+                saved = None;
             }
         };
         read(scanner.at().position.since(reported));
+        saved.filter(|_| tail == Tail::Clean).inspect(|saved| saved.save(&collected.entries));
         self.add(space, segment, collected.entries)?;
         Ok((scanner.at(), len, tail))
     }

@@ -8,14 +8,16 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use zerocopy::{FromBytes, IntoBytes};
+
 use super::entry::{ENTRY_LEN, Entry};
 use super::run::{CoveredSegment, KeySpace, Run};
 use super::sorted_file::{SortedFile, StoredSegment};
 use crate::log::cache::open_file;
 use crate::log::files::FileId;
 use crate::log::partition::Partition;
-use crate::log::segment::Segment;
-use crate::log::sidecar::{FileIdentity, Sidecars};
+use crate::log::segment::{LogFile, Segment};
+use crate::log::sidecar::{FileIdentity, Sidecars, open_if_final};
 use crate::log::source::SegmentId;
 use crate::units::Offset;
 
@@ -42,7 +44,7 @@ impl<'a> SavedRun<'a> {
         for cover in covers {
             // Segments that retention has deleted are not needed.
             let Some(segment) = segments.iter().find(|segment| segment.uid == cover.uid) else { continue };
-            // A compressed segment is unpacked into a new file each time.
+            // Fetched segments have entries of their own, see `SavedSegment`.
             if segment.is_fetched() {
                 return None;
             }
@@ -64,6 +66,33 @@ impl<'a> SavedRun<'a> {
         let Self { cache, path, covers } = self;
         let file = cache.replace(&path, |file| SortedFile::write(file, &covers, count, entries))?;
         Ok((file, path))
+    }
+}
+
+/// The entries of one fetched segment. The next mount lists such a segment only when it reads it, so it can't use a [`SavedRun`].
+pub(super) struct SavedSegment<'a> {
+    cache: &'a Sidecars,
+    file: LogFile,
+}
+
+impl<'a> SavedSegment<'a> {
+    /// Changes with the format of an entry, and with the hash.
+    const KIND: &'static str = "keys1";
+
+    /// `None` if the segment isn't fetched, or can't be recognised later.
+    pub(super) fn new(cache: &'a Sidecars, segment: &Segment) -> Option<Self> {
+        let (file, _) = segment.is_fetched().then(|| open_if_final(segment))??;
+        Some(Self { cache, file })
+    }
+
+    pub(super) fn load(&self) -> Option<Vec<Entry>> {
+        Some(<[Entry]>::ref_from_bytes(self.cache.load(&self.file, Self::KIND)?.bytes()).ok()?.to_vec())
+    }
+
+    pub(super) fn save(&self, entries: &[Entry]) {
+        if let Err(error) = self.cache.save(&self.file, Self::KIND, entries.as_bytes()) {
+            tracing::debug!(%error, "the keys of a segment could not be saved");
+        }
     }
 }
 

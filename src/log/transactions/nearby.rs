@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use crate::log::batches::scan::Start;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
+use crate::log::sidecar::Sidecars;
 use crate::log::transactions::{ScanState, TransactionOutcomes, apply, scanned};
 use crate::log::{LogError, bounded};
 use crate::units::Offset;
@@ -41,6 +42,17 @@ impl NearbyTransactions {
         segment: &Segment,
         last_stable: Offset,
     ) -> Result<Arc<TransactionOutcomes>, LogError> {
+        self.outcomes(partition, segment, last_stable, None)
+    }
+
+    /// Like [`Self::of`], and saves the results for whole segments in the cache.
+    pub(crate) fn outcomes(
+        &self,
+        partition: &Partition,
+        segment: &Segment,
+        last_stable: Offset,
+        sidecars: Option<&Sidecars>,
+    ) -> Result<Arc<TransactionOutcomes>, LogError> {
         let needed = last_stable.min(segment.next_segment_offset());
         let mut scans = self.0.lock();
         let state = scans.get_or_insert_mut(segment.uid, ScanState::default);
@@ -56,10 +68,11 @@ impl NearbyTransactions {
         let first = resumed.or_else(|| listed(segment.uid)).ok_or_else(|| segment.stale())?;
         for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
             let next = &next?;
-            let start =
-                state.at.filter(|(uid, _)| *uid == next.uid).map_or_else(|| next.start(), |(_, at)| at);
-            let (scanned, _) =
-                scanned::from(next, Start { next_segment_offset: next.next_segment_offset(), ..start })?;
+            let next_segment_offset = next.next_segment_offset();
+            let scanned = match state.at.filter(|(uid, _)| *uid == next.uid) {
+                Some((_, at)) => scanned::from(next, Start { next_segment_offset, ..at })?.0,
+                None => scanned::whole(next, sidecars)?,
+            };
             apply(Arc::make_mut(&mut state.outcomes), next, &scanned);
             state.at = Some((next.uid, scanned.at));
             if state.outcomes.last_stable() >= needed {

@@ -17,7 +17,7 @@ use crate::format::index::AbortedTxn;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::segment::Segment;
-use crate::log::sidecar::{Sidecars, WORTH_SAVING};
+use crate::log::sidecar::{Sidecars, open_if_final};
 use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents};
 use crate::units::{Offset, Position};
 
@@ -48,9 +48,9 @@ struct Stored {
 
 /// Returns the transactions of a whole segment, from the cache or by a scan.
 pub(super) fn whole(segment: &Arc<Segment>, sidecars: Option<&Sidecars>) -> Result<Scanned, LogError> {
-    let sidecars = sidecars.filter(|_| !segment.is_active() && !segment.is_fetched());
-    let (file, len) = segment.open()?;
-    let Some(sidecars) = sidecars.filter(|_| len >= WORTH_SAVING) else {
+    let Some((sidecars, (file, len))) =
+        sidecars.and_then(|sidecars| Some((sidecars, open_if_final(segment)?)))
+    else {
         return from(segment, segment.start()).map(|(scanned, _)| scanned);
     };
     let saved = sidecars.load(&file, KIND);

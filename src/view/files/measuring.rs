@@ -59,7 +59,9 @@ impl Snapshot {
         let map = Arc::new(SegmentMap::new(segment.clone(), segment.start(), self.isolation()));
         maps.push(key, map.clone());
         drop(maps);
-        map.load(self);
+        if !self.scans_nearby() {
+            map.load(self);
+        }
         map
     }
 
@@ -99,6 +101,7 @@ impl SegmentMap {
         goal: Goal,
     ) -> Result<(), LogError> {
         let format = format.into();
+        self.load_late(snapshot);
         let mut has_worked = false;
         loop {
             if self.is_met(snapshot, format, goal, self.segment.open()?.1) {

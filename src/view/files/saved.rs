@@ -1,8 +1,9 @@
 //! Saves complete segment maps in the cache directory, and loads them.
 
 use crate::format::crc32c::crc32c;
+use crate::log::LogError;
 use crate::log::batches::scan::Start;
-use crate::log::sidecar::WORTH_SAVING;
+use crate::log::sidecar::open_if_saved;
 use crate::units::{Offset, Position};
 use crate::view::caches::layout::{Block, Layout};
 use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
@@ -12,14 +13,13 @@ use crate::view::records::snapshot::Snapshot;
 impl SegmentMap {
     /// Loads the map from the cache, if it was saved for the current content of the file.
     pub fn load(&self, snapshot: &Snapshot) {
-        let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| !self.segment.is_fetched()) else {
-            return;
-        };
-        let Ok((file, len)) = self.segment.open() else { return };
-        let Some(payload) = sidecars.load(&file, &self.kind(snapshot)) else { return };
+        let Some(sidecars) = &snapshot.shared.sidecars else { return };
+        let Some((file, len)) = open_if_saved(&self.segment) else { return };
+        let Ok(kind) = self.kind(snapshot) else { return };
+        let Some(payload) = sidecars.load(&file, &kind) else { return };
         let fingerprints = snapshot.renderer.fingerprints();
         let Some((layout, source_len)) = Layout::decode(payload.bytes(), &fingerprints) else { return };
-        let summaries = sidecars.load(&file, &format!("summary-{}", self.kind(snapshot)));
+        let summaries = sidecars.load(&file, &format!("summary-{kind}"));
         let Some((summary, last)) = summaries.and_then(|payload| decode_summaries(payload.bytes(), len))
         else {
             return;
@@ -54,14 +54,19 @@ impl SegmentMap {
         };
     }
 
+    /// Loads the map just before it is measured, if the name of its entry takes a scan. That would be too slow for a `stat`.
+    pub(super) fn load_late(&self, snapshot: &Snapshot) {
+        let is_due = || snapshot.scans_nearby() && self.is_whole() && self.measured.read().at.is_none();
+        let turn = is_due().then(|| self.work.lock());
+        if turn.is_some() && is_due() {
+            self.load(snapshot);
+        }
+    }
+
     /// Saves the map in the cache if it is complete and the segment is large.
     pub(in crate::view) fn save(&self, snapshot: &Snapshot) {
-        let Some(sidecars) = &snapshot.shared.sidecars else { return };
-        // An unpacked segment is a new file each time, so the cache would never recognise it.
-        if !self.is_whole() || self.segment.is_fetched() {
-            return;
-        }
-        let Ok((file, len)) = self.segment.open() else { return };
+        let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| self.is_whole()) else { return };
+        let Some((file, len)) = open_if_saved(&self.segment) else { return };
         let (payload, summaries) = {
             let mut measured = self.measured.write();
             let complete = measured.ended.is_some_and(|ended| {
@@ -70,14 +75,14 @@ impl SegmentMap {
             let spotless = !measured.layout.blocks.iter().any(Block::is_after_damage);
             let columns = measured.layout.complete_columns();
             let is_news = measured.saved_columns.is_none_or(|saved| columns > saved);
-            if len < WORTH_SAVING || !complete || !spotless || !is_news {
+            if !complete || !spotless || !is_news {
                 return;
             }
             measured.saved_columns = Some(columns);
             let summaries = encode_summaries(&measured.summary, &measured.last, len);
             (measured.layout.encode(len, &snapshot.renderer.fingerprints()), summaries)
         };
-        let kind = self.kind(snapshot);
+        let Ok(kind) = self.kind(snapshot) else { return };
         let saved = sidecars
             .save(&file, &format!("summary-{kind}"), &summaries)
             .and_then(|()| sidecars.save(&file, &kind, &payload));
@@ -94,8 +99,8 @@ impl SegmentMap {
     }
 
     /// The name of the cache entry. Under `read_committed` it depends on the aborted transactions.
-    fn kind(&self, snapshot: &Snapshot) -> String {
-        match snapshot.transactions() {
+    fn kind(&self, snapshot: &Snapshot) -> Result<String, LogError> {
+        Ok(match snapshot.outcomes_in(&self.segment)? {
             None => "all".to_owned(),
             Some(outcomes) => {
                 let aborted =
@@ -109,7 +114,7 @@ impl SegmentMap {
                 }
                 format!("committed-{:08x}", crc32c(&bytes))
             }
-        }
+        })
     }
 }
 

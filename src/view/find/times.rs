@@ -6,7 +6,7 @@ use crate::log::LogError;
 use crate::log::partition::ALL_OFFSETS;
 use crate::log::segment::times::{TimeMatch, Times};
 use crate::log::segment::{Segment, time_hint};
-use crate::log::sidecar::WORTH_SAVING;
+use crate::log::sidecar::open_if_final;
 use crate::log::source::TimeQuery;
 use crate::units::{Offset, Period, Timestamp};
 use crate::view::records::snapshot::Snapshot;
@@ -190,18 +190,16 @@ impl Snapshot {
 }
 
 fn load(snapshot: &Snapshot, segment: &Segment) -> Option<Times> {
-    let sidecars = snapshot.shared.sidecars.as_ref().filter(|_| !segment.is_fetched())?;
-    let (file, len) = segment.open().ok()?;
+    let sidecars = snapshot.shared.sidecars.as_ref()?;
+    let (file, len) = open_if_final(segment)?;
     Times::decode(sidecars.load(&file, KIND)?.bytes(), len)
 }
 
 /// Saves the times of a sealed segment, if it is large enough.
 fn save(snapshot: &Snapshot, segment: &Segment, times: &Times) {
-    let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| !segment.is_fetched()) else { return };
-    let Ok((file, len)) = segment.open() else { return };
-    let Some(payload) = times.encode().filter(|_| len >= WORTH_SAVING && !segment.is_active()) else {
-        return;
-    };
+    let Some(sidecars) = &snapshot.shared.sidecars else { return };
+    let Some((file, _)) = open_if_final(segment) else { return };
+    let Some(payload) = times.encode() else { return };
     if let Err(error) = sidecars.save(&file, KIND, &payload) {
         tracing::debug!(file = %segment.path.display(), %error, "times could not be saved");
     }

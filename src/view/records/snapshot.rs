@@ -204,12 +204,25 @@ impl Snapshot {
     /// # Errors
     /// If the markers of the segment's transactions can't be read.
     pub fn visibility(&self, segment: &Segment) -> Result<Visibility, LogError> {
-        Ok(Visibility(match self.transactions {
-            TransactionState::StableBelow(offset) => {
-                Some(self.nearby_transactions().of(&self.partition, segment, offset)?)
-            }
-            _ => self.transactions().cloned(),
-        }))
+        self.outcomes_in(segment).map(Visibility)
+    }
+
+    /// Whether `read_committed` scans the transactions of each segment apart. That may fetch the following segments.
+    pub(in crate::view) const fn scans_nearby(&self) -> bool {
+        matches!(self.transactions, TransactionState::StableBelow(_))
+    }
+
+    /// Returns outcomes that hold for the transactions in `segment`; `None` unless the isolation is `read_committed`.
+    pub(in crate::view) fn outcomes_in(
+        &self,
+        segment: &Segment,
+    ) -> Result<Option<Arc<TransactionOutcomes>>, LogError> {
+        let TransactionState::StableBelow(offset) = self.transactions else {
+            return Ok(self.transactions().cloned());
+        };
+        self.nearby_transactions()
+            .outcomes(&self.partition, segment, offset, self.shared.sidecars.as_ref())
+            .map(Some)
     }
 }
 

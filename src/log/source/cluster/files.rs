@@ -1,9 +1,12 @@
 //! Runs as the open files of segments.
 
+use std::hash::Hash;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
+
+use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::client::{FetchOptions, Pauses};
 use crate::log::files::ReadAt;
@@ -105,7 +108,17 @@ impl OpenFile for OpenRun {
     }
 
     fn id(&self) -> Option<SegmentId> {
-        None
+        // Later processes don't get a run that grows or has damage.
+        let extent = self.run.extent();
+        if extent.is_damaged || matches!(self.run.stored(), Stored::Cached(entry, _) if !entry.has_name()) {
+            return None;
+        }
+        // The fingerprint covers the offsets, epoch and checksum of each batch. So a log that was truncated, compacted or created
+        // again gives other ids, and so does a run that is cut elsewhere. Some formats show the name of the partition.
+        let mut hasher = SipHasher13::new();
+        (self.partition.topic.store.folder.as_ref()?, &self.partition.info.name).hash(&mut hasher);
+        (self.run.from.0, extent.len, extent.fingerprint).hash(&mut hasher);
+        Some(SegmentId(hasher.finish128().as_bytes()))
     }
 
     fn offsets(&self) -> Option<Range<Offset>> {
