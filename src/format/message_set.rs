@@ -173,7 +173,7 @@ pub(super) enum OnBadMessage {
 }
 
 /// Iterates over the records of an entry of magic 0 or 1: a single message, or the messages in a wrapper.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Messages<'s> {
     /// The entries that are not read yet.
     rest: &'s [u8],

@@ -9,10 +9,10 @@ use crate::format::record::{Record, StoredRecord, TimestampType};
 use crate::units::{Offset, Timestamp};
 
 /// The records of a batch in order, including control records. The iterator ends after the first error.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Records<'s>(Kind<'s>);
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Kind<'s> {
     Batch(BatchRecords<'s>),
     Set(Messages<'s>),
@@ -93,7 +93,7 @@ impl<'s> Iterator for Records<'s> {
 impl std::iter::FusedIterator for Records<'_> {}
 
 /// The records of a batch of magic 2.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct BatchRecords<'s> {
     rest: Cursor<'s>,
     base: Offset,

@@ -1,6 +1,7 @@
 //! Kafka's file formats, the formats in which topicfs shows records, and the test data.
 
 mod batches;
+mod decoding;
 mod dump;
 mod dump_files;
 mod fixtures;

@@ -228,9 +228,9 @@ impl ContentCache {
         if let Some(content) = self.get(node) {
             return if *offset < partition.start()? { Err(FsError::NotFound) } else { Ok(content) };
         }
-        let found = call
-            .snapshot(key)?
-            .record(*offset, |record, place| RecordContent::new(&partition, *form, record, place))?;
+        let found = call.snapshot(key)?.record_for(*offset, form.format(), |record, place| {
+            RecordContent::new(&partition, *form, record, place)
+        })?;
         let content = Arc::new(found.ok_or(FsError::NotFound)??);
         self.keep_record(node.clone(), content.clone());
         Ok(content)

@@ -57,7 +57,7 @@ fn latest(
 ) -> Result<Node, FsError> {
     let snapshot = call.snapshot(key)?;
     let generation = snapshot.generation()?;
-    let found = snapshot.latest_of_key(wanted, |record, place| {
+    let found = snapshot.latest_of_key(wanted.for_format(form.format()), |record, place| {
         let has_content = record.value.is_some() || form != RecordForm::Value;
         let content = || RecordContent::new(&snapshot, form, record, place);
         has_content.then(|| (record.offset, content()))

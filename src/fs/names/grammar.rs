@@ -48,6 +48,10 @@ impl RecordForm {
             _ => formats.of_extension(extension).map(Self::Rendered),
         }
     }
+
+    pub(in crate::fs) const fn format(self) -> Option<Format> {
+        if let Self::Rendered(format) = self { Some(format) } else { None }
+    }
 }
 
 /// An offset as it is written in a name. Relative ones become absolute when the name is looked up.

@@ -325,6 +325,14 @@ impl Layout {
         }
     }
 
+    /// Takes the formats of `saved` that are not measured here, if it has the same blocks. Returns their number.
+    pub(in crate::view) fn adopt(&mut self, mut saved: Self) -> usize {
+        saved.columns.retain(|column| self.blocks == saved.blocks && self.column(column.format).is_none());
+        let count = saved.columns.len();
+        self.columns.append(&mut saved.columns);
+        count
+    }
+
     fn column(&self, format: Format) -> Option<&Column> {
         self.columns.iter().find(|column| column.format == format)
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Range;
 
+use crate::format::batch::Batch;
 use crate::format::record::Record;
 use crate::log::segment::times::TimeMatch;
 use crate::view::caches::spool::Spool;
@@ -27,7 +28,14 @@ impl Rendered {
     }
 
     /// Adds the output of a whole batch, which counts as one record.
-    pub(in crate::view) fn push(&mut self, bytes: &[u8], timed: TimeMatch) -> io::Result<()> {
+    pub(in crate::view) fn push_batch(&mut self, batch: &Batch<'_>, bytes: &[u8]) -> io::Result<()> {
+        self.push(
+            bytes,
+            TimeMatch { offset: batch.header.last_offset, timestamp: batch.header.max_timestamp },
+        )
+    }
+
+    fn push(&mut self, bytes: &[u8], timed: TimeMatch) -> io::Result<()> {
         self.bytes.push(bytes)?;
         self.records.push((timed, self.bytes.len()));
         Ok(())

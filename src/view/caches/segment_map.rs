@@ -4,10 +4,12 @@
 //! segment's start. It is saved in the cache when it is complete. A file that begins in the middle of a large
 //! segment has a map of its own, so that reading its last lines doesn't need the whole segment.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::decode::SchemaId;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
 use crate::log::segment::Segment;
@@ -28,6 +30,8 @@ pub struct SegmentMap {
     pub(in crate::view) measured: RwLock<MeasuredBlocks>,
     /// Locked by the thread that measures.
     pub(in crate::view) work: Mutex<()>,
+    /// The schemas that the records name, as far as a format has decoded them.
+    pub(in crate::view) schemas: Mutex<BTreeSet<SchemaId>>,
 }
 
 /// The result of measuring so far.
@@ -44,6 +48,8 @@ pub(in crate::view) struct MeasuredBlocks {
     pub(in crate::view) ended: Option<MeasuredEnd>,
     /// The number of formats that are saved in the cache. `None` if the map isn't saved.
     pub(in crate::view) saved_columns: Option<usize>,
+    /// Whether the cache was asked for the formats that depend on schemas.
+    pub(in crate::view) has_loaded_decoded: bool,
     /// The summary of all blocks except one that may grow.
     pub(in crate::view) summary: Summary,
     /// The summary of the block that may grow.
@@ -97,7 +103,14 @@ impl BlockInFile {
 impl SegmentMap {
     /// Creates a map of `segment` from `start` on, with nothing measured.
     pub fn new(segment: Arc<Segment>, start: Start, isolation: Isolation) -> Self {
-        Self { segment, start, isolation, measured: RwLock::default(), work: Mutex::default() }
+        Self {
+            segment,
+            start,
+            isolation,
+            measured: RwLock::default(),
+            work: Mutex::default(),
+            schemas: Mutex::default(),
+        }
     }
 
     /// Whether the map begins at the segment's start.

@@ -1,9 +1,10 @@
 //! Measures a segment from some position on: combines batches into blocks, and notes damage.
 
-use crate::format::batch::{BadMessages, Batch, BatchError, Codec};
+use std::ops::ControlFlow;
+
+use crate::format::batch::{Batch, Codec, Decoder, Header};
 use crate::log::LogError;
-use crate::log::batches::scan::{Scanner, Start, Step, Tail};
-use crate::log::files::{ReadAt, memory};
+use crate::log::batches::scan::{Start, Tail};
 use crate::log::transactions::events::TxnEvent;
 use crate::units::Position;
 use crate::view::caches::layout::{BatchTotals, OpenBlock};
@@ -11,20 +12,24 @@ use crate::view::caches::segment_map::SegmentMap;
 use crate::view::caches::shared::Workspace;
 use crate::view::caches::summary::{BatchCounts, RecordCounts, Summary};
 use crate::view::files::early_output::EarlyOutput;
-use crate::view::files::render;
-use crate::view::formats::format::Format;
+use crate::view::records::scan::{Found, Scan, Scanned};
 use crate::view::records::snapshot::Snapshot;
-use crate::view::records::visible::Visibility;
+use crate::view::records::visible::{BatchDamage, BatchReader, Unprepared, Visited};
 
 /// After this many bytes of the segment, other threads that wait for the map get a turn.
 pub(super) const STEP_BYTES: u64 = 4 * 1024 * 1024;
+/// The same for a step on all cores, which drops the work that its threads have done ahead.
+const PARALLEL_STEP_BYTES: u64 = 8 * STEP_BYTES;
 
 /// The result of measuring from some position on.
 pub(super) struct Frontier<'a> {
-    pub(super) map: &'a SegmentMap,
-    /// The format whose output is measured, too.
-    pub(super) format: Option<Format>,
-    visibility: Visibility,
+    reader: &'a BatchReader<'a>,
+    /// The position of the next batch.
+    pub(super) at: Start,
+    /// Set if the segment has ended: whether there are unreadable bytes at its end.
+    pub(super) ended: Option<bool>,
+    /// The schemas that the next batch needs.
+    pub(super) unprepared: Unprepared,
     /// The complete blocks.
     pub(super) full: Vec<OpenBlock>,
     /// The block to which batches are added.
@@ -39,19 +44,25 @@ pub(super) struct Frontier<'a> {
     pub(super) early: Option<EarlyOutput>,
 }
 
+/// The measurement of one batch. It depends on no other batch.
+struct MeasuredBatch {
+    header: Header,
+    totals: BatchTotals,
+    counts: BatchCounts,
+    damage: Option<BatchDamage>,
+}
+
+type Measuring = Result<Result<MeasuredBatch, Unprepared>, LogError>;
+
 impl<'a> Frontier<'a> {
     /// Begins without any batch.
-    pub(super) fn new(
-        map: &'a SegmentMap,
-        format: Option<Format>,
-        visibility: Visibility,
-        after_damage: bool,
-    ) -> Self {
-        let (summary, last) = (Summary::default(), Summary::default());
+    pub(super) fn new(reader: &'a BatchReader<'a>, at: Start, after_damage: bool) -> Self {
+        let (summary, last, unprepared) = Default::default();
         Self {
-            map,
-            format,
-            visibility,
+            reader,
+            at,
+            ended: None,
+            unprepared,
             full: Vec::new(),
             building: None,
             after_damage,
@@ -61,72 +72,65 @@ impl<'a> Frontier<'a> {
         }
     }
 
-    /// Adds batches until [`STEP_BYTES`] are read or the segment ends. Returns the position of the next batch. If the
-    /// segment has ended, also returns whether there are unreadable bytes at its end.
-    pub(super) fn advance<F: ReadAt>(
-        mut self,
-        snapshot: &Snapshot,
-        mut scanner: Scanner<F>,
-        workspace: &mut Workspace,
-    ) -> Result<(Self, Start, Option<bool>), LogError> {
-        let segment = &self.map.segment;
-        let stop = scanner.at().position.plus(STEP_BYTES);
-        loop {
-            let at = scanner.at();
-            match scanner.step().map_err(|error| segment.error(error))? {
-                Step::Batch { batch, .. } if batch.header.last_offset >= snapshot.bound() => {
-                    return Ok((self, at, Some(false)));
-                }
-                Step::Batch { position, batch } => {
-                    let closed = self.add_batch(snapshot, &batch, position, workspace)?;
-                    if closed && (position >= stop || self.early.as_ref().is_some_and(EarlyOutput::is_full)) {
-                        return Ok((self, scanner.at(), None));
-                    }
-                }
-                Step::Damage(damage) => {
-                    snapshot.problems.note_damage(segment, &damage);
-                    self.close_before_damage();
-                }
-                Step::End(tail) => {
-                    snapshot.problems.note_tail(segment, at, &tail);
-                    return Ok((self, at, Some(matches!(tail, Tail::Torn(_) | Tail::Bad(_)))));
+    /// Adds batches until [`STEP_BYTES`] are read, the segment ends, or a schema is needed.
+    pub(super) fn advance(&mut self, mut scan: Scan<'_>) -> Result<(), LogError> {
+        let (reader, stop) = (self.reader, self.at.position.plus(STEP_BYTES));
+        reader.view.shared.with_workspace(|workspace| {
+            loop {
+                let step = scan.step(|batch, position| {
+                    measure(reader, batch, position, workspace, self.early.as_mut())
+                })?;
+                if self.add(step, stop)?.is_break() {
+                    return Ok(());
                 }
             }
+        })
+    }
+
+    /// Like [`Self::advance`], on all cores. Renders nothing.
+    pub(super) fn advance_on_all_cores(&mut self, scan: Scan<'_>) -> Result<(), LogError> {
+        let (reader, stop) = (self.reader, self.at.position.plus(PARALLEL_STEP_BYTES));
+        scan.on_all_cores(
+            |batch, position, workspace| measure(reader, batch, position, workspace, None),
+            |step| self.add(step, stop),
+        )
+    }
+
+    /// Adds a step of the scan. Breaks after the first block that is completed behind `stop`.
+    fn add(&mut self, step: Scanned<Measuring>, stop: Position) -> Result<ControlFlow<()>, LogError> {
+        let mut is_enough = false;
+        match step.found {
+            Found::Batch(measured) => match measured? {
+                Ok(batch) => {
+                    let position = batch.totals.span.0;
+                    is_enough = self.add_batch(batch)
+                        && (position >= stop || self.early.as_ref().is_some_and(EarlyOutput::is_full));
+                }
+                Err(unprepared) => self.unprepared = unprepared,
+            },
+            Found::Damage(_) => self.close_before_damage(),
+            Found::Limit => self.ended = Some(false),
+            Found::End(tail) => self.ended = Some(matches!(tail, Tail::Torn(_) | Tail::Bad(_))),
         }
+        let is_blocked = self.ended.is_some() || !self.unprepared.is_empty();
+        self.at = if is_blocked { step.before } else { step.after };
+        Ok(if is_blocked || is_enough { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
 
     /// Adds a batch to the current block, or begins a new block with it. Returns whether a block was completed.
-    fn add_batch(
-        &mut self,
-        snapshot: &Snapshot,
-        batch: &Batch<'_>,
-        position: Position,
-        workspace: &mut Workspace,
-    ) -> Result<bool, LogError> {
-        let len = batch.bytes.len() as u64;
-        let first = batch.header.first_known();
-        let permit = snapshot.shared.permit(batch, &self.map.segment.limits());
-        let totals = self.totals(snapshot, batch, position, workspace);
-        workspace.decoder.shrink();
-        drop(permit);
-        memory::check(&mut workspace.decoder).map_err(|error| self.map.segment.error(error))?;
-        let (totals, counted) = match totals {
-            Ok((totals, counted, None)) => (totals, counted),
-            // Some messages of the set are damaged. The others are shown, but count as behind damage.
-            Ok((totals, counted, Some(bad))) => {
-                snapshot.problems.note_messages(&self.map.segment, position, len, &bad);
-                self.close_before_damage();
-                (totals, counted)
+    fn add_batch(&mut self, MeasuredBatch { header, totals, counts, damage }: MeasuredBatch) -> bool {
+        if let Some(damage) = damage {
+            // The sound messages of a damaged set are shown, but count as behind damage.
+            let is_shown = matches!(damage, BatchDamage::Messages(_));
+            self.reader.note(damage, totals.span, header.first_known());
+            if let Some(early) = self.early.as_mut().filter(|_| !is_shown) {
+                early.discard_batch();
             }
-            Err(error) => {
-                snapshot.problems.note_records(&self.map.segment, position, len, first, error);
-                if let Some(early) = &mut self.early {
-                    early.discard_batch();
-                }
-                self.close_before_damage();
-                return Ok(false);
+            self.close_before_damage();
+            if !is_shown {
+                return false;
             }
-        };
+        }
         let closed = match &mut self.building {
             Some(block) if block.fits(&totals) => {
                 block.add(&totals);
@@ -141,8 +145,8 @@ impl<'a> Frontier<'a> {
         if let Some(early) = &mut self.early {
             early.accept_batch();
         }
-        self.last.add(&batch.header, &counted);
-        Ok(closed)
+        self.last.add(&header, &counts);
+        closed
     }
 
     /// Completes the current block. Returns whether there was one.
@@ -162,62 +166,60 @@ impl<'a> Frontier<'a> {
     }
 
     /// Hands the blocks that were rendered completely to the cache.
-    pub(super) fn offer_output(&mut self, snapshot: &Snapshot) {
-        let Some((format, early)) = self.format.zip(self.early.take()) else { return };
+    pub(super) fn offer_output(&mut self, snapshot: &Snapshot, map: &SegmentMap) {
+        let Some((format, early)) = self.reader.format.zip(self.early.take()) else { return };
         for (block, buffer) in self.full.iter().chain(&self.building).zip(early.into_buffers()) {
             let (block, len) = block.finish(0);
             if len > 0 && len == buffer.len() as u64 {
                 snapshot.shared.counts.rendered(buffer.len());
-                snapshot.shared.blocks.offer(self.map.rendered_key(format, &block), buffer);
+                snapshot.shared.blocks.offer(map.rendered_key(format, &block), buffer);
             }
         }
     }
+}
 
-    fn totals(
-        &mut self,
-        snapshot: &Snapshot,
-        batch: &Batch<'_>,
-        position: Position,
-        workspace: &mut Workspace,
-    ) -> Result<(BatchTotals, BatchCounts, Option<BadMessages>), BatchError> {
-        let span = (position, position.plus(batch.bytes.len() as u64));
-        let first = batch.header.first_known();
-        let mut totals = BatchTotals::new(span, (first, batch.header.last_offset));
-        let Workspace { decoder, scratch, .. } = workspace;
-        totals.output = self.format.map_or(0, |format| {
-            render::batch_bytes(format, batch, position, decoder, &self.map.segment, scratch).len() as u64
-        });
-        let limits = &self.map.segment.limits();
-        let bytes = batch.bytes.len() as u64;
-        let mut counted = BatchCounts {
-            bytes,
-            unpacked: (batch.header.codec == Codec::None).then_some(bytes),
-            records: RecordCounts::default(),
-            event: TxnEvent::of(batch, decoder, limits),
-        };
-        if !self.visibility.shows(batch) {
-            totals.add_hidden(batch);
-            return Ok((totals, counted, None));
-        }
-        let mut records = batch.readable_records(decoder, limits)?;
-        counted.unpacked = Some(records.uncompressed_len() as u64);
-        for record in records.by_ref() {
-            let record = record?;
+/// Measures a batch. Also renders its records if `early` is given.
+fn measure(
+    reader: &BatchReader<'_>,
+    batch: &Batch<'_>,
+    position: Position,
+    workspace: &mut Workspace,
+    mut early: Option<&mut EarlyOutput>,
+) -> Measuring {
+    let (header, bytes, renderer) = (batch.header, batch.bytes.len() as u64, &reader.view.renderer);
+    let mut totals =
+        BatchTotals::new((position, position.plus(bytes)), (header.first_known(), header.last_offset));
+    totals.output = reader.batch_output(batch, position, workspace)?.len() as u64;
+    let Workspace { decoder, scratch, .. } = workspace;
+    let find_event = |decoder: &mut Decoder| TxnEvent::of(batch, decoder, &reader.segment.limits());
+    // Only a marker is decompressed for its event.
+    let event =
+        if header.is_control { reader.with_memory(batch, decoder, find_event)? } else { find_event(decoder) };
+    let unpacked = (header.codec == Codec::None).then_some(bytes);
+    let mut counts = BatchCounts { bytes, unpacked, records: RecordCounts::default(), event };
+    let visited = reader.visit_if_prepared(batch, decoder, |records| {
+        counts.unpacked = Some(records.uncompressed_len() as u64);
+        for record in records {
             // The first offset of a compressed message set is only known after decompression.
-            if batch.header.base_offset.is_none() && totals.records == 0 {
+            if header.base_offset.is_none() && totals.records == 0 {
                 totals.offsets.0 = record.offset;
             }
-            let output = self.format.map_or(0, |format| {
-                let early =
-                    self.early.as_mut().and_then(|early| early.render(&snapshot.renderer, format, &record));
-                early.unwrap_or_else(|| snapshot.renderer.measure(format, &record, scratch))
+            let output = reader.format.map_or(0, |format| {
+                let rendered = early.as_mut().and_then(|early| early.render(renderer, format, &record));
+                rendered.unwrap_or_else(|| renderer.measure(format, &record, scratch))
             });
             totals.add(&record, output);
-            counted.records.add(&record);
+            counts.records.add(&record);
         }
-        match records.bad_messages() {
-            Some(bad) if totals.records == 0 => Err(bad.error),
-            bad => Ok((totals, counted, bad)),
+    })?;
+    Ok(visited.map(|Visited { result, mut damage }| {
+        match (result, &damage) {
+            (None, None) => totals.add_hidden(batch),
+            (_, Some(BatchDamage::Messages(bad))) if totals.records == 0 => {
+                damage = Some(BatchDamage::Records(bad.error.clone()))
+            }
+            _ => {}
         }
-    }
+        MeasuredBatch { header, totals, counts, damage }
+    }))
 }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::MutexGuard;
+
 use crate::log::LogError;
 use crate::log::batches::scan::{Context, Start};
 use crate::log::segment::{LogFile, Segment};
@@ -14,7 +16,9 @@ use crate::view::files::frontier::{Frontier, STEP_BYTES};
 use crate::view::files::render::Edge;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
+use crate::view::records::scan::Scan;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::Unprepared;
 use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
 
 /// How far a reader needs the map to be measured.
@@ -102,13 +106,14 @@ impl SegmentMap {
     ) -> Result<(), LogError> {
         let format = format.into();
         self.load_late(snapshot);
+        self.load_decoded(snapshot, format)?;
         let mut has_worked = false;
         loop {
             if self.is_met(snapshot, format, goal, self.segment.open()?.1) {
                 break;
             }
             has_worked = true;
-            let turn = self.work.lock();
+            let mut turn = self.work.lock();
             // Read this before the length, since the segment may grow and be sealed between the two.
             let next_segment_offset = self.segment.next_segment_offset();
             // Another thread may have reached the goal while this one waited for the lock.
@@ -117,16 +122,17 @@ impl SegmentMap {
                 break;
             }
             let begun = Instant::now();
-            let read = match format {
+            let (read, unprepared) = match format {
                 Some(format)
                     if self.measured.read().layout.measured(Some(format)) < self.known(snapshot, len) =>
                 {
-                    self.measure_known(snapshot, format, len)?
+                    (self.measure_known(snapshot, format, len, &mut turn)?, Unprepared::new())
                 }
                 _ => self.measure_new(snapshot, format, goal, (&file, len), next_segment_offset)?,
             };
             drop(turn);
             snapshot.shared.counts.measured(read, begun.elapsed());
+            snapshot.prepare(&unprepared)?;
             if snapshot.is_background() {
                 snapshot.shared.pace(read);
             }
@@ -222,25 +228,37 @@ impl SegmentMap {
     }
 
     /// Measures `format` in blocks that are known from other formats. Returns the number of read bytes.
-    fn measure_known(&self, snapshot: &Snapshot, format: Format, len: u64) -> Result<u64, LogError> {
+    fn measure_known(
+        &self,
+        snapshot: &Snapshot,
+        format: Format,
+        len: u64,
+        turn: &mut MutexGuard<'_, ()>,
+    ) -> Result<u64, LogError> {
         let mut read = 0;
         let known = self.known(snapshot, len);
+        let next = || {
+            let measured = self.measured.read();
+            let index = measured.layout.measured(Some(format));
+            measured.layout.blocks.get(index).copied().filter(|_| index < known)
+        };
         while read < STEP_BYTES {
-            let next = {
-                let measured = self.measured.read();
-                let index = measured.layout.measured(Some(format));
-                measured.layout.blocks.get(index).copied().filter(|_| index < known)
-            };
-            let Some(block) = next else { break };
+            let Some(block) = next() else { break };
             let (start, end) = block.span();
-            let output = self.output_in_block(snapshot, format, &block, Offset(i64::MAX), Edge::Start)?;
-            self.measured.write().layout.push_output(format, output);
+            let measure = || self.output_in_block(snapshot, format, &block, Offset(i64::MAX), Edge::Start);
+            // Readers of other formats must not wait for a schema. They may change the map meanwhile.
+            let may_wait = snapshot.renderer.schemas_for(format).is_some();
+            let output = if may_wait { MutexGuard::unlocked(turn, measure) } else { measure() }?;
+            if next() == Some(block) {
+                self.measured.write().layout.push_output(format, output);
+            }
             read += end - start;
         }
         Ok(read)
     }
 
-    /// Measures new batches, beginning with the last block if it may grow. Returns the number of read bytes.
+    /// Measures new batches, beginning with the last block if it may grow. Returns the number of read bytes, and the schemas that the
+    /// next batch needs.
     fn measure_new(
         &self,
         snapshot: &Snapshot,
@@ -248,24 +266,33 @@ impl SegmentMap {
         goal: Goal,
         (file, len): (&LogFile, u64),
         next_segment_offset: Offset,
-    ) -> Result<u64, LogError> {
+    ) -> Result<(u64, Unprepared), LogError> {
         if self.reached().is_some_and(|last| last >= snapshot.bound()) {
             return Err(LogError::TransactionsChanged { path: self.segment.path.clone() });
         }
         let version = self.segment.version();
         let Reopened { start, after_damage, index } = self.reopen(next_segment_offset);
         snapshot.problems.forget_from(&self.segment, start.position);
-        let scanner = self.segment.scanner(file.clone(), len, start);
-        let mut frontier = Frontier::new(self, format, snapshot.visibility(&self.segment)?, after_damage);
-        let is_read_next =
-            |format: Format| !format.is_of_batches() && goal == Goal::Byte(self.output(format));
-        if format.is_some_and(is_read_next) {
+        let reader = snapshot
+            .reader(&self.segment, format)?
+            .noting_schemas(&self.schemas)
+            .within(Offset(i64::MIN)..snapshot.bound());
+        let scan = Scan::new(&reader, self.segment.scanner(file.clone(), len, start));
+        let mut frontier = Frontier::new(&reader, start, after_damage);
+        if format.is_some_and(|format| !format.is_of_batches() && goal == Goal::Byte(self.output(format))) {
             frontier.early = Some(EarlyOutput::new(snapshot.shared.buffers.clone()));
         }
-        let advanced =
-            snapshot.shared.with_workspace(|workspace| frontier.advance(snapshot, scanner, workspace));
-        let (mut frontier, at, ended) = advanced?;
-        frontier.offer_output(snapshot);
+        // Work in the background leaves the other cores to a broker on the same machine.
+        let is_urgent =
+            goal == Goal::End && !snapshot.is_background() && len > start.position.plus(STEP_BYTES).0;
+        if is_urgent { frontier.advance_on_all_cores(scan) } else { frontier.advance(scan) }?;
+        frontier.offer_output(snapshot, self);
+        let Frontier { at, ended, unprepared, .. } = frontier;
+        // The last block must not get shorter, which it would if one of its own batches needs a schema.
+        if !unprepared.is_empty() && frontier.building.map(|block| block.finish(0).0.last()) < self.reached()
+        {
+            return Ok((0, unprepared));
+        }
         // Change everything under one lock, so that other threads never see a part of the changes.
         let mut measured = self.measured.write();
         measured.open = frontier.building.is_some();
@@ -278,7 +305,7 @@ impl SegmentMap {
         measured.after_damage = frontier.after_damage;
         measured.ended =
             ended.map(|unreadable| MeasuredEnd { len, bound: snapshot.bound(), at, unreadable, version });
-        Ok(at.position.since(start.position))
+        Ok((at.position.since(start.position), unprepared))
     }
 
     /// Returns the position at which measuring continues. That is the start of the last block if it may have grown.

@@ -7,7 +7,6 @@ use crate::format::batch::{Batch, Decoder};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::files::{self, memory};
-use crate::log::segment::Segment;
 use crate::units::{Offset, Position};
 use crate::view::caches::layout::Block;
 use crate::view::caches::rendered_blocks::RenderedKey;
@@ -15,46 +14,9 @@ use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
 use crate::view::caches::shared::Workspace;
 use crate::view::caches::spool::{HUGE_BYTES, Spool};
-use crate::view::dump;
-use crate::view::dump::entry::Tools;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
-
-/// Appends a batch to `out` in a format that shows whole batches. Appends nothing in other formats.
-fn push_batch(
-    format: Format,
-    batch: &Batch<'_>,
-    position: Position,
-    decoder: &mut Decoder,
-    segment: &Segment,
-    out: &mut Vec<u8>,
-) {
-    match format {
-        Format::Log => out.extend_from_slice(batch.bytes),
-        Format::Dump => {
-            let limits = &segment.limits();
-            dump::push_sound(batch, position, &mut Tools { decoder, limits }, out);
-        }
-        Format::Text | Format::Jsonl | Format::Tsv | Format::Csv | Format::Template(_) => {}
-    }
-}
-
-/// Returns the bytes that [`push_batch`] appends. Overwrites `scratch`.
-pub(in crate::view) fn batch_bytes<'a>(
-    format: Format,
-    batch: &Batch<'a>,
-    position: Position,
-    decoder: &mut Decoder,
-    segment: &Segment,
-    scratch: &'a mut Vec<u8>,
-) -> &'a [u8] {
-    if format == Format::Log {
-        return batch.bytes;
-    }
-    scratch.clear();
-    push_batch(format, batch, position, decoder, segment, scratch);
-    scratch
-}
+use crate::view::records::visible::{BatchDamage, BatchReader, Visible, Visited};
 
 /// The edge of a file. If it is in the middle of a batch, formats that show whole batches include this batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,16 +88,16 @@ impl SegmentMap {
         in_file: &BlockInFile,
         out: &mut Vec<u8>,
     ) -> Result<(), LogError> {
-        let begun = out.len();
-        let len = in_file.len();
-        memory::reserve(out, len.min(HUGE_BYTES)).map_err(|error| self.segment.error(error))?;
+        let (reader, begun, len) =
+            (self.reader(snapshot, &in_file.block, Some(format))?, out.len(), in_file.len());
+        memory::reserve(out, len.min(HUGE_BYTES)).map_err(|error| reader.error(error))?;
         if format.is_of_batches() {
-            self.for_each_batch(snapshot, &in_file.block, |batch, position, decoder| {
-                push_batch(format, batch, position, decoder, &self.segment, out);
+            for_each_batch(&reader, &in_file.block, |batch, position, workspace| {
+                out.extend_from_slice(reader.batch_output(batch, position, workspace)?);
                 Ok(true)
             })?;
         } else {
-            self.for_each_record(snapshot, &in_file.block, |record, _| {
+            for_each_record(&reader, &in_file.block, |record, _| {
                 snapshot.renderer.render(format, record, out);
                 true
             })?;
@@ -156,16 +118,15 @@ impl SegmentMap {
         in_file: &BlockInFile,
         out: &mut Spool,
     ) -> Result<(), LogError> {
-        let failed = |error| self.segment.error(error);
+        let reader = self.reader(snapshot, &in_file.block, Some(format))?;
+        let failed = |error| reader.error(error);
         if format.is_of_batches() {
-            let mut scratch = Vec::new();
-            self.for_each_batch(snapshot, &in_file.block, |batch, position, decoder| {
-                let bytes = batch_bytes(format, batch, position, decoder, &self.segment, &mut scratch);
-                out.push(bytes).map(|()| true).map_err(failed)
+            for_each_batch(&reader, &in_file.block, |batch, position, workspace| {
+                out.push(reader.batch_output(batch, position, workspace)?).map(|()| true).map_err(failed)
             })?;
         } else {
             let mut pushed = Ok(());
-            self.for_each_record(snapshot, &in_file.block, |record, _| {
+            for_each_record(&reader, &in_file.block, |record, _| {
                 pushed = out.push_record(&snapshot.renderer, format, record);
                 pushed.is_ok()
             })?;
@@ -185,69 +146,21 @@ impl SegmentMap {
         block: &Block,
         visit: impl FnMut(&Record<'_>, &Batch<'_>) -> bool,
     ) -> Result<(), LogError> {
-        self.for_each_record_from(snapshot, block, Offset(i64::MIN), visit)
+        for_each_record(&self.reader(snapshot, block, None)?, block, visit)
     }
 
-    /// Like [`Self::for_each_record`], but doesn't decode batches that end before the offset `from`.
-    pub(in crate::view) fn for_each_record_from(
-        &self,
-        snapshot: &Snapshot,
+    /// Returns the reader for the batches of a measured block.
+    pub(in crate::view) fn reader<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
         block: &Block,
-        from: Offset,
-        mut visit: impl FnMut(&Record<'_>, &Batch<'_>) -> bool,
-    ) -> Result<(), LogError> {
-        let visibility = snapshot.visibility(&self.segment)?;
-        self.for_each_batch(snapshot, block, |batch, _, decoder| {
-            if batch.header.last_offset < from || !visibility.shows(batch) {
-                return Ok(true);
-            }
-            for record in batch.readable_records(decoder, &self.segment.limits()).map_err(|_| self.stale())? {
-                if !visit(&record.map_err(|_| self.stale())?, batch) {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        })
-    }
-
-    /// Calls `visit` with each batch of a block and its position, until it returns false.
-    pub(in crate::view) fn for_each_batch(
-        &self,
-        snapshot: &Snapshot,
-        block: &Block,
-        mut visit: impl FnMut(&Batch<'_>, Position, &mut Decoder) -> Result<bool, LogError>,
-    ) -> Result<(), LogError> {
+        format: Option<Format>,
+    ) -> Result<BatchReader<'a>, LogError> {
         // Transactions behind the bound may be aborted, but this snapshot doesn't know that.
         if block.last() >= snapshot.bound() {
             return Err(LogError::TransactionsChanged { path: self.segment.path.clone() });
         }
-        let (file, _) = self.segment.open()?;
-        snapshot.shared.with_workspace(|workspace| {
-            let Workspace { input, decoder, .. } = workspace;
-            let (start, end) = block.span();
-            let len = usize::try_from(end.saturating_sub(start)).map_err(|_| self.stale())?;
-            memory::resize(input, len).map_err(|error| self.segment.error(error))?;
-            let read = files::read_full(&file, input, start).map_err(|error| self.segment.error(error))?;
-            // The file may have been truncated and written again during the read.
-            if read < len || self.segment.open().is_err() {
-                return Err(self.stale());
-            }
-            let (mut rest, mut position) = (input.as_slice(), Position(start));
-            while !rest.is_empty() {
-                let batch = Batch::parse(rest).map_err(|_| self.stale())?;
-                rest = rest.get(batch.bytes.len()..).unwrap_or_default();
-                let permit = snapshot.shared.permit(&batch, &self.segment.limits());
-                let visited = visit(&batch, position, decoder);
-                decoder.shrink();
-                drop(permit);
-                memory::check(decoder).map_err(|error| self.segment.error(error))?;
-                if !visited? {
-                    break;
-                }
-                position = position.plus(batch.bytes.len() as u64);
-            }
-            Ok(())
-        })
+        Ok(snapshot.reader(&self.segment, format)?.noting_schemas(&self.schemas))
     }
 
     /// Returns the length of the output before `offset`, as far as it is measured. In formats that show whole batches,
@@ -284,24 +197,24 @@ impl SegmentMap {
         if format == Format::Log && block.last() < offset {
             return Ok(end - start);
         }
-        let (mut output, mut scratch) = (0, Vec::new());
+        let (reader, mut output) = (self.reader(snapshot, block, Some(format))?, 0);
         if format.is_of_batches() {
-            self.for_each_batch(snapshot, block, |batch, position, decoder| {
-                let before = match edge {
-                    Edge::Start => batch.header.last_offset < offset,
-                    Edge::End => {
-                        let first = batch.first_offset(decoder, &self.segment.limits());
-                        first.unwrap_or(batch.header.last_offset) < offset
-                    }
+            for_each_batch(&reader, block, |batch, position, workspace| {
+                let first_offset =
+                    |decoder: &mut Decoder| batch.first_offset(decoder, &self.segment.limits());
+                let first = match edge {
+                    Edge::Start => None,
+                    Edge::End => reader.with_memory(batch, &mut workspace.decoder, first_offset)?,
                 };
+                let before = first.unwrap_or(batch.header.last_offset) < offset;
                 if before {
-                    output += batch_bytes(format, batch, position, decoder, &self.segment, &mut scratch).len()
-                        as u64;
+                    output += reader.batch_output(batch, position, workspace)?.len() as u64;
                 }
                 Ok(before)
             })?;
         } else {
-            self.for_each_record(snapshot, block, |record, _| {
+            let mut scratch = Vec::new();
+            for_each_record(&reader, block, |record, _| {
                 let before = record.offset < offset;
                 output += if before { snapshot.renderer.measure(format, record, &mut scratch) } else { 0 };
                 before
@@ -347,4 +260,60 @@ impl SegmentMap {
         })?;
         Ok(found)
     }
+}
+
+/// Calls `visit` with each visible record of a measured block, until it returns false.
+pub(in crate::view) fn for_each_record(
+    reader: &BatchReader<'_>,
+    block: &Block,
+    mut visit: impl FnMut(&Record<'_>, &Batch<'_>) -> bool,
+) -> Result<(), LogError> {
+    for_each_batch(reader, block, |batch, _, workspace| {
+        let goes_on =
+            visit_measured(reader, batch, workspace, |records| records.all(|record| visit(&record, batch)))?;
+        Ok(goes_on.unwrap_or(true))
+    })
+}
+
+/// Calls `work` with the visible records of a measured batch. They were readable then, so damage means that the file has changed.
+pub(in crate::view) fn visit_measured<T>(
+    reader: &BatchReader<'_>,
+    batch: &Batch<'_>,
+    workspace: &mut Workspace,
+    work: impl FnMut(&mut Visible<'_>) -> T,
+) -> Result<Option<T>, LogError> {
+    match reader.visit(batch, &mut workspace.decoder, work)? {
+        Visited { damage: Some(BatchDamage::Records(_)), .. } => Err(reader.segment.stale()),
+        Visited { result, .. } => Ok(result),
+    }
+}
+
+/// Calls `visit` with each batch of a measured block and its position, until it returns false.
+pub(in crate::view) fn for_each_batch(
+    reader: &BatchReader<'_>,
+    block: &Block,
+    mut visit: impl FnMut(&Batch<'_>, Position, &mut Workspace) -> Result<bool, LogError>,
+) -> Result<(), LogError> {
+    let (segment, (start, end)) = (reader.segment, block.span());
+    let (file, _) = segment.open()?;
+    let len = usize::try_from(end.saturating_sub(start)).map_err(|_| segment.stale())?;
+    reader.view.shared.with_workspace(|workspace| {
+        let mut input = std::mem::take(&mut workspace.input);
+        let read = memory::resize(&mut input, len).and_then(|()| files::read_full(&file, &mut input, start));
+        // The file may have been truncated and written again during the read.
+        if read.map_err(|error| segment.error(error))? < len || segment.open().is_err() {
+            return Err(segment.stale());
+        }
+        let (mut rest, mut position) = (input.as_slice(), Position(start));
+        while !rest.is_empty() {
+            let batch = Batch::parse(rest).map_err(|_| segment.stale())?;
+            if !visit(&batch, position, workspace)? {
+                break;
+            }
+            rest = rest.get(batch.bytes.len()..).unwrap_or_default();
+            position = position.plus(batch.bytes.len() as u64);
+        }
+        workspace.input = input;
+        Ok(())
+    })
 }

@@ -1,5 +1,12 @@
 //! Saves complete segment maps in the cache directory, and loads them.
+//!
+//! Formats that depend on schemas have an entry of their own: the number of schemas that the segment's records name (8 bytes), their
+//! ids (16 bytes each), and the layout. Its fingerprints include those of the schemas. So a schema that arrives later renews only these
+//! formats, and only in the segments that name it.
 
+use std::collections::BTreeSet;
+
+use crate::decode::SchemaId;
 use crate::format::crc32c::crc32c;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
@@ -8,6 +15,7 @@ use crate::units::{Offset, Position};
 use crate::view::caches::layout::{Block, Layout};
 use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
 use crate::view::caches::summary::Summary;
+use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 
 impl SegmentMap {
@@ -17,7 +25,7 @@ impl SegmentMap {
         let Some((file, len)) = open_if_saved(&self.segment) else { return };
         let Ok(kind) = self.kind(snapshot) else { return };
         let Some(payload) = sidecars.load(&file, &kind) else { return };
-        let fingerprints = snapshot.renderer.fingerprints();
+        let fingerprints = snapshot.renderer.fingerprints_without_schemas();
         let Some((layout, source_len)) = Layout::decode(payload.bytes(), &fingerprints) else { return };
         let summaries = sidecars.load(&file, &format!("summary-{kind}"));
         let Some((summary, last)) = summaries.and_then(|payload| decode_summaries(payload.bytes(), len))
@@ -51,6 +59,7 @@ impl SegmentMap {
             summary,
             last,
             summarized,
+            has_loaded_decoded: false,
         };
     }
 
@@ -67,7 +76,7 @@ impl SegmentMap {
     pub(in crate::view) fn save(&self, snapshot: &Snapshot) {
         let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| self.is_whole()) else { return };
         let Some((file, len)) = open_if_saved(&self.segment) else { return };
-        let (payload, summaries) = {
+        let (payload, summaries, decoded) = {
             let mut measured = self.measured.write();
             let complete = measured.ended.is_some_and(|ended| {
                 ended.len == len && !ended.unreadable && ended.bound > self.last(&measured)
@@ -80,18 +89,64 @@ impl SegmentMap {
             }
             measured.saved_columns = Some(columns);
             let summaries = encode_summaries(&measured.summary, &measured.last, len);
-            (measured.layout.encode(len, &snapshot.renderer.fingerprints()), summaries)
+            let plain = measured.layout.encode(len, &snapshot.renderer.fingerprints_without_schemas());
+            (plain, summaries, self.encode_decoded(snapshot, &measured.layout, len))
         };
         let Ok(kind) = self.kind(snapshot) else { return };
         let saved = sidecars
             .save(&file, &format!("summary-{kind}"), &summaries)
-            .and_then(|()| sidecars.save(&file, &kind, &payload));
+            .and_then(|()| sidecars.save(&file, &kind, &payload))
+            .and_then(|()| {
+                decoded.map_or(Ok(()), |bytes| sidecars.save(&file, &format!("decoded-{kind}"), &bytes))
+            });
         match saved {
             Ok(()) => snapshot.shared.counts.measurements_saved.add(1),
             Err(error) => {
                 tracing::debug!(file = %self.segment.path.display(), %error, "a measurement could not be saved");
             }
         }
+    }
+
+    /// Loads the formats that depend on schemas, when the first of them is needed. Other formats never wait for a schema.
+    pub(super) fn load_decoded(&self, snapshot: &Snapshot, format: Option<Format>) -> Result<(), LogError> {
+        let is_due =
+            |measured: &MeasuredBlocks| measured.saved_columns.is_some() && !measured.has_loaded_decoded;
+        if format.and_then(|format| snapshot.renderer.schemas_for(format)).is_none()
+            || !is_due(&self.measured.read())
+        {
+            return Ok(());
+        }
+        let (file, len) = self.segment.open()?;
+        let kind = format!("decoded-{}", self.kind(snapshot)?);
+        let payload = snapshot.shared.sidecars.as_ref().and_then(|sidecars| sidecars.load(&file, &kind));
+        let (ids, layout) =
+            payload.as_ref().and_then(|payload| decode_ids(payload.bytes())).unwrap_or_default();
+        snapshot.prepare(&ids)?;
+        let saved = Layout::decode(layout, &snapshot.renderer.fingerprints_with_schemas(&ids));
+        self.schemas.lock().extend(ids);
+        // A thread that is measuring would replace the end of a format that it didn't see.
+        let _turn = self.work.lock();
+        let mut measured = self.measured.write();
+        let adopted = saved
+            .filter(|(_, saved_len)| *saved_len == len)
+            .map_or(0, |(saved, _)| measured.layout.adopt(saved));
+        measured.saved_columns = measured.saved_columns.map(|columns| columns + adopted);
+        measured.has_loaded_decoded = true;
+        Ok(())
+    }
+
+    /// Returns the entry for the formats that depend on schemas. `None` if none of them is measured to the end.
+    fn encode_decoded(&self, snapshot: &Snapshot, layout: &Layout, len: u64) -> Option<Vec<u8>> {
+        let ids = self.schemas.lock();
+        let fingerprints = snapshot.renderer.fingerprints_with_schemas(&ids);
+        fingerprints.iter().find(|(format, _)| layout.measured(Some(*format)) == layout.blocks.len())?;
+        let count = (ids.len() as u64).to_be_bytes().into_iter();
+        Some(
+            count
+                .chain(ids.iter().flat_map(|id| id.0.to_be_bytes()))
+                .chain(layout.encode(len, &fingerprints))
+                .collect(),
+        )
     }
 
     fn last(&self, measured: &MeasuredBlocks) -> Offset {
@@ -129,4 +184,12 @@ fn decode_summaries(bytes: &[u8], len: u64) -> Option<(Summary, Summary)> {
     let (summary, bytes) = Summary::decode(bytes).filter(|_| u64::from_be_bytes(*saved) == len)?;
     let (last, rest) = Summary::decode(bytes)?;
     rest.is_empty().then_some((summary, last))
+}
+
+/// Splits the result of [`SegmentMap::encode_decoded`] into the ids and the layout.
+fn decode_ids(bytes: &[u8]) -> Option<(BTreeSet<SchemaId>, &[u8])> {
+    let (count, rest) = bytes.split_first_chunk()?;
+    let (ids, layout) =
+        rest.split_at_checked(usize::try_from(u64::from_be_bytes(*count)).ok()?.checked_mul(16)?)?;
+    Some((ids.as_chunks().0.iter().map(|id| SchemaId(u128::from_be_bytes(*id))).collect(), layout))
 }

@@ -5,6 +5,7 @@ use crate::log::LogError;
 use crate::units::Offset;
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::measuring::Goal;
+use crate::view::formats::format::Format;
 use crate::view::formats::record_json::RecordPlace;
 use crate::view::records::snapshot::Snapshot;
 
@@ -20,33 +21,37 @@ impl Snapshot {
         offset: Offset,
         visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, ViewError> {
+        self.record_for(offset, None, visit)
+    }
+
+    /// Like [`Self::record`], for a caller that renders the record in `format`.
+    pub(crate) fn record_for<T>(
+        &self,
+        offset: Offset,
+        format: Option<Format>,
+        visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, ViewError> {
         if offset < self.start()? || offset >= self.limit() || offset >= self.bound() {
             return Ok(None);
         }
-        let shown = self.record_at(offset, visit)?;
+        let shown = self.record_at(offset, format, visit)?;
         if shown.is_none() {
             self.fail_at_damage(offset, offset.next())?;
         }
         Ok(shown)
     }
 
-    /// Like [`Self::record`], without checking bounds and damage.
+    /// Like [`Self::record_for`], without checking bounds and damage.
     pub(in crate::view) fn record_at<T>(
         &self,
         offset: Offset,
+        format: Option<Format>,
         visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, LogError> {
         let Some(found) = self.partition.find_among(self.segments()?, offset)? else { return Ok(None) };
-        let shown = self.with_records(&found, |records, place| {
-            let (mut visit, mut shown) = (Some(visit), None);
-            for record in records {
-                // A batch shows no record unless all of its records can be read.
-                let record = record.ok()?;
-                if record.offset == offset {
-                    shown = visit.take().map(|visit| visit(&record, place));
-                }
-            }
-            shown
+        let mut visit = Some(visit);
+        let shown = self.with_records(&found, format, offset..offset.next(), |records, place| {
+            Some(visit.take()?(&records.last()?, place))
         })?;
         Ok(shown.flatten())
     }

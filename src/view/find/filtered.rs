@@ -8,9 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::format::batch::Header;
 use crate::log::LogError;
-use crate::log::segment::times::TimeMatch;
 use crate::units::Offset;
 use crate::view::caches::layout::{Block, to_index};
 use crate::view::caches::rendered::Rendered;
@@ -19,10 +17,11 @@ use crate::view::caches::segment_map::SegmentMap;
 use crate::view::caches::spool::Spool;
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::measuring::Goal;
-use crate::view::files::render::batch_bytes;
+use crate::view::files::render::{for_each_batch, for_each_record, visit_measured};
 use crate::view::find::passing::{Candidate, Passing, Step, Walk};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::Visible;
 use crate::view::scope::Effort;
 
 /// A block that was rendered to learn its length is kept for the next read if it isn't larger.
@@ -336,7 +335,8 @@ impl Filtered {
             self.render_batches(snapshot, candidate, &mut rendered)?;
         } else {
             let mut pushed = Ok(());
-            map.for_each_record_from(snapshot, block, *from, |record, _| {
+            let reader = map.reader(snapshot, block, Some(self.format))?.within(*from..Offset(i64::MAX));
+            for_each_record(&reader, block, |record, _| {
                 let weight = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
                 if record.offset >= end || !rendered.is_empty() && rendered.weight() + weight > max_weight {
                     rest = record.offset;
@@ -359,21 +359,13 @@ impl Filtered {
         Candidate { map, block, from, until, .. }: &Candidate,
         rendered: &mut Rendered,
     ) -> Result<(), LogError> {
-        let mut scratch = Vec::new();
-        let (limits, visibility) = (map.segment.limits(), snapshot.visibility(&map.segment)?);
-        map.for_each_batch(snapshot, block, |batch, position, decoder| {
-            let mut holds_some = false;
-            if visibility.shows(batch) {
-                for record in batch.readable_records(decoder, &limits).map_err(|_| map.stale())? {
-                    holds_some |= self.passing.wants(&record.map_err(|_| map.stale())?, *from..*until);
-                }
-            }
-            if holds_some {
-                let bytes = batch_bytes(self.format, batch, position, decoder, &map.segment, &mut scratch);
-                let Header { last_offset: offset, max_timestamp: timestamp, .. } = batch.header;
-                rendered
-                    .push(bytes, TimeMatch { offset, timestamp })
-                    .map_err(|error| map.segment.error(error))?;
+        let reader = map.reader(snapshot, block, Some(self.format))?.within(*from..*until);
+        for_each_batch(&reader, block, |batch, position, workspace| {
+            let has_wanted =
+                |records: &mut Visible<'_>| records.any(|record| self.passing.filter.passes(&record));
+            if visit_measured(&reader, batch, workspace, has_wanted)? == Some(true) {
+                let bytes = reader.batch_output(batch, position, workspace)?;
+                rendered.push_batch(batch, bytes).map_err(|error| reader.error(error))?;
             }
             Ok(true)
         })

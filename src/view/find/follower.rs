@@ -8,22 +8,20 @@
 use std::io;
 use std::sync::Arc;
 
-use crate::format::batch::{Batch, BatchError, Header};
+use crate::format::batch::{Batch, Header};
 use crate::log::LogError;
-use crate::log::batches::scan::{Start, Step, Tail};
-use crate::log::files::memory;
+use crate::log::batches::scan::{Start, Tail};
 use crate::log::partition::{Continuity, LocatedBatch, Partition};
 use crate::log::segment::Segment;
-use crate::log::segment::times::TimeMatch;
 use crate::units::{LeaderEpoch, Offset, Position};
 use crate::view::caches::rendered::Rendered;
-use crate::view::caches::shared::Workspace;
 use crate::view::error::{ViewError, damaged};
-use crate::view::files::render::batch_bytes;
 use crate::view::find::passing::Filter;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
+use crate::view::records::scan::{Found, Scan};
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::{BatchReader, Visited};
 use crate::view::scope::Isolation;
 
 /// How many bytes of the source are read before other threads get a turn.
@@ -189,127 +187,74 @@ impl Follower {
         segment: &Arc<Segment>,
         found: &mut Rendered,
     ) -> Result<Stop, ViewError> {
-        let Some(place) = &mut self.at else { return Ok(Stop::End) };
+        let Some(place) = &self.at else { return Ok(Stop::End) };
         // Checked before the length, for the same reason.
         let start = Start { next_segment_offset: segment.next_segment_offset(), ..place.start };
         let (file, len) = segment.open()?;
         if start.position.0 >= len {
             return Ok(Stop::End);
         }
-        let mut scanner = segment.scanner(file, len, start);
         let limit = snapshot.bound().min(snapshot.limit());
+        let reader = snapshot.reader(segment, Some(self.format))?.within(self.next..limit);
+        let mut scan = Scan::new(&reader, segment.scanner(file, len, start));
         loop {
-            let at = scanner.at();
-            let is_enough = found.len() >= FOUND_BYTES || at.position.since(start.position) >= STEP_BYTES;
-            if is_enough {
+            let step = scan.step(|batch, position| self.take(&reader, batch, position, found))?;
+            let fails = self.view.scope.fail_on_damage;
+            match step.found {
+                Found::Batch(taken) => taken?,
+                Found::Damage(damage) if fails => return Err(damaged(segment, damage.expected)),
+                Found::Damage(_) => {}
+                Found::Limit => return Ok(Stop::Limit),
+                Found::End(Tail::Torn(_) | Tail::Bad(_)) if fails && start.is_sealed() => {
+                    return Err(damaged(segment, segment.next_segment_offset()));
+                }
+                Found::End(_) => return Ok(Stop::End),
+            }
+            self.at = Some(NextBatch { segment: segment.clone(), start: step.after });
+            if found.len() >= FOUND_BYTES || step.after.position.since(start.position) >= STEP_BYTES {
                 return Ok(Stop::Enough);
             }
-            match scanner.step().map_err(|error| segment.error(error))? {
-                Step::Batch { batch, .. } if batch.header.last_offset >= limit => return Ok(Stop::Limit),
-                Step::Batch { position, batch } => {
-                    self.take(snapshot, segment, &batch, position, found)?;
-                    self.go_to(scanner.at());
-                }
-                Step::Damage(damage) => {
-                    snapshot.problems.note_damage(segment, &damage);
-                    if self.view.scope.fail_on_damage {
-                        return Err(damaged(segment, damage.expected));
-                    }
-                    self.go_to(scanner.at());
-                }
-                Step::End(tail) => {
-                    snapshot.problems.note_tail(segment, at, &tail);
-                    let is_damaged = start.is_sealed() && matches!(tail, Tail::Torn(_) | Tail::Bad(_));
-                    if is_damaged && self.view.scope.fail_on_damage {
-                        return Err(damaged(segment, segment.next_segment_offset()));
-                    }
-                    return Ok(Stop::End);
-                }
-            }
-        }
-    }
-
-    fn go_to(&mut self, start: Start) {
-        if let Some(place) = &mut self.at {
-            place.start = start;
         }
     }
 
     /// Renders the records of a batch that pass the filter, and adds them to `found`.
     fn take(
         &mut self,
-        snapshot: &Snapshot,
-        segment: &Segment,
+        reader: &BatchReader<'_>,
         batch: &Batch<'_>,
         position: Position,
         found: &mut Rendered,
     ) -> Result<(), ViewError> {
-        let Header { last_offset, leader_epoch: epoch, crc, .. } = batch.header;
-        self.last = Some(LastBatch { offset: last_offset, epoch, crc, was_active: segment.is_active() });
-        if last_offset < self.next {
+        let Header { last_offset: offset, leader_epoch: epoch, crc, .. } = batch.header;
+        self.last = Some(LastBatch { offset, epoch, crc, was_active: reader.segment.is_active() });
+        if offset < self.next {
             return Ok(());
         }
-        if !self.format.is_of_batches() && !snapshot.visibility(segment)?.shows(batch) {
-            self.next = last_offset.next();
-            return Ok(());
-        }
-        let _permit = snapshot.shared.permit(batch, &segment.limits());
-        let rendered = snapshot.shared.with_workspace(|workspace| {
-            let rendered = self.render(snapshot, segment, (batch, position), workspace)?;
-            memory::check(&mut workspace.decoder).map(|()| rendered)
-        });
-        match rendered.map_err(|error| segment.error(error))? {
-            Ok(rendered) => {
-                snapshot.shared.counts.rendered_bytes.add(rendered.len() as u64);
-                found.append(rendered).map_err(|error| segment.error(error))?;
+        let (shared, mut rendered) = (&self.view.shared, self.view.shared.queue());
+        let Visited { result, damage } = shared.with_workspace(|workspace| {
+            if self.format.is_of_batches() {
+                let result =
+                    Some(rendered.push_batch(batch, reader.batch_output(batch, position, workspace)?));
+                return Ok(Visited { result, damage: None });
             }
-            Err(error) => {
-                let (len, first) = (batch.bytes.len() as u64, batch.header.first_known());
-                snapshot.problems.note_records(segment, position, len, first, error);
-                if self.view.scope.fail_on_damage {
-                    return Err(damaged(segment, first));
-                }
-            }
-        }
-        self.next = last_offset.next();
-        Ok(())
-    }
-
-    /// The inner error is damage: if one record of a batch is unreadable, none of them is shown.
-    fn render(
-        &self,
-        snapshot: &Snapshot,
-        segment: &Segment,
-        (batch, position): (&Batch<'_>, Position),
-        Workspace { decoder, scratch, .. }: &mut Workspace,
-    ) -> io::Result<Result<Rendered, BatchError>> {
-        let mut rendered = snapshot.shared.queue();
-        if self.format.is_of_batches() {
-            let bytes = batch_bytes(self.format, batch, position, decoder, segment, scratch);
-            let Header { last_offset: offset, max_timestamp: timestamp, .. } = batch.header;
-            rendered.push(bytes, TimeMatch { offset, timestamp })?;
-            return Ok(Ok(rendered));
-        }
-        let mut records = match batch.readable_records(decoder, &segment.limits()) {
-            Ok(records) => records,
-            Err(error) => return Ok(Err(error)),
-        };
-        for record in records.by_ref() {
-            match record {
-                Ok(record) if record.offset >= self.next && self.filter.passes(&record) => {
-                    rendered.push_record(&snapshot.renderer, self.format, &record)?;
-                }
-                Ok(_) => {}
-                Err(error) => return Ok(Err(error)),
-            }
-        }
-        if let Some(bad) = records.bad_messages() {
+            reader.visit(batch, &mut workspace.decoder, |records| {
+                let mut passing = records.filter(|record| self.filter.passes(record));
+                passing.try_for_each(|record| rendered.push_record(&self.view.renderer, self.format, &record))
+            })
+        })?;
+        if let Some(damage) = damage {
+            let first = batch.header.first_known();
+            reader.note(damage, (position, position.plus(batch.bytes.len() as u64)), first);
             if self.view.scope.fail_on_damage {
-                return Ok(Err(bad.error));
+                return Err(damaged(reader.segment, first));
             }
-            snapshot.problems.note_messages(segment, position, batch.bytes.len() as u64, &bad);
         }
-        Ok(Ok(rendered))
+        if let Some(pushed) = result {
+            shared.counts.rendered_bytes.add(rendered.len() as u64);
+            pushed.and_then(|()| found.append(rendered)).map_err(|error| reader.error(error))?;
+        }
+        self.next = offset.next();
+        Ok(())
     }
 }
 

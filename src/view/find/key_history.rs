@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::log::LogError;
 use crate::log::keys::{self, Entries, Entry};
+use crate::log::partition::ALL_OFFSETS;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::error::ViewError;
@@ -167,13 +168,11 @@ impl KeyHistory {
         let found = keys::batch(&self.view.partition, entry)?;
         let cost = found.as_ref().map_or(0, |found| found.bytes.len() as u64);
         if let Some(found) = found {
-            let rendered = snapshot.with_records(&found, |records, _| {
+            let rendered = snapshot.with_records(&found, Some(self.format), ALL_OFFSETS, |records, _| {
                 let mut is_there = false;
                 for record in records {
-                    // If one record of a batch is unreadable, none of them is shown.
-                    let Ok(record) = record else { return Ok(false) };
                     is_there |= record.offset == entry.offset();
-                    if self.bounds.hold(record.offset) && record.key == Some(&*self.key) {
+                    if self.bounds.range().contains(&record.offset) && record.key == Some(&*self.key) {
                         snapshot.renderer.try_render(self.format, &record, &mut out)?;
                     }
                 }

@@ -6,13 +6,13 @@
 
 use std::collections::HashMap;
 
-use crate::format::batch::Records;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, Entries, Entry};
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::keys::{Bounds, Failure, SearchedKey};
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::Visible;
 
 /// The keys of a partition at one moment.
 #[derive(Debug, Clone)]
@@ -99,9 +99,9 @@ impl Snapshot {
             let (of_batch, behind) = rest.split_at_checked(count).unwrap_or((rest, &[]));
             rest = behind;
             let mut last_records: HashMap<u64, Option<LiveKey>> = match &found {
-                Some(found) => {
-                    self.with_records(found, |records, _| last_records(records, at.bounds, of_batch))?
-                }
+                Some(found) => self.with_records(found, None, at.bounds.range(), |records, _| {
+                    last_records(records, of_batch)
+                })?,
                 None => None,
             }
             .unwrap_or_default();
@@ -129,12 +129,11 @@ impl Snapshot {
 }
 
 /// Returns for each wanted hash the key of its last record, if that record has a value.
-fn last_records(records: Records<'_>, bounds: Bounds, wanted: &[Entry]) -> HashMap<u64, Option<LiveKey>> {
+fn last_records(records: &mut Visible<'_>, wanted: &[Entry]) -> HashMap<u64, Option<LiveKey>> {
     let wanted: std::collections::HashSet<u64> = wanted.iter().map(Entry::hash).collect();
     let mut last = HashMap::new();
     for record in records {
-        let Ok(record) = record else { return HashMap::new() };
-        let Some(key) = record.key.filter(|_| bounds.hold(record.offset)) else { continue };
+        let Some(key) = record.key else { continue };
         let number = hash(key);
         if wanted.contains(&number) {
             let live = || LiveKey { hash: number, offset: record.offset, key: key.to_vec() };

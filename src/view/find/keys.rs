@@ -4,15 +4,13 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::format::batch::{Batch, Records};
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::files::memory;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry};
-use crate::log::partition::LocatedBatch;
 use crate::units::Offset;
 use crate::view::error::ViewError;
+use crate::view::formats::format::Format;
 use crate::view::formats::record_json::RecordPlace;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -25,12 +23,18 @@ const ATTEMPTS: u32 = 4;
 pub struct SearchedKey<'a> {
     hash: u64,
     is_match: &'a dyn Fn(&[u8]) -> bool,
+    format: Option<Format>,
 }
 
 impl<'a> SearchedKey<'a> {
     /// Looks for the key with this `hash` for which `is_match` returns true.
     pub const fn new(hash: u64, is_match: &'a dyn Fn(&[u8]) -> bool) -> Self {
-        Self { hash, is_match }
+        Self { hash, is_match, format: None }
+    }
+
+    /// Says in which format the caller renders the record.
+    pub(crate) const fn for_format(self, format: Option<Format>) -> Self {
+        Self { format, ..self }
     }
 
     fn is(&self, record: &Record<'_>) -> bool {
@@ -82,8 +86,8 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    pub(super) fn hold(&self, offset: Offset) -> bool {
-        offset >= self.start && offset < self.end
+    pub(super) const fn range(&self) -> Range<Offset> {
+        self.start..self.end
     }
 }
 
@@ -226,15 +230,8 @@ impl Snapshot {
         let mut from = bounds.start;
         while let Some(entry) = entries.first_from(hash(key), from)? {
             if let Some(found) = keys::batch(&self.partition, &entry)? {
-                let first = self.with_records(&found, |records, _| {
-                    let mut first = None;
-                    for record in records {
-                        let Ok(record) = record else { return None };
-                        if first.is_none() && bounds.hold(record.offset) && record.key == Some(key) {
-                            first = Some(record.offset);
-                        }
-                    }
-                    first
+                let first = self.with_records(&found, None, bounds.range(), |records, _| {
+                    records.find(|record| record.key == Some(key)).map(|record| record.offset)
                 })?;
                 if let Some(first) = first.flatten() {
                     return Ok(Some(first));
@@ -257,38 +254,10 @@ impl Snapshot {
         visit: &mut dyn FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, LogError> {
         let Some(found) = keys::batch(&self.partition, entry)? else { return Ok(None) };
-        self.with_records(&found, |records, place| {
-            let mut last = None;
-            for record in records {
-                // If one record of a batch is unreadable, none of them is shown.
-                let Ok(record) = record else { return None };
-                if bounds.hold(record.offset) && wanted.is(&record) {
-                    last = Some(record);
-                }
-            }
-            last.map(|record| visit(&record, place))
+        self.with_records(&found, wanted.format, bounds.range(), |records, place| {
+            records.filter(|record| wanted.is(record)).last().map(|record| visit(&record, place))
         })
         .map(Option::flatten)
-    }
-
-    /// Calls `work` with the records of a batch, if they are visible.
-    pub(in crate::view) fn with_records<T>(
-        &self,
-        found: &LocatedBatch,
-        work: impl FnOnce(Records<'_>, &RecordPlace<'_>) -> T,
-    ) -> Result<Option<T>, LogError> {
-        let batch = Batch { bytes: &found.bytes, header: found.header };
-        if !self.visibility(&found.segment)?.shows(&batch) {
-            return Ok(None);
-        }
-        let place = RecordPlace { batch: &batch, position: found.position, segment: &found.segment };
-        let _permit = self.shared.permit(&batch, &found.segment.limits());
-        self.shared.with_workspace(|workspace| {
-            let records = batch.readable_records(&mut workspace.decoder, &found.segment.limits());
-            let result = records.ok().map(|records| work(records, &place));
-            memory::check(&mut workspace.decoder).map_err(|error| found.segment.error(error))?;
-            Ok(result)
-        })
     }
 }
 

@@ -12,6 +12,7 @@ use crate::log::batches::scan::Step;
 use crate::log::segment::Segment;
 use crate::units::{Offset, Period};
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::BatchReader;
 
 /// The search ends after this many bytes of later batches.
 const LATER_BYTES: u64 = 256 * 1024;
@@ -51,6 +52,7 @@ impl PeriodEnd {
         segment: &Segment,
         offsets: Range<Offset>,
     ) -> Result<Option<Offset>, LogError> {
+        let reader = BatchReader::new(snapshot, segment, None);
         let mut scanner = segment.scan(segment.start())?;
         while self.found.is_none() {
             let batch = match scanner.step().map_err(|error| segment.error(error))? {
@@ -61,7 +63,7 @@ impl PeriodEnd {
             };
             self.has_record |= self.period.contains(batch.header.max_timestamp);
             let (count, bytes) = self.later;
-            self.later = if self.is_later(snapshot, segment, &batch) {
+            self.later = if self.is_later(&reader, &batch)? {
                 (count + 1, bytes + batch.bytes.len() as u64)
             } else {
                 (0, 0)
@@ -74,19 +76,18 @@ impl PeriodEnd {
     }
 
     /// Whether all records of a batch are later than the period.
-    fn is_later(&mut self, snapshot: &Snapshot, segment: &Segment, batch: &Batch<'_>) -> bool {
+    fn is_later(&mut self, reader: &BatchReader<'_>, batch: &Batch<'_>) -> Result<bool, LogError> {
         if batch.header.max_timestamp < self.period.to {
-            return false;
+            return Ok(false);
         }
-        let _permit = snapshot.shared.permit(batch, &segment.limits());
-        snapshot.shared.with_workspace(|workspace| {
-            let Ok(records) = batch.readable_records(&mut workspace.decoder, &segment.limits()) else {
-                return false;
-            };
-            records.map_while(Result::ok).fold(true, |is_later, record| {
-                self.has_record |= self.period.contains(record.timestamp);
-                is_later && record.timestamp >= self.period.to
+        let visited = reader.view.shared.with_workspace(|workspace| {
+            reader.visit(batch, &mut workspace.decoder, |records| {
+                records.fold(true, |is_later, record| {
+                    self.has_record |= self.period.contains(record.timestamp);
+                    is_later && record.timestamp >= self.period.to
+                })
             })
-        })
+        })?;
+        Ok(visited.result.unwrap_or(visited.damage.is_none()))
     }
 }

@@ -1,12 +1,13 @@
 //! The settings with which the records of one partition are rendered.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::fmt::temporal::DateTimePrinter;
 use jiff::tz::TimeZone;
 
-use crate::decode::{Part, RecordDecoder};
+use crate::decode::{Part, RecordDecoder, SchemaId, Schemas};
 use crate::format::crc32c::crc32c;
 use crate::format::record::Record;
 use crate::format::schema::InternalTopic;
@@ -94,6 +95,11 @@ impl Renderer {
         })
     }
 
+    /// Returns the schemas that must be prepared before records are rendered in `format`.
+    pub(crate) fn schemas_for(&self, format: Format) -> Option<&dyn Schemas> {
+        self.decoder_for(format, Part::Key).or(self.decoder_for(format, Part::Value))?.schemas()
+    }
+
     /// Returns the key and the value as JSON, as far as `format` shows them decoded.
     pub(super) fn decode(&self, format: Format, record: &Record<'_>) -> [Option<Vec<u8>>; 2] {
         [Part::Key, Part::Value].map(|part| self.decoder_for(format, part)?.decode(record, part))
@@ -116,6 +122,23 @@ impl Renderer {
     /// Returns a fingerprint for each format. Renderers with the same fingerprint produce the same bytes.
     pub fn fingerprints(&self) -> Vec<(Format, u32)> {
         self.formats.iter().map(|format| (format, self.fingerprint(format))).collect()
+    }
+
+    /// Like [`Self::fingerprints`], for the formats that depend on no schema.
+    pub(crate) fn fingerprints_without_schemas(&self) -> Vec<(Format, u32)> {
+        self.fingerprints().into_iter().filter(|(format, _)| self.schemas_for(*format).is_none()).collect()
+    }
+
+    /// Like [`Self::fingerprints`], for the other formats and for records that name these schemas. Empty if one is not prepared.
+    pub(crate) fn fingerprints_with_schemas(&self, ids: &BTreeSet<SchemaId>) -> Vec<(Format, u32)> {
+        let with_schemas = |(format, own): (Format, u32)| {
+            let (schemas, mut key) = (self.schemas_for(format)?, own.to_be_bytes().to_vec());
+            for id in ids {
+                key.extend_from_slice(&schemas.fingerprint(*id)?.to_be_bytes());
+            }
+            Some((format, crc32c(&key)))
+        };
+        self.fingerprints().into_iter().filter_map(with_schemas).collect()
     }
 
     fn fingerprint(&self, format: Format) -> u32 {

@@ -1,9 +1,12 @@
 //! The state of a partition that outlives a request: its renderer, its caches, and the damage that was found.
 
+use std::collections::BTreeSet;
+use std::io;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::decode::SchemaId;
 use crate::log::LogError;
 use crate::log::keys::KeyIndex;
 use crate::log::partition::Partition;
@@ -11,6 +14,7 @@ use crate::log::transactions::nearby::NearbyTransactions;
 use crate::log::transactions::{TransactionOutcomes, Transactions};
 use crate::view::caches::shared::Shared;
 use crate::view::caches::suspect_batches::FoundSuspects;
+use crate::view::formats::format::Format;
 use crate::view::formats::renderer::{Renderer, Rendering};
 use crate::view::records::damage::Problems;
 use crate::view::scope::Scope;
@@ -52,6 +56,21 @@ impl PartitionView {
             nearby: OnceLock::new(),
             suspects,
             keys,
+        }
+    }
+
+    /// Loads schemas. This may wait for a registry, so the caller must hold no permit, and no lock that other formats need.
+    pub(in crate::view) fn prepare(&self, ids: &BTreeSet<SchemaId>) -> Result<(), LogError> {
+        let Some(schemas) = self.renderer.schemas_for(Format::Jsonl).filter(|_| !ids.is_empty()) else {
+            return Ok(());
+        };
+        // Readers get EIO for every cause. Another errno would tell of the log, which is sound.
+        let failed =
+            |error| LogError::io(self.partition.origin.path(), "load a schema", io::Error::other(error));
+        schemas.prepare(ids).map_err(|error| failed(error.to_string()))?;
+        match ids.iter().find(|id| schemas.fingerprint(**id).is_none()) {
+            Some(SchemaId(id)) => Err(failed(format!("there is no answer for the id {id}"))),
+            None => Ok(()),
         }
     }
 

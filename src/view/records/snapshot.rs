@@ -7,12 +7,16 @@ use std::cell::OnceCell;
 use std::ops::{Deref, Range};
 use std::sync::Arc;
 
+use crate::format::batch::Batch;
 use crate::log::LogError;
+use crate::log::partition::LocatedBatch;
 use crate::log::segment::Segment;
 use crate::log::transactions::TransactionOutcomes;
 use crate::units::Offset;
+use crate::view::formats::format::Format;
+use crate::view::formats::record_json::RecordPlace;
 use crate::view::records::partition_view::PartitionView;
-use crate::view::records::visible::Visibility;
+use crate::view::records::visible::{BatchReader, Visibility, Visible};
 use crate::view::scope::Isolation;
 
 /// Prevents an endless loop on a source whose segments have other ids in each listing.
@@ -223,6 +227,37 @@ impl Snapshot {
         self.nearby_transactions()
             .outcomes(&self.partition, segment, offset, self.shared.sidecars.as_ref())
             .map(Some)
+    }
+
+    /// Returns the reader for the batches of `segment`, see [`Self::visibility`]. `format` is the one in which the caller renders.
+    pub(crate) fn reader<'a>(
+        &'a self,
+        segment: &'a Segment,
+        format: Option<Format>,
+    ) -> Result<BatchReader<'a>, LogError> {
+        Ok(BatchReader { visibility: self.visibility(segment)?, ..BatchReader::new(self, segment, format) })
+    }
+
+    /// Calls `work` with the visible records of a batch that have these offsets. `None` if the batch is hidden or damaged.
+    pub(crate) fn with_records<T>(
+        &self,
+        found: &LocatedBatch,
+        format: Option<Format>,
+        offsets: Range<Offset>,
+        mut work: impl FnMut(&mut Visible<'_>, &RecordPlace<'_>) -> T,
+    ) -> Result<Option<T>, LogError> {
+        let batch = Batch { bytes: &found.bytes, header: found.header };
+        let place = RecordPlace { batch: &batch, position: found.position, segment: &found.segment };
+        let reader = self.reader(&found.segment, format)?.within(offsets);
+        let visited = self.shared.with_workspace(|workspace| {
+            reader.visit(&batch, &mut workspace.decoder, |records| {
+                let result = work(records, &place);
+                // A batch shows no record unless all of its records can be read.
+                records.for_each(drop);
+                result
+            })
+        });
+        Ok(visited?.result)
     }
 }
 

@@ -1,13 +1,31 @@
-//! Turns a batch into its visible records.
+//! Turns a batch into its visible records. All files and commands that show records get them here.
+//!
+//! A [`BatchReader`] hides markers and aborted transactions, leaves out records outside its range, bounds the memory for
+//! decompression, prepares the schemas that the records name, and says whether the batch is damaged.
 
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
-use crate::format::batch::Batch;
+use parking_lot::Mutex;
+
+use crate::decode::{Part, SchemaId};
+use crate::format::batch::{BadMessages, Batch, BatchError, Decoder, Records};
+use crate::format::record::Record;
+use crate::log::LogError;
+use crate::log::files::memory;
+use crate::log::segment::Segment;
 use crate::log::transactions::TransactionOutcomes;
+use crate::units::{Offset, Position};
+use crate::view::caches::shared::Workspace;
+use crate::view::dump::{self, entry::Tools};
+use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
 
 /// Decides which batches of one segment have visible records.
 #[derive(Debug, Clone)]
-pub struct Visibility(pub(in crate::view) Option<Arc<TransactionOutcomes>>);
+pub struct Visibility(pub(super) Option<Arc<TransactionOutcomes>>);
 
 impl Visibility {
     /// Whether readers see the records of a batch. Control batches have none, and `read_committed` hides aborted transactions.
@@ -18,5 +36,194 @@ impl Visibility {
         }
         let (Some(outcomes), Some(producer)) = (&self.0, header.producer_id) else { return true };
         !(header.is_transactional && outcomes.is_aborted(producer, header.first_known()))
+    }
+}
+
+/// Reads the batches of one segment. Threads can share it.
+#[derive(Debug)]
+pub(crate) struct BatchReader<'a> {
+    pub(crate) view: &'a PartitionView,
+    pub(crate) segment: &'a Segment,
+    /// The format in which the caller renders the records.
+    pub(crate) format: Option<Format>,
+    /// Records outside this range are left out.
+    pub(crate) offsets: Range<Offset>,
+    pub(super) visibility: Visibility,
+    pub(super) named_schemas: Option<&'a Mutex<BTreeSet<SchemaId>>>,
+}
+
+/// The visible records of a batch. They end before the first unreadable one.
+#[derive(Debug, Clone)]
+pub(crate) struct Visible<'a> {
+    records: Records<'a>,
+    offsets: Range<Offset>,
+    error: Option<BatchError>,
+}
+
+/// The result of working with the records of a batch.
+#[derive(Debug)]
+pub(crate) struct Visited<T> {
+    /// `None` if the batch shows no records: it is hidden, or one of its records is unreadable.
+    pub(crate) result: Option<T>,
+    pub(crate) damage: Option<BatchDamage>,
+}
+
+/// Damage in a batch whose checksum is right.
+#[derive(Debug)]
+pub(crate) enum BatchDamage {
+    /// The records can't be read, so none of them is shown.
+    Records(BatchError),
+    /// Some messages of a compressed set can't be read. The others are shown.
+    Messages(BadMessages),
+}
+
+/// The schemas that have to be prepared before a batch can be rendered.
+pub(crate) type Unprepared = BTreeSet<SchemaId>;
+
+impl<'a> BatchReader<'a> {
+    /// Creates a reader that shows the records of all transactions.
+    pub(crate) const fn new(view: &'a PartitionView, segment: &'a Segment, format: Option<Format>) -> Self {
+        let offsets = Offset(i64::MIN)..Offset(i64::MAX);
+        Self { view, segment, format, offsets, visibility: Visibility(None), named_schemas: None }
+    }
+
+    /// Leaves out the records outside `offsets`.
+    pub(crate) fn within(self, offsets: Range<Offset>) -> Self {
+        Self { offsets, ..self }
+    }
+
+    /// Adds the schemas that the records name to `all`.
+    pub(crate) fn noting_schemas(self, all: &'a Mutex<BTreeSet<SchemaId>>) -> Self {
+        Self { named_schemas: Some(all), ..self }
+    }
+
+    /// Calls `work` with the visible records of a batch, unless the batch is hidden. Damage is found as far as `work` iterates.
+    ///
+    /// # Errors
+    /// If there is no memory for the batch, or if a schema can't be loaded.
+    pub(crate) fn visit<T>(
+        &self,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+        mut work: impl FnMut(&mut Visible<'_>) -> T,
+    ) -> Result<Visited<T>, LogError> {
+        loop {
+            match self.visit_if_prepared(batch, decoder, &mut work)? {
+                Ok(visited) => return Ok(visited),
+                Err(unprepared) => self.view.prepare(&unprepared)?,
+            }
+        }
+    }
+
+    /// Like [`Self::visit`], but never waits for a schema. This is for a caller that holds a lock.
+    pub(crate) fn visit_if_prepared<T>(
+        &self,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+        work: impl FnOnce(&mut Visible<'_>) -> T,
+    ) -> Result<Result<Visited<T>, Unprepared>, LogError> {
+        if batch.header.last_offset < self.offsets.start || !self.visibility.shows(batch) {
+            return Ok(Ok(Visited { result: None, damage: None }));
+        }
+        let unreadable = |error| Visited { result: None, damage: Some(BatchDamage::Records(error)) };
+        self.with_memory(batch, decoder, |decoder| {
+            let mut visible = match batch.readable_records(decoder, &self.segment.limits()) {
+                Ok(records) => Visible { records, offsets: self.offsets.clone(), error: None },
+                Err(error) => return Ok(unreadable(error)),
+            };
+            self.check_schemas(&visible)?;
+            let result = Some(work(&mut visible));
+            let damage = visible.records.bad_messages().map(BatchDamage::Messages);
+            Ok(visible.error.map_or(Visited { result, damage }, unreadable))
+        })
+    }
+
+    /// Fails with the schemas that the records name, and that are not prepared. Only decompression tells them.
+    fn check_schemas(&self, records: &Visible<'_>) -> Result<(), Unprepared> {
+        let renderer = &self.view.renderer;
+        let Some((format, schemas)) =
+            self.format.and_then(|format| Some((format, renderer.schemas_for(format)?)))
+        else {
+            return Ok(());
+        };
+        let mut named = BTreeSet::new();
+        for part in
+            [Part::Key, Part::Value].into_iter().filter(|part| renderer.decoder_for(format, *part).is_some())
+        {
+            named.extend(records.clone().filter_map(|record| schemas.named_by(&record, part)));
+        }
+        self.named_schemas.inspect(|all| all.lock().extend(&named));
+        named.retain(|id| schemas.fingerprint(*id).is_none());
+        if named.is_empty() { Ok(()) } else { Err(named) }
+    }
+
+    /// Calls `work` when there is memory to decompress the batch.
+    pub(crate) fn with_memory<T>(
+        &self,
+        batch: &Batch<'_>,
+        decoder: &mut Decoder,
+        work: impl FnOnce(&mut Decoder) -> T,
+    ) -> Result<T, LogError> {
+        let _permit = self.view.shared.permit(batch, &self.segment.limits());
+        let result = work(decoder);
+        decoder.shrink();
+        memory::check(decoder).map(|()| result).map_err(|error| self.error(error))
+    }
+
+    /// Returns the output of a batch in a format that shows whole batches. It is empty in other formats.
+    pub(crate) fn batch_output<'b>(
+        &self,
+        batch: &Batch<'b>,
+        position: Position,
+        Workspace { decoder, scratch, .. }: &'b mut Workspace,
+    ) -> Result<&'b [u8], LogError> {
+        match self.format {
+            Some(Format::Log) => Ok(batch.bytes),
+            Some(Format::Dump) => {
+                scratch.clear();
+                let limits = &self.segment.limits();
+                self.with_memory(batch, decoder, |decoder| {
+                    dump::push_sound(batch, position, &mut Tools { decoder, limits }, scratch);
+                })?;
+                Ok(scratch)
+            }
+            _ => Ok(&[]),
+        }
+    }
+
+    /// Adds the damage of the batch at `span` to the partition's problems. `first` is its first offset.
+    pub(crate) fn note(&self, damage: BatchDamage, span: (Position, Position), first: Offset) {
+        let (problems, len) = (&self.view.problems, span.1.since(span.0));
+        match damage {
+            BatchDamage::Records(error) => problems.note_records(self.segment, span.0, len, first, error),
+            BatchDamage::Messages(bad) => problems.note_messages(self.segment, span.0, len, &bad),
+        }
+    }
+
+    /// Adds the segment's path to an error.
+    pub(crate) fn error(&self, error: io::Error) -> LogError {
+        self.segment.error(error)
+    }
+}
+
+impl Visible<'_> {
+    /// The size of the batch without compression. Only valid before the first record is read.
+    pub(crate) fn uncompressed_len(&self) -> usize {
+        self.records.uncompressed_len()
+    }
+}
+
+impl<'a> Iterator for Visible<'a> {
+    type Item = Record<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Record<'a>> {
+        loop {
+            match self.records.next()? {
+                Ok(record) if self.offsets.contains(&record.offset) => return Some(record),
+                Ok(_) => {}
+                Err(error) => self.error = Some(error),
+            }
+        }
     }
 }

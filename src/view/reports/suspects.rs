@@ -10,6 +10,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::suspects::{self, Suspect};
 use crate::log::files::memory;
@@ -23,6 +24,7 @@ use crate::view::formats::format::Format;
 use crate::view::formats::json::push_bytes;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::{BatchReader, Visible};
 use crate::view::scope::Effort;
 
 /// How many bytes of adjacent suspect batches are rendered at once.
@@ -151,33 +153,32 @@ fn render(
     mut visit: impl FnMut(&Suspect<'_>, &[u8]),
 ) -> Result<(), ViewError> {
     let (file, _) = segment.open()?;
-    let limits = segment.limits();
-    let name = segment.file_name();
-    snapshot
-        .shared
-        .with_workspace(|Workspace { decoder, scratch, .. }| {
-            suspects::for_each(&file, region, &limits, decoder, |suspect, decoder| {
-                scratch.clear();
-                let _permit = snapshot.shared.permit(&suspect.batch, &limits);
-                let Ok(records) = suspect.batch.records(decoder, &limits) else { return };
-                for record in records.flatten().filter(|_| !suspect.batch.header.is_control) {
-                    snapshot.renderer.render(Format::Jsonl, &record, scratch);
-                    // Removes the closing bracket and the newline, to add another member.
-                    scratch.truncate(scratch.len() - 2);
-                    scratch.extend_from_slice(b",\"suspect\":{\"file\":");
-                    push_bytes(name.as_bytes(), scratch);
-                    scratch.extend_from_slice(
-                        format!(",\"position\":{},\"cause\":", suspect.position).as_bytes(),
-                    );
-                    push_bytes(suspect.doubt.to_string().as_bytes(), scratch);
-                    scratch.extend_from_slice(b"}}\n");
-                }
-                decoder.shrink();
-                visit(suspect, scratch);
-            })
-            .and_then(|()| memory::check(decoder))
+    let (reader, mut failure) = (BatchReader::new(snapshot, segment, Some(Format::Jsonl)), None);
+    let searched = snapshot.shared.with_workspace(|Workspace { decoder, scratch, .. }| {
+        suspects::for_each(&file, region, &segment.limits(), decoder, |suspect, decoder| {
+            scratch.clear();
+            let push_lines = |records: &mut Visible<'_>| {
+                records.for_each(|record| push_line(&reader, suspect, &record, scratch))
+            };
+            match reader.visit(&suspect.batch, decoder, push_lines) {
+                Ok(_) => visit(suspect, scratch),
+                Err(error) => failure = Some(error),
+            }
         })
-        .map_err(|error| segment.error(error).into())
+        .and_then(|()| memory::check(decoder))
+    });
+    Ok(failure.map_or(searched.map_err(|error| segment.error(error)), Err)?)
+}
+
+fn push_line(reader: &BatchReader<'_>, suspect: &Suspect<'_>, record: &Record<'_>, out: &mut Vec<u8>) {
+    reader.view.renderer.render(Format::Jsonl, record, out);
+    // Removes the closing bracket and the newline, to add another member.
+    out.truncate(out.len() - 2);
+    out.extend_from_slice(b",\"suspect\":{\"file\":");
+    push_bytes(reader.segment.file_name().as_bytes(), out);
+    out.extend_from_slice(format!(",\"position\":{},\"cause\":", suspect.position).as_bytes());
+    push_bytes(suspect.doubt.to_string().as_bytes(), out);
+    out.extend_from_slice(b"}}\n");
 }
 
 #[cfg(test)]

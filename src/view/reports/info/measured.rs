@@ -216,10 +216,8 @@ pub(super) fn first_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>,
         let Some(found) = snapshot.partition.find_among(segments, target)?.filter(|_| target < end) else {
             return Ok(None);
         };
-        let first = snapshot.with_records(&found, |records, _| {
-            let records = records.collect::<Result<Vec<_>, _>>().ok()?;
-            let first = records.iter().find(|record| (target..end).contains(&record.offset))?;
-            Some((first.offset.0, first.timestamp.0))
+        let first = snapshot.with_records(&found, None, target..end, |records, _| {
+            records.next().map(|first| (first.offset.0, first.timestamp.0))
         })?;
         if let Some(first) = first.flatten() {
             return Ok(Some(first));
@@ -240,7 +238,7 @@ pub(super) fn last_record(snapshot: &Snapshot) -> Result<Option<OffsetAndTime>, 
         }
     }
     let Some(offset) = snapshot.nth_from_end(1)? else { return Ok(None) };
-    let found = snapshot.record_at(offset, |record, _| record.timestamp.0)?;
+    let found = snapshot.record_at(offset, None, |record, _| record.timestamp.0)?;
     Ok(found.map(|timestamp| (offset.0, timestamp)))
 }
 
