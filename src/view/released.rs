@@ -5,10 +5,15 @@
 pub use crate::view::caches::{
     buffers, counts, known_times as times, layout, permits, rendered_blocks, reply_bytes, shared, summary,
 };
-pub use crate::view::files::{ahead, render, render as reading};
+pub use crate::view::files::{render, render as reading};
 pub use crate::view::find::{filtered, following, key_history, key_list, keys, merged, passing};
 pub use crate::view::formats::{encoding, jsonl, record_json, template, text, tsv};
 pub use crate::view::reports::{configs, coordinators, info, manifest, overview};
+
+pub mod ahead {
+    pub use crate::view::caches::ahead_queue::Ahead;
+    pub use crate::view::files::ahead::*;
+}
 
 pub mod csv {
     pub use crate::view::formats::csv::*;

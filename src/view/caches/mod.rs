@@ -7,9 +7,11 @@
 //! | [`known_times`], [`suspect_batches`] | the times in segments; the damaged batches of a partition |
 //! | [`buffers`], [`reply_bytes`], [`rendered_blocks`] | memory for reading; the result of a read; rendered blocks |
 //! | `spool`, `rendered` | the output of a huge block, in a file without a name; a queue of rendered records |
+//! | [`ahead_queue`] | the blocks that are to be rendered ahead of readers |
 //! | [`permits`] | limits the memory for decoding large batches |
 //! | [`counts`] | counters for the metrics |
 
+pub mod ahead_queue;
 pub mod buffers;
 pub mod counts;
 pub mod known_times;

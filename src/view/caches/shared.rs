@@ -13,6 +13,7 @@ use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::keys::KeySpace;
 use crate::log::segment::SegmentUid;
 use crate::log::sidecar::Sidecars;
+use crate::view::caches::ahead_queue::Ahead;
 use crate::view::caches::buffers::{Buffers, LARGEST};
 use crate::view::caches::counts::Counts;
 use crate::view::caches::known_times::KnownTimes;
@@ -21,7 +22,6 @@ use crate::view::caches::rendered::Rendered;
 use crate::view::caches::rendered_blocks::RenderedBlocks;
 use crate::view::caches::segment_map::SegmentMap;
 use crate::view::caches::spool::Spool;
-use crate::view::files::ahead::Ahead;
 use crate::view::scope::Isolation;
 
 /// How many measured segments are kept in memory, besides those in use. A partition may have a thousand segments, and a

@@ -8,13 +8,12 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::background::{Kind, Queue};
-use crate::log::segment::SegmentUid;
+use crate::view::caches::ahead_queue::{Ahead, Reservation};
 use crate::view::caches::rendered_blocks::RenderedKey;
 use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
 use crate::view::formats::format::Format;
@@ -29,76 +28,15 @@ const MAX_WINDOW: u64 = 4 * 1024 * 1024;
 const MIN_BLOCKS: usize = 2;
 /// How many sequential reads it takes until blocks are rendered ahead.
 const READS_IN_A_ROW: u32 = 2;
-/// The memory for blocks that are rendered ahead of all readers.
-const MAX_BYTES: usize = 16 * 1024 * 1024;
-/// More threads than this would have nothing to do.
-const MAX_THREADS: usize = 8;
-/// How many threads may wait for their disks at the same time.
-const MAX_STUCK: usize = 32;
-/// A thread waits this long for the next block, so that a sequential reader doesn't start one for each read.
-const LINGER: Duration = Duration::from_secs(1);
-
-/// The threads that render ahead, and the memory for their blocks.
-#[derive(Debug)]
-pub struct Ahead {
-    queue: Queue,
-    /// The size of all blocks that are queued or rendered, but not read yet.
-    bytes: Arc<AtomicUsize>,
-}
-
-/// The part of one block in that memory.
-#[derive(Debug)]
-pub(in crate::view) struct Reservation {
-    len: usize,
-    all_bytes: Arc<AtomicUsize>,
-}
-
-impl Default for Ahead {
-    /// Uses one thread less than there are processors. They start when there is something to render.
-    fn default() -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let threads = processors.saturating_sub(1).clamp(1, MAX_THREADS);
-        let kind = Kind { threads, spare_threads: MAX_STUCK, linger: LINGER, ..Kind::serial("ahead") };
-        let bytes = Arc::<AtomicUsize>::default();
-        // All sources share the threads, since rendering is limited by the processors.
-        Self { queue: kind.queue(Arc::as_ptr(&bytes)), bytes }
-    }
-}
-
-impl Ahead {
-    /// Reserves memory for a block. Returns `None` if there is none left.
-    pub(in crate::view) fn reserve(&self, len: usize) -> Option<Reservation> {
-        let reserve = |bytes: usize| bytes.checked_add(len).filter(|all| *all <= MAX_BYTES);
-        self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
-        Some(Reservation { len, all_bytes: self.bytes.clone() })
-    }
-
-    /// Queues the rendering of a block of `segment`. Returns whether there is a thread for it.
-    pub(in crate::view) fn add(&self, segment: SegmentUid, render: impl FnOnce() + Send + 'static) -> bool {
-        self.queue.try_run(segment, render)
-    }
-
-    /// Renders the next queued block of `segment`. Returns whether there was one. Blocks of other segments may be on a
-    /// disk that doesn't answer.
-    pub(in crate::view) fn help(&self, segment: SegmentUid) -> bool {
-        self.queue.help(segment)
-    }
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.all_bytes.fetch_sub(self.len, Ordering::Relaxed);
-    }
-}
 
 /// A block that is to be rendered.
 #[derive(Debug)]
 pub(super) struct BlockToRender {
-    pub(in crate::view) view: Arc<PartitionView>,
-    pub(in crate::view) map: Arc<SegmentMap>,
-    pub(in crate::view) isolation: Isolation,
-    pub(in crate::view) format: Format,
-    pub(in crate::view) in_file: BlockInFile,
+    pub(super) view: Arc<PartitionView>,
+    pub(super) map: Arc<SegmentMap>,
+    pub(super) isolation: Isolation,
+    pub(super) format: Format,
+    pub(super) in_file: BlockInFile,
 }
 
 /// A block that was rendered ahead, or will be. It is dropped when it has been read, or when the reader continues
