@@ -11,25 +11,28 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::client::Cluster;
 use crate::format::batch::Limits;
-use crate::format::names;
+use crate::format::names::{self, Kind, PartitionDir};
 use crate::log::LogError;
-use crate::log::files::FilePool;
+use crate::log::files::pool::FilePool;
+use crate::log::files::real;
 use crate::log::files::unpacked::Room;
-use crate::log::listed::Listings;
+use crate::log::listed::{Listings, SharedSource};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::segment::SegmentUid;
-use crate::log::segment::beside::real;
 use crate::log::source::cluster::{ClusterSource, settings_of};
 use crate::log::source::local::LocalSource;
-use crate::log::source::local::roots::{Root, expand, not_a_source, split_spec};
+use crate::log::source::local::roots::Root;
 use crate::log::source::on_demand::OnDemand;
 use crate::log::source::services::Services;
-use crate::log::source::{PartitionInfo, PartitionList, ReadCost, SharedSource, Source};
+use crate::log::source::spec::{expand, not_a_source, split_spec};
+use crate::log::source::{PartitionInfo, PartitionList, ReadCost, Source};
 use crate::log::touches::Touches;
 use crate::log::watch::{Watch, Watched};
 use crate::units::PartitionId;
 use crate::units::printable::is_printable;
+
+pub use crate::log::source::spec::SourceOptions;
 
 /// How many files of the source stay open at most.
 const OPEN_FILES: usize = 256;
@@ -50,17 +53,6 @@ pub struct Catalog {
     merged: RwLock<Option<Merged>>,
     /// Locked while the partitions of all sources are merged. Nothing is read from a source meanwhile.
     merging: Mutex<()>,
-}
-
-/// How a source is read.
-#[derive(Debug, Clone, Copy)]
-pub struct SourceOptions {
-    /// How much memory one batch may cost.
-    pub limits: Limits,
-    /// Whether partition directories may be symbolic links.
-    pub follow_symlinks: bool,
-    /// The time limit of a request to a live cluster. With `None`, the client's configuration decides.
-    pub cluster_timeout: Option<Duration>,
 }
 
 /// All topics at one moment.
@@ -113,6 +105,23 @@ impl Tree {
     /// The device of a partition's path, or of one that SOURCE named, if it may stop answering, as network file systems do.
     pub fn remote_device(&self, path: &Path) -> Option<u64> {
         self.remote.get(path).copied()
+    }
+
+    /// Checks that all partitions of a topic could be listed. Otherwise a file that merges them would lack records.
+    ///
+    /// # Errors
+    /// The I/O error of the first directory that could not be listed.
+    pub fn check_listed(&self, topic: &str) -> Result<(), LogError> {
+        let is_of_topic = |path: &Path| {
+            let dir = path.file_name().and_then(|name| PartitionDir::parse(name.to_str()?));
+            dir.is_some_and(|dir| dir.kind == Kind::Current && dir.partition.topic == topic)
+        };
+        match self.unlisted.iter().find(|(path, _)| is_of_topic(path)) {
+            Some((path, kind)) => {
+                Err(LogError::Io { path: path.clone(), action: "list", source: (*kind).into() })
+            }
+            None => Ok(()),
+        }
     }
 
     /// Whether anything in it may stop answering.

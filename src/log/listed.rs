@@ -11,12 +11,26 @@ use std::time::{Duration, Instant};
 use lru::LruCache;
 use parking_lot::{Mutex, RwLock};
 
+use crate::format::batch::Limits;
 use crate::log::segment::resting::IdleSegment;
 use crate::log::segment::{Segment, SegmentUid};
-use crate::log::source::{SegmentId, SharedSource, Version};
+use crate::log::source::{SegmentId, Source, Version};
 
 /// The number of segments that are kept in full, unless more are in use. Each takes about half a kilobyte.
 const MOST_AWAKE: usize = 10_000;
+
+/// A source, and the state that all of its segments share.
+#[derive(Debug)]
+pub struct SharedSource {
+    /// The source.
+    pub source: Arc<dyn Source>,
+    /// Names the source to people: its directory, if it has one.
+    pub name: Arc<Path>,
+    /// Which partitions were used last.
+    pub listings: Arc<Listings>,
+    /// How much memory one batch may cost.
+    pub limits: Limits,
+}
 
 /// A listing of a partition.
 #[derive(Debug, Clone)]

@@ -19,10 +19,10 @@ use crate::log::batches::scan::{Damage, Scanner, Start, Step, Tail};
 use crate::log::files::hashing::{HashedFile, Sum};
 use crate::log::files::memory;
 use crate::log::files::unpacked::UnpackedFiles;
-use crate::log::files::{self, FileId, ReadAt};
+use crate::log::files::{self, FileId, ReadAt, name_of};
 use crate::log::segment::file_state::may_be_written;
 use crate::log::source::SegmentId;
-use crate::log::source::local::roots;
+use crate::log::source::spec;
 use crate::units::{LeaderEpoch, Offset, Position, ProducerId, Timestamp};
 
 /// The number of distinct producer ids and leader epochs that are collected for one file.
@@ -147,13 +147,13 @@ impl<T: Ord> Distinct<T> {
 /// [`LogError::NotASource`] if a path doesn't exist, or a properties file names no directories.
 pub fn paths(spec: &str) -> Result<Vec<PathBuf>, LogError> {
     let mut paths = Vec::new();
-    for part in roots::split_spec(spec) {
-        roots::expand(&part, &mut paths)?;
+    for part in spec::split_spec(spec) {
+        spec::expand(&part, &mut paths)?;
     }
     for path in &paths {
-        std::fs::metadata(path).map_err(|error| roots::not_openable(path, &error))?;
+        std::fs::metadata(path).map_err(|error| spec::not_openable(path, &error))?;
     }
-    if paths.is_empty() { Err(roots::not_a_source(Path::new(spec), "SOURCE is empty")) } else { Ok(paths) }
+    if paths.is_empty() { Err(spec::not_a_source(Path::new(spec), "SOURCE is empty")) } else { Ok(paths) }
 }
 
 /// Returns all files at and below `path`: directory by directory, sorted by name. `links` says what to do with partition directories
@@ -230,10 +230,6 @@ fn item(path: &Path, len: u64, kind: FileKind) -> Item {
 
 fn unlistable(path: &Path, error: &io::Error) -> Item {
     Item { listing_error: Some(error.to_string()), ..item(path, 0, FileKind::live("other")) }
-}
-
-fn name_of(path: &Path) -> &str {
-    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }
 
 /// How thoroughly a file is examined.

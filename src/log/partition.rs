@@ -16,15 +16,12 @@ use parking_lot::Mutex;
 use crate::format::batch::Header;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
-use crate::log::files::{TIME_GRAIN, memory};
-use crate::log::listed::{InPlaceCheck, LastListing, SegmentListing, is_cheap_to_check};
+use crate::log::files::{self, TIME_GRAIN, memory, text};
+use crate::log::listed::{InPlaceCheck, LastListing, SegmentListing, SharedSource, is_cheap_to_check};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::{Segment, SegmentUid};
-use crate::log::source::{
-    Bound, PartitionInfo, ReadCost, SegmentId, SharedSource, TimeAnswer, TimeQuery, Version,
-};
+use crate::log::source::{Bound, PartitionInfo, ReadCost, SegmentId, TimeAnswer, TimeQuery, Version};
 use crate::log::touches::{Touched, Touches};
-use crate::log::verify::small;
 use crate::log::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Position};
 
@@ -312,7 +309,8 @@ impl Partition {
              partition's segments at its next start",
             self.name
         );
-        let (position, len) = small::place_of_partition(&small::read(path).ok()??, &self.name);
+        let checkpoint = files::read_small(path, files::MAX_SMALL_BYTES).ok()?;
+        let (position, len) = text::place_of_partition(&checkpoint, &self.name);
         Some(Problem::of_file(path, Kind::Checkpoint, cause).at(position, len).about(start))
     }
 

@@ -145,6 +145,11 @@ impl Problem {
         Self { file, position: Position(0), len: 0, offset: None, kind, cause }
     }
 
+    /// Creates the problem of a file or directory that can't be read.
+    pub(crate) fn unreadable(file: &Path, error: &impl ToString) -> Self {
+        Self::of_file(file, Kind::Unreadable, error.to_string())
+    }
+
     /// A problem with damaged bytes in a log.
     pub fn of_damage(file: &Path, damage: &Damage, kind: Kind) -> Self {
         // If two batches have changed places, report both.

@@ -74,6 +74,11 @@ struct EventSource {
 }
 
 impl Watched {
+    fn new(path: PathBuf, number: Option<i32>, shared: &Arc<Shared>) -> Arc<Self> {
+        let (changes, is_gone) = (AtomicU64::new(0), AtomicBool::new(false));
+        Arc::new(Self { path, changes, is_gone, number, shared: Arc::downgrade(shared) })
+    }
+
     /// The number of changes so far. Get it before you check the directory, so that a change in between is not missed.
     pub fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
@@ -141,13 +146,7 @@ impl Watch {
 
     /// Creates a watch that belongs to no directory. Its source calls [`Watched::raise`] at each change.
     pub fn reported_by_source(&self) -> Arc<Watched> {
-        Arc::new(Watched {
-            path: PathBuf::new(),
-            changes: AtomicU64::new(0),
-            is_gone: AtomicBool::new(false),
-            number: None,
-            shared: Arc::downgrade(&self.shared),
-        })
+        Watched::new(PathBuf::new(), None, &self.shared)
     }
 
     fn add(&self, path: &Path, tells_of_changes: bool) -> Arc<Watched> {
@@ -162,13 +161,7 @@ impl Watch {
         }
         state.begin(shared);
         let number = if tells_of_changes { state.add(path) } else { None };
-        let watched = Arc::new(Watched {
-            path: path.to_owned(),
-            changes: AtomicU64::new(0),
-            is_gone: AtomicBool::new(false),
-            number,
-            shared: Arc::downgrade(shared),
-        });
+        let watched = Watched::new(path.to_owned(), number, shared);
         state.by_path.insert(path.to_owned(), Arc::downgrade(&watched));
         if let Some(number) = number {
             state.by_number.entry(number).or_default().push(Arc::downgrade(&watched));

@@ -321,3 +321,21 @@ pub(super) fn write_empty_with(
         .map(|file_type| path(directory, base, file_type));
     files.iter().try_for_each(|path| access.for_new_file().give_to(path).map_err(access::failed(path)))
 }
+
+/// Replaces the indexes of a segment. Removes its transaction index if it needs none.
+///
+/// # Errors
+/// If a file can't be written or removed.
+pub(in crate::log) fn write_indexes(
+    disk: &dyn Disk,
+    directory: &Path,
+    base: Offset,
+    indexes: &IndexBytes,
+) -> Result<(), LogError> {
+    if indexes.transactions.is_empty() {
+        disk::remove_if_there(disk, &path(directory, base, FileType::TxnIndex))?;
+    }
+    indexes
+        .files()
+        .try_for_each(|(file_type, bytes)| disk::replace(disk, &path(directory, base, file_type), bytes))
+}

@@ -21,6 +21,7 @@ use crate::format::names::{self, FileType};
 use crate::format::snapshot::{self, ProducerEntry};
 use crate::log::LogError;
 use crate::log::append::active::{ActiveSegment, WriteError};
+use crate::log::append::bounds::OpenLog;
 use crate::log::append::config::{LogConfig, NEVER, most_uncompressed};
 use crate::log::append::lock::DirectoryLock;
 use crate::log::derived::epochs::Epochs;
@@ -28,7 +29,6 @@ use crate::log::derived::indexing::{IndexBuilder, MAX_SEGMENT_BYTES};
 use crate::log::derived::producers::Producers;
 use crate::log::files::disk::{self, Disk};
 use crate::log::segment::beside::live_path as path;
-use crate::log::upkeep::survey::OpenLog;
 use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 /// A partition that is open for appending.

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::format::names;
-use crate::log::files::{FileId, disk, sys};
+use crate::log::files::{self, FileId, disk, sys};
 
 /// How often to try again if the lock file was unlinked just after it was locked.
 const TRIES: u32 = 100;
@@ -91,7 +91,7 @@ impl DirectoryLock {
 
     /// Whether another process holds the directory's lock.
     pub fn is_taken(directory: &Path) -> bool {
-        File::open(directory.join(names::LOCK)).is_ok_and(|file| sys::lock_on(&file).is_some())
+        files::is_locked(directory)
     }
 
     /// Whether the directory and the lock file still have their names, so that the lock keeps other writers out.

@@ -8,6 +8,7 @@
 //! | [`lock`] | the lock on a data directory, which brokers respect |
 //! | `guarded` | a disk that refuses changes once the lock is lost |
 //! | [`written_down`] | the directory's offset checkpoints and its `.kafka_cleanshutdown` mark |
+//! | `bounds` | the offsets of a log that retention and compaction have to respect |
 //! | [`appender`] | appends records to one partition |
 //! | `active` | the last segment of a partition, which is appended to |
 //! | [`sink`] | the destination of appended records: a log, or a partition of a live cluster |
@@ -22,6 +23,7 @@
 
 pub(in crate::log) mod active;
 pub mod appender;
+pub(in crate::log) mod bounds;
 pub(crate) mod closing;
 pub mod config;
 pub(in crate::log) mod cut_bytes;

@@ -13,20 +13,23 @@ use crate::format::names;
 use crate::log::LogError;
 use crate::log::append::active::ActiveSegment;
 use crate::log::append::appender::{AppendError, Appender, OpenedLog};
+use crate::log::append::bounds::Bounds;
 use crate::log::append::closing::OpenDirectory;
 use crate::log::append::config::LogConfig;
 use crate::log::append::lock::{DirectoryLock, LockError};
-use crate::log::append::recovery::files::{read_epochs, segments_of};
+use crate::log::append::recovery::files::segments_of;
 use crate::log::append::recovery::{CutKind, Plan, RecoveryError, RecoveryInput};
 use crate::log::append::replay::state_at;
 use crate::log::append::resume::resume;
 use crate::log::append::written_down::{self, CheckpointFileError, Checkpoints};
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::Producers;
+use crate::log::derived::saved::read_epochs;
 use crate::log::files::disk::{self, Disk};
 use crate::log::upkeep::removal::Due;
-use crate::log::upkeep::survey::Bounds;
 use crate::units::{Offset, TopicPartition};
+
+pub use crate::log::append::recovery::OpenError;
 
 /// A data directory whose lock we hold.
 #[derive(Debug)]
@@ -51,23 +54,6 @@ pub enum OwnError {
     /// A checkpoint is malformed or can't be read.
     #[error(transparent)]
     Checkpoint(#[from] CheckpointFileError),
-    /// A file can't be read or written.
-    #[error(transparent)]
-    Log(#[from] LogError),
-}
-
-/// Why a partition can't be appended to.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    /// Recovery would cut bytes that may still be useful.
-    #[error("{cut}; `topicfs recover --quarantine DIR` keeps what it cuts")]
-    NeedsRecovery {
-        /// Describes the first of these cuts.
-        cut: String,
-    },
-    /// The partition can't be recovered.
-    #[error(transparent)]
-    Recovery(#[from] RecoveryError),
     /// A file can't be read or written.
     #[error(transparent)]
     Log(#[from] LogError),

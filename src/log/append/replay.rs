@@ -5,13 +5,11 @@ use std::sync::Arc;
 
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::index::AbortedTxn;
-use crate::format::names::{FileType, SegmentFile};
 use crate::log::LogError;
-use crate::log::append::recovery::files::{read_epochs, read_snapshot};
 use crate::log::batches::scan::Step;
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::producers::{Contents, Producers};
-use crate::log::files::read_dir;
+use crate::log::derived::saved::{read_epochs, read_snapshot, snapshots};
 use crate::log::segment::Segment;
 use crate::units::Offset;
 
@@ -92,16 +90,4 @@ pub(in crate::log) fn state_at(
     }
     let start = segments.first().map_or(end, |segment| segment.base);
     Ok(replay.finish(start, end))
-}
-
-/// Returns the offsets of the directory's producer snapshots, in order.
-pub(in crate::log) fn snapshots(directory: &Path) -> Vec<Offset> {
-    let entries = read_dir(directory).into_iter().flatten().flatten();
-    let mut found: Vec<Offset> = entries
-        .filter_map(|entry| SegmentFile::parse(entry.file_name().to_str()?))
-        .filter(|file| *file == SegmentFile::live(file.base, FileType::Snapshot))
-        .map(|file| file.base)
-        .collect();
-    found.sort_unstable();
-    found
 }

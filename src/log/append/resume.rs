@@ -37,12 +37,9 @@ pub(super) fn resume(
     let tail = loop {
         match scanner.step().map_err(|error| segment.error(error))? {
             Step::Batch { position, batch } if position.0 == len => {
-                let header = &batch.header;
-                let (bytes, last_offset) = (batch.bytes.len() as u64, header.last_offset);
-                let max_timestamp = header.max_timestamp;
-                builder.count(&Appended { position, len: bytes, last_offset, max_timestamp });
-                len += bytes;
-                next = last_offset.next();
+                builder.count(&Appended::new(position, &batch));
+                len += batch.bytes.len() as u64;
+                next = batch.header.last_offset.next();
             }
             Step::Batch { .. } | Step::Damage(_) => return Ok(None),
             Step::End(tail) => break tail,

@@ -159,8 +159,7 @@ impl OwnedDirectory {
     /// [`Self::delete_partition`] leaves them.
     fn remove_unfinished(&self, name: &TopicPartition) -> Result<(), LogError> {
         let parent = self.path();
-        let entries = files::read_dir(parent).map_err(|error| LogError::io(parent, "list", error))?;
-        for entry in entries.flatten() {
+        for entry in files::list(parent)? {
             let parsed = entry.file_name().to_str().and_then(PartitionDir::parse);
             let is_unfinished = parsed.is_some_and(|directory| {
                 directory.partition == *name && matches!(directory.kind, Kind::Delete { .. })
@@ -234,8 +233,7 @@ fn is_empty(directory: &Path) -> bool {
 
 /// Removes a partition's directory and its files.
 fn remove_all(disk: &dyn Disk, directory: &Path) -> Result<(), LogError> {
-    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
-    for entry in entries.flatten() {
+    for entry in files::list(directory)? {
         disk::remove_if_there(disk, &entry.path())?;
     }
     disk.remove_directory(directory).map_err(|error| disk::failed(directory, "remove", error))

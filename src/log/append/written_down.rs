@@ -1,21 +1,19 @@
 //! The checkpoints of a data directory and its mark of a clean shutdown.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use crate::format::checkpoint::{self, CheckpointError};
 use crate::format::names::{self, Kind, PartitionDir};
+use crate::log::append::bounds::Bounds;
 use crate::log::files::disk::{self, Disk};
 use crate::log::source::local::checkpoints;
-use crate::log::upkeep::survey::Bounds;
 use crate::log::{LogError, files};
 use crate::units::{Offset, TopicPartition};
 
 /// The broker epoch in a clean-shutdown mark that has none.
 const UNKNOWN_EPOCH: i64 = -1;
-
-/// The largest checkpoint that is read. It has room for 200,000 partitions with the longest names.
-const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The content of `.kafka_cleanshutdown` since Kafka 3.7. Before that the file was empty.
 #[derive(Debug, serde::Deserialize)]
@@ -75,7 +73,7 @@ fn without(path: &Path) -> &'static str {
 
 /// Reads an offset checkpoint. A missing file has no offsets.
 fn read_checkpoint(path: PathBuf) -> Result<Offsets, CheckpointFileError> {
-    let parsed = match files::read_small(&path, MAX_BYTES) {
+    let parsed = match files::read_small(&path, files::MAX_SMALL_BYTES) {
         Ok(bytes) => checkpoint::parse_offsets(&bytes).map_err(CheckpointCause::Malformed),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Offsets::new()),
         Err(error) => Err(CheckpointCause::Unreadable(error)),
@@ -89,25 +87,23 @@ impl Checkpoints {
     /// # Errors
     /// If a checkpoint is malformed or can't be read. Ignoring it could make deleted records visible again.
     pub(crate) fn read_for_writing(directory: &Path) -> Result<Self, CheckpointFileError> {
-        let read = |name| read_checkpoint(directory.join(name));
-        Ok(Self {
-            recovery_points: read(names::RECOVERY_POINTS)?,
-            high_watermarks: read(names::HIGH_WATERMARKS)?,
-            log_starts: read(names::LOG_STARTS)?,
-            cleaned: read(names::CLEANER_OFFSETS)?,
-            is_clean: directory.join(names::CLEAN_SHUTDOWN).exists(),
-        })
+        Self::read_with(directory, read_checkpoint)
     }
 
     /// Reads the checkpoints of a directory that will only be read. Missing and malformed files count as empty.
     pub fn read(directory: &Path) -> Self {
-        Self {
-            recovery_points: checkpoints::read(&directory.join(names::RECOVERY_POINTS)),
-            high_watermarks: checkpoints::read(&directory.join(names::HIGH_WATERMARKS)),
-            log_starts: checkpoints::read(&directory.join(names::LOG_STARTS)),
-            cleaned: checkpoints::read(&directory.join(names::CLEANER_OFFSETS)),
+        let Ok(read) = Self::read_with::<Infallible>(directory, |path| Ok(checkpoints::read(&path)));
+        read
+    }
+
+    fn read_with<E>(directory: &Path, read: fn(PathBuf) -> Result<Offsets, E>) -> Result<Self, E> {
+        Ok(Self {
+            recovery_points: read(directory.join(names::RECOVERY_POINTS))?,
+            high_watermarks: read(directory.join(names::HIGH_WATERMARKS))?,
+            log_starts: read(directory.join(names::LOG_STARTS))?,
+            cleaned: read(directory.join(names::CLEANER_OFFSETS))?,
             is_clean: directory.join(names::CLEAN_SHUTDOWN).exists(),
-        }
+        })
     }
 
     /// Writes the recovery points and the high watermarks, but not the other two checkpoints.
@@ -172,7 +168,7 @@ pub(super) fn may_have_broker_epoch(directory: &Path) -> bool {
         let mark = serde_json::from_slice::<CleanShutdown>(&bytes);
         bytes.is_empty() || mark.is_ok_and(|mark| mark.broker_epoch == UNKNOWN_EPOCH)
     };
-    !files::read_small(&directory.join(names::CLEAN_SHUTDOWN), MAX_BYTES).is_ok_and(has_none)
+    !files::read_small(&directory.join(names::CLEAN_SHUTDOWN), files::MAX_SMALL_BYTES).is_ok_and(has_none)
 }
 
 /// Writes a clean-shutdown mark without a broker epoch.

@@ -6,11 +6,10 @@
 use std::io;
 
 use crate::format::batch::{HEADER_V2_LEN, Limits, MIN_SIZE, PREFIX_LEN, Prefix, SIZE_OVERHEAD};
-use crate::format::crc32c::Crc32c;
 use crate::log::batches::scan::{Scanner, Start, Step as ScanStep, Tail};
-use crate::log::batches::window::{CHUNK, Window};
+use crate::log::batches::window::Window;
 use crate::log::files::ReadAt;
-use crate::units::{Offset, Position};
+use crate::units::Position;
 
 /// One step through a file.
 #[derive(Debug)]
@@ -158,7 +157,7 @@ impl<F: ReadAt + Clone> Entries<F> {
     /// # Errors
     /// If the file can't be read.
     pub fn resume(&mut self, position: Position) -> io::Result<Resume> {
-        let start = Start::new(position, Offset(0), Offset(i64::MAX));
+        let start = Start { position, ..Start::ANY };
         let mut scanner = Scanner::new(self.file.clone(), self.len, start, self.limits);
         let next = match scanner.step()? {
             ScanStep::End(tail) => {
@@ -184,24 +183,7 @@ impl<F: ReadAt + Clone> Entries<F> {
     /// # Errors
     /// If the file can't be read.
     pub fn checksum(&mut self, position: Position, len: u64, magic: i8) -> io::Result<u32> {
-        let end = position.0.saturating_add(len);
-        let mut at = position.0.saturating_add(if magic >= 2 { 21 } else { 16 });
-        let (mut castagnoli, mut ieee) = (Crc32c::new(), crc32fast::Hasher::new());
-        while at < end {
-            let wanted = CHUNK.min(usize::try_from(end - at).unwrap_or(CHUNK));
-            self.window.need(&self.file, at, wanted)?;
-            let bytes = self.window.get(at, wanted);
-            if bytes.is_empty() {
-                break;
-            }
-            if magic >= 2 {
-                castagnoli = castagnoli.and(bytes);
-            } else {
-                ieee.update(bytes);
-            }
-            at += bytes.len() as u64;
-        }
-        Ok(if magic >= 2 { castagnoli.value() } else { ieee.finalize() })
+        self.window.checksum(&self.file, position.0, len, magic >= 2)
     }
 }
 

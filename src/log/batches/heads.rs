@@ -2,12 +2,12 @@
 
 use std::io;
 
-use crate::format::batch::{Batch, Decoder, Limits, PREFIX_LEN, Prefix};
+use crate::format::batch::{Batch, Decoder, HEADER_V2_LEN, Header, Limits, PREFIX_LEN, Prefix};
 use crate::format::names::Packing;
 use crate::log::batches::scan::{Scanner, Start, Step};
 use crate::log::files::memory;
 use crate::log::files::{self, ReadAt};
-use crate::units::{Offset, Position};
+use crate::units::Offset;
 
 /// The number of bytes that are needed to recognise a file's type.
 pub(in crate::log) const HEAD_LEN: usize = 64;
@@ -57,6 +57,16 @@ pub fn begins_within_set(file: &impl ReadAt, base: Offset, limits: Limits) -> Op
     (first < base).then_some(first)
 }
 
+/// Reads the header of the first entry, without checking its checksum. `None` if the file begins with no header.
+///
+/// # Errors
+/// If the file can't be read.
+pub(in crate::log) fn first_header(file: &impl ReadAt) -> io::Result<Option<Header>> {
+    let mut bytes = [0; HEADER_V2_LEN];
+    let read = files::read_full(file, &mut bytes, 0)?;
+    Ok(Header::peek(&bytes[..read]).ok())
+}
+
 /// Whether these first bytes could be those of a batch within the limits.
 pub fn looks_like_batch(head: &[u8], limits: Limits) -> bool {
     let prefix = Prefix::read(head).filter(|prefix| (0..=2).contains(&prefix.magic) && prefix.offset.0 >= 0);
@@ -83,8 +93,7 @@ pub fn begins_with_batch(file: &impl ReadAt, limits: Limits) -> bool {
 /// # Errors
 /// If the file can't be read.
 pub fn first_offset(file: impl ReadAt, len: u64, limits: Limits) -> io::Result<Option<Offset>> {
-    let start = Start::new(Position(0), Offset(0), Offset(i64::MAX));
-    let mut scanner = Scanner::new(file, len, start, limits);
+    let mut scanner = Scanner::new(file, len, Start::ANY, limits);
     loop {
         match scanner.step()? {
             Step::Batch { batch, .. } => return Ok(batch.first_offset(&mut Decoder::default(), &limits)),

@@ -520,24 +520,31 @@ impl<F: ReadAt> Scanner<F> {
     fn search(&mut self, from: u64, until: u64, in_sets: bool) -> io::Result<Option<u64>> {
         let mut budget = self.len.saturating_mul(SEARCH_FACTOR).max(SEARCH_BYTES);
         let mut position = from;
+        while let Some((at, cost)) = self.next_candidate(position, until)? {
+            let is_inner = |header: &Header| header.magic < 2 && header.base_offset.is_some();
+            match self.sound_at(at)? {
+                Ok((header, _)) if !(in_sets && is_inner(&header)) => return Ok(Some(at)),
+                Err(Fault::Batch(BatchError::Checksum { .. })) if budget < cost => return Ok(None),
+                Err(Fault::Batch(BatchError::Checksum { .. })) => budget -= cost,
+                Ok(_) | Err(_) => {}
+            }
+            position = at + 1;
+        }
+        Ok(None)
+    }
+
+    /// Finds the next place from `position` on where a batch may begin, and returns it with the batch's length. The search stops at
+    /// `until`, but the last chunk that it reads may yield a later place.
+    fn next_candidate(&mut self, mut position: u64, until: u64) -> io::Result<Option<(u64, u64)>> {
         while position < until && self.len.saturating_sub(position) >= PREFIX_LEN as u64 {
-            let Some(data) = self.file.next_data(position) else { return Ok(None) };
+            let Some(data) = self.file.next_data(position) else { break };
             // The first bytes of a batch may be zeros, and so belong to the hole.
             position = position.max(data.saturating_sub(PREFIX_LEN as u64));
             let wanted = CHUNK.min(usize::try_from(self.len.saturating_sub(position)).unwrap_or(CHUNK));
             self.window.need(&self.file, position, wanted)?;
             match self.candidate(position, wanted) {
+                Ok(found) => return Ok(Some(found)),
                 Err(skipped) => position += skipped.max(1),
-                Ok((at, cost)) => {
-                    let is_inner = |header: &Header| header.magic < 2 && header.base_offset.is_some();
-                    match self.sound_at(at)? {
-                        Ok((header, _)) if !(in_sets && is_inner(&header)) => return Ok(Some(at)),
-                        Err(Fault::Batch(BatchError::Checksum { .. })) if budget < cost => return Ok(None),
-                        Err(Fault::Batch(BatchError::Checksum { .. })) => budget -= cost,
-                        Ok(_) | Err(_) => {}
-                    }
-                    position = at + 1;
-                }
             }
         }
         Ok(None)

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use crate::format::crc32c::Crc32c;
 use crate::log::files::{ReadAt, memory, read_full};
 
 /// The size of reads. This fits a core's second-level cache, so that checking and rendering read from there.
@@ -67,5 +68,34 @@ impl Window {
         let from = from.min(self.bytes.len());
         let to = from.saturating_add(len).min(self.bytes.len());
         &self.bytes[from..to]
+    }
+
+    /// Computes the checksum of an entry piece by piece: CRC-32C for a record batch, CRC-32 for a message of magic 0 or 1. It covers
+    /// all bytes behind the stored one.
+    pub(super) fn checksum(
+        &mut self,
+        file: &impl ReadAt,
+        position: u64,
+        len: u64,
+        is_batch: bool,
+    ) -> io::Result<u32> {
+        let end = position.saturating_add(len);
+        let mut at = position.saturating_add(if is_batch { 21 } else { 16 });
+        let (mut castagnoli, mut ieee) = (Crc32c::new(), crc32fast::Hasher::new());
+        while at < end {
+            let wanted = CHUNK.min(usize::try_from(end - at).unwrap_or(CHUNK));
+            self.need(file, at, wanted)?;
+            let bytes = self.get(at, wanted);
+            if bytes.is_empty() {
+                break;
+            }
+            if is_batch {
+                castagnoli = castagnoli.and(bytes);
+            } else {
+                ieee.update(bytes);
+            }
+            at += bytes.len() as u64;
+        }
+        Ok(if is_batch { castagnoli.value() } else { ieee.finalize() })
     }
 }

@@ -6,7 +6,9 @@ use crate::client;
 use crate::format::schema::{Decoded, InternalTopic, Value, decode_key, decode_value};
 use crate::format::uuid::Uuid;
 use crate::log::coordinators::last_records::{OFFSET_COMMITS, OwnerRecords};
-use crate::log::coordinators::members::{AssignedTopic, CurrentAssignment, Member, Topology};
+use crate::log::coordinators::members::{
+    AssignedTopic, CurrentAssignment, Member, Topology, numbers, text, text_of,
+};
 use crate::log::coordinators::share_state::ShareOffsets;
 use crate::units::{Offset, PartitionId};
 
@@ -280,20 +282,4 @@ impl Committed {
 fn shared_topic(topic: &Value<'_>) -> Option<SharedTopic> {
     let partitions = numbers(topic.list("partitions")).collect();
     Some(SharedTopic { id: topic.uuid("topicId")?, name: text_of(topic, "topicName"), partitions })
-}
-
-/// Decodes a text. Invalid UTF-8 is replaced, as in Java.
-pub(super) fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
-pub(super) fn text_of(value: &Value<'_>, field: &str) -> String {
-    value.text(field).map(text).unwrap_or_default()
-}
-
-pub(super) fn numbers(list: &[Value<'_>]) -> impl Iterator<Item = i32> {
-    list.iter().filter_map(|number| match number {
-        Value::Number(number) => i32::try_from(*number).ok(),
-        _ => None,
-    })
 }

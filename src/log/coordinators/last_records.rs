@@ -118,11 +118,7 @@ impl ReadState {
         let mut at = self.at.take();
         let mut decoder = Decoder::default();
         for segment in segments.iter().skip(first) {
-            let start = match resumed.take() {
-                // The broker may have sealed the segment meanwhile.
-                Some(start) => Start { next_segment_offset: segment.next_segment_offset(), ..start },
-                None => segment.start(),
-            };
+            let start = segment.resume(resumed.take());
             at = Some((segment.uid, self.table.scan(segment, start, &mut decoder)?));
         }
         self.at = at;

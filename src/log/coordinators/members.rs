@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::client;
 use crate::format::schema::Value;
 use crate::format::uuid::Uuid;
-use crate::log::coordinators::groups::{numbers, text, text_of};
 
 /// A topic in an assignment.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,4 +169,20 @@ impl Topology {
 fn texts(list: &[Value<'_>]) -> BTreeSet<String> {
     let as_text = |value: &Value<'_>| if let Value::Text(bytes) = value { Some(text(bytes)) } else { None };
     list.iter().filter_map(as_text).collect()
+}
+
+/// Decodes a text. Invalid UTF-8 is replaced, as in Java.
+pub(super) fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+pub(super) fn text_of(value: &Value<'_>, field: &str) -> String {
+    value.text(field).map(text).unwrap_or_default()
+}
+
+pub(super) fn numbers(list: &[Value<'_>]) -> impl Iterator<Item = i32> {
+    list.iter().filter_map(|number| match number {
+        Value::Number(number) => i32::try_from(*number).ok(),
+        _ => None,
+    })
 }

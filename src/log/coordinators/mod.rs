@@ -2,6 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `entries` | the names of the topics, and the form of the answers |
 //! | `written` | reads the topics in which coordinators write everything down |
 //! | `reported` | asks the coordinators of a live cluster |
 //! | [`last_records`] | the last record of each key in one partition |
@@ -12,6 +13,7 @@
 //! | [`transactional_ids`] | transactions as their coordinator knows them |
 //! | [`open_transactions`] | transactions that partitions wait for |
 
+mod entries;
 pub mod groups;
 pub mod last_records;
 pub mod members;
@@ -23,8 +25,10 @@ pub mod state_topic;
 pub mod transactional_ids;
 mod written;
 
-use std::collections::HashMap;
-use std::ops::Range;
+pub use entries::{
+    CoordinatorEntries, LogEnds, OFFSETS_TOPIC, PartitionCount, SHARE_TOPIC, TRANSACTIONS_TOPIC,
+};
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,21 +41,6 @@ use crate::log::coordinators::spread::Spread;
 use crate::log::coordinators::transactional_ids::TransactionalId;
 use crate::log::coordinators::written::StateTopics;
 use crate::log::partition::Partition;
-use crate::units::{Offset, PartitionId};
-
-/// The topic with groups and committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// The topic with transactions.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// The topic with the progress of share groups.
-pub const SHARE_TOPIC: &str = "__share_group_state";
-
-/// Returns the number of partitions of a topic, if the cluster's metadata has it.
-pub type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<PartitionId>;
-
-/// The first offset of partitions, and the offset after their last record. `None` if a partition's leader doesn't
-/// report them.
-pub type LogEnds = HashMap<(String, PartitionId), Option<Range<Offset>>>;
 
 /// The groups and transactions of a source.
 #[derive(Debug, Default)]
@@ -59,15 +48,6 @@ pub struct Coordinators {
     written: StateTopics,
     /// The coordinators themselves, if the source is a live cluster.
     live: Option<Reporters>,
-}
-
-/// The groups or transactions that the coordinators know.
-#[derive(Debug)]
-pub struct CoordinatorEntries<T> {
-    /// The entries, in no particular order.
-    pub found: Vec<T>,
-    /// The partitions of the internal topic. If one is missing, so are its entries.
-    pub spread: Spread,
 }
 
 impl Coordinators {

@@ -13,13 +13,13 @@ use crate::client::{self, At, Broker, BrokerId, ClientError, ErrorCode, FetchOpt
 use crate::format::batch::Header;
 use crate::format::uuid::Uuid;
 use crate::log::LogError;
+use crate::log::coordinators::entries::{CoordinatorEntries, LogEnds, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::coordinators::groups::{Committed, Group, GroupType, SharedTopic};
 use crate::log::coordinators::members::{AssignedTopic, Member};
 use crate::log::coordinators::open_transactions::{OpenTransactions, SEARCH};
 use crate::log::coordinators::share_state::ShareOffsets;
 use crate::log::coordinators::spread::{Spread, partition_of};
 use crate::log::coordinators::transactional_ids::TransactionalId;
-use crate::log::coordinators::{CoordinatorEntries, LogEnds, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
 use crate::log::source::cluster::failure;
@@ -80,11 +80,10 @@ impl Reporters {
         let by_coordinator: Vec<_> = by_coordinator.into_iter().collect();
         let mut described = Vec::with_capacity(listed.len());
         let describe = |(coordinator, groups): &(BrokerId, Vec<_>)| self.groups_of(*coordinator, groups);
-        let all_described = Crew::of(SIDE_BY_SIDE).each(&by_coordinator, describe, |groups| {
+        let Ok(()) = Crew::of(SIDE_BY_SIDE).each(&by_coordinator, describe, |groups| {
             described.extend(groups);
             Ok::<_, Infallible>(())
         });
-        all_described.unwrap_or_else(|never| match never {});
         let mut found = Vec::with_capacity(listed.len());
         for (listed, described) in by_coordinator.iter().flat_map(|(_, groups)| groups).zip(described) {
             match described {
@@ -241,7 +240,7 @@ impl Reporters {
             ((*name).clone(), (begun.elapsed() < SEARCH).then(|| self.producers(name)))
         };
         let mut open = OpenTransactions::default();
-        let outcome = Crew::of(SIDE_BY_SIDE).each(&names, ask, |(name, found)| {
+        let Ok(()) = Crew::of(SIDE_BY_SIDE).each(&names, ask, |(name, found)| {
             match found {
                 Some(Ok(found)) => open.found.extend(found.into_iter().map(|txn| (name.clone(), txn))),
                 Some(Err(error)) => {
@@ -252,7 +251,6 @@ impl Reporters {
             }
             Ok::<_, Infallible>(())
         });
-        outcome.unwrap_or_else(|never| match never {});
         open
     }
 
@@ -264,7 +262,7 @@ impl Reporters {
             // The leader knows only the time of the last batch. Retention may have deleted the first one.
             let options = FetchOptions { max_bytes: 1, ..FetchOptions::default() };
             let fetched = self.cluster.fetch(partition, first, options).ok();
-            let since = fetched.and_then(|fetched| first_time(&fetched.records));
+            let since = fetched.and_then(|fetched| Some(Header::peek(&fetched.records).ok()?.max_timestamp));
             Some(OpenTxn {
                 producer: producer.id,
                 epoch: i16::try_from(producer.epoch).unwrap_or(-1),
@@ -299,9 +297,4 @@ fn reported_group(
         .map(|one| ((one.partition.topic.clone(), one.partition.partition), Committed::reported(one)))
         .collect();
     described
-}
-
-/// The largest timestamp of the first batch.
-fn first_time(records: &[u8]) -> Option<Timestamp> {
-    Header::peek(records).ok().map(|header| header.max_timestamp)
 }

@@ -17,7 +17,7 @@ use crate::units::PartitionId;
 /// An internal topic. New records are read at each request.
 #[derive(Debug)]
 pub struct StateTopic {
-    name: &'static str,
+    pub(super) name: &'static str,
     known: Mutex<ReadPartitions>,
 }
 
@@ -62,8 +62,7 @@ impl StateTopic {
         let mut unreadable = Vec::new();
         let follow =
             |(_, state): &(PartitionId, StatePartition)| state.records.read(&state.partition, |_| ()).err();
-        let all_read = Crew::of_all_processors().each(&partitions, follow, |_| Ok::<_, Infallible>(()));
-        all_read.unwrap_or_else(|never| match never {});
+        let Ok(()) = Crew::of_all_processors().each(&partitions, follow, |_| Ok::<_, Infallible>(()));
         for (number, state) in partitions {
             if let Err(error) = state.records.read(&state.partition, |table| visit(number, table)) {
                 unreadable.push(Unreadable { partition: number, error });

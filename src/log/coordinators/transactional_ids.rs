@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::format::schema::{InternalTopic, Value, decode_key, decode_value};
-use crate::log::coordinators::groups::{numbers, text, text_of};
 use crate::log::coordinators::last_records::OwnerRecords;
+use crate::log::coordinators::members::{numbers, text, text_of};
 use crate::units::ProducerId;
 
 /// The last transaction of a transactional id.

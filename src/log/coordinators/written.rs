@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use crate::log::LogError;
 use crate::log::catalog::Tree;
+use crate::log::coordinators::entries::{
+    CoordinatorEntries, OFFSETS_TOPIC, PartitionCount, SHARE_TOPIC, TRANSACTIONS_TOPIC,
+};
 use crate::log::coordinators::groups::{Group, GroupType};
 use crate::log::coordinators::last_records::Table;
 use crate::log::coordinators::share_state::{self, ShareOffsets};
 use crate::log::coordinators::spread::KnownNames;
 use crate::log::coordinators::state_topic::{StateTopic, Unreadable};
 use crate::log::coordinators::transactional_ids::TransactionalId;
-use crate::log::coordinators::{
-    CoordinatorEntries, OFFSETS_TOPIC, PartitionCount, SHARE_TOPIC, TRANSACTIONS_TOPIC,
-};
 use crate::units::PartitionId;
 
 /// The internal topics of a source. They are read at the first request.
@@ -47,13 +47,9 @@ impl StateTopics {
         tree: &Tree,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Arc<[u8]>>>, LogError> {
-        let (mut found, mut known) = (Vec::new(), KnownNames::default());
-        let add = |partition, table: &Table| {
-            known.add(partition, table);
+        entries(&self.offsets, tree, count, |_, table, found| {
             found.extend(table.owners().map(|(name, _)| Arc::from(name)));
-        };
-        let is_read = read(&self.offsets, tree, add)?;
-        Ok(is_read.then(|| CoordinatorEntries { found, spread: known.spread(count(OFFSETS_TOPIC)) }))
+        })
     }
 
     pub(super) fn groups(
@@ -62,22 +58,19 @@ impl StateTopics {
         only: Option<&[u8]>,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Group>>, LogError> {
-        let (mut found, mut known) = (Vec::new(), KnownNames::default());
-        let add = |partition, table: &Table| {
-            known.add(partition, table);
+        let mut groups = entries(&self.offsets, tree, count, |partition, table, found| {
             let owners = table.owners().filter(|(name, _)| only.is_none_or(|only| *name == only));
             found.extend(owners.map(|(name, owned)| Group::new(name, partition, owned)));
-        };
-        if !read(&self.offsets, tree, add)? {
-            return Ok(None);
-        }
-        if found.iter().any(|group| group.kind == GroupType::Share) {
+        })?;
+        if let Some(CoordinatorEntries { found, .. }) = &mut groups
+            && found.iter().any(|group| group.kind == GroupType::Share)
+        {
             let mut offsets = self.share_offsets(tree)?;
-            for group in &mut found {
+            for group in found {
                 group.shared_offsets = offsets.remove(&group.name).unwrap_or_default();
             }
         }
-        Ok(Some(CoordinatorEntries { found, spread: known.spread(count(OFFSETS_TOPIC)) }))
+        Ok(groups)
     }
 
     /// The offsets of all share groups, by their names.
@@ -99,14 +92,25 @@ impl StateTopics {
         tree: &Tree,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<TransactionalId>>, LogError> {
-        let (mut found, mut known) = (Vec::new(), KnownNames::default());
-        let add = |partition, table: &Table| {
-            known.add(partition, table);
+        entries(&self.transactions, tree, count, |_, table, found| {
             found.extend(table.owners().filter_map(|(id, owned)| TransactionalId::new(id, owned)));
-        };
-        let is_read = read(&self.transactions, tree, add)?;
-        Ok(is_read.then(|| CoordinatorEntries { found, spread: known.spread(count(TRANSACTIONS_TOPIC)) }))
+        })
     }
+}
+
+/// Collects the entries that `add` finds in each partition; `None` if the source has no partition of the topic.
+fn entries<T>(
+    topic: &StateTopic,
+    tree: &Tree,
+    count: PartitionCount<'_>,
+    add: impl Fn(PartitionId, &Table, &mut Vec<T>),
+) -> Result<Option<CoordinatorEntries<T>>, LogError> {
+    let (mut found, mut known) = (Vec::new(), KnownNames::default());
+    let is_read = read(topic, tree, |partition, table| {
+        known.add(partition, table);
+        add(partition, table, &mut found);
+    })?;
+    Ok(is_read.then(|| CoordinatorEntries { found, spread: known.spread(count(topic.name)) }))
 }
 
 /// Reads an internal topic. Returns false if the source has no partition of it. Unreadable partitions count as missing, but it is an

@@ -5,7 +5,9 @@
 //! At the same time, the time index gets an entry with the largest timestamp so far, if that has increased. It gets another one when
 //! the segment is closed.
 
-use crate::format::index::{OffsetEntry, TimeEntry};
+use crate::format::batch::Batch;
+use crate::format::index::{AbortedTxn, OffsetEntry, TimeEntry};
+use crate::format::names::FileType;
 use crate::units::{Offset, Position, Timestamp};
 
 /// Kafka's default of `index.interval.bytes`.
@@ -25,6 +27,18 @@ pub struct Appended {
     pub last_offset: Offset,
     /// The largest timestamp in the batch's header.
     pub max_timestamp: Timestamp,
+}
+
+impl Appended {
+    /// Describes the batch that begins at `position`.
+    pub(in crate::log) const fn new(position: Position, Batch { bytes, header }: &Batch<'_>) -> Self {
+        Self {
+            position,
+            len: bytes.len() as u64,
+            last_offset: header.last_offset,
+            max_timestamp: header.max_timestamp,
+        }
+    }
 }
 
 /// New index entries for a batch.
@@ -106,12 +120,14 @@ pub struct IndexBytes {
     pub offsets: Vec<u8>,
     /// Entries for the time index.
     pub times: Vec<u8>,
+    /// Entries for the transaction index. A segment has that file only if there are any.
+    pub(in crate::log) transactions: Vec<u8>,
 }
 
 impl IndexBytes {
     /// The indexes of the segment with this base offset, without entries.
     pub const fn new(base: Offset, builder: IndexBuilder) -> Self {
-        Self { base, builder, offsets: Vec::new(), times: Vec::new() }
+        Self { base, builder, offsets: Vec::new(), times: Vec::new(), transactions: Vec::new() }
     }
 
     /// Adds a batch and its index entries. An entry whose relative offset or position exceeds 31 bits is left out.
@@ -130,6 +146,19 @@ impl IndexBytes {
     pub fn close(&mut self) {
         let last = self.builder.close();
         self.push_time(last);
+    }
+
+    /// Adds the transaction that a marker in this segment has aborted, if there is one.
+    pub(in crate::log) fn abort(&mut self, aborted: Option<AbortedTxn>) {
+        self.transactions.extend(aborted.into_iter().flat_map(AbortedTxn::encode));
+    }
+
+    /// Returns the type and the content of each file that the segment needs.
+    pub(in crate::log) fn files(&self) -> impl Iterator<Item = (FileType, &[u8])> {
+        let always = [(FileType::OffsetIndex, &*self.offsets), (FileType::TimeIndex, &*self.times)];
+        always
+            .into_iter()
+            .chain((!self.transactions.is_empty()).then_some((FileType::TxnIndex, &*self.transactions)))
     }
 
     fn push_time(&mut self, entry: Option<TimeEntry>) {

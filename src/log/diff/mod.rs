@@ -9,8 +9,8 @@ pub mod exchange;
 
 use crate::format::names;
 use crate::log::LogError;
-use crate::log::append::recovery::files::read_epochs;
 use crate::log::derived::epochs::Epochs;
+use crate::log::derived::saved::read_epochs;
 use crate::log::partition::Partition;
 use crate::log::source::Origin;
 use crate::units::{LeaderEpoch, Offset};

@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 use crate::format::names;
 use crate::log::LogError;
-use crate::log::files::{disk, read_dir, sys};
+use crate::log::files::{list, sys};
 use rules::Rules;
 
 /// The permission bits of a mode.
@@ -235,7 +235,7 @@ fn write_acl(file: &File, name: &str, acl: &[u8]) -> io::Result<bool> {
 
 /// Adds the path to an error of setting the access.
 pub(in crate::log) fn failed(path: &Path) -> impl Fn(io::Error) -> LogError {
-    move |error| disk::failed(path, "set the rights of", error)
+    move |source| LogError::Io { path: path.to_owned(), action: "set the rights of", source }
 }
 
 /// Closes a new directory to other users while it is filled.
@@ -289,9 +289,8 @@ pub fn copy_to_files(from: &Path, to: &Path) -> Result<(), LogError> {
 
 /// The files in a directory, sorted by name.
 fn files_in(directory: &Path) -> Result<Vec<PathBuf>, LogError> {
-    let entries = read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
     let mut paths: Vec<_> =
-        entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
+        list(directory)?.map(|entry| entry.path()).filter(|path| path.is_file()).collect();
     paths.sort_unstable();
     Ok(paths)
 }

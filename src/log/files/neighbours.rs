@@ -60,7 +60,7 @@ fn segment_files(directory: &Path) -> io::Result<Vec<SegmentFile>> {
     let regular = read_dir(directory)?
         .flatten()
         .filter(|entry| entry.file_type().is_ok_and(rustix::fs::FileType::is_file));
-    let files = regular.filter_map(|entry| SegmentFile::parse(entry.file_name().to_str()?));
+    let files = regular.filter_map(|entry| entry.segment_file());
     Ok(files.filter(|file| *file == SegmentFile::live(file.base, file.file_type)).collect())
 }
 

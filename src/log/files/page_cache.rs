@@ -20,8 +20,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 
-use crate::log::files::sys;
-use crate::log::files::{FileId, open_without_trace};
+use crate::log::files::identity::FileId;
+use crate::log::files::sys::{self, open_without_trace};
 use crate::log::side_threads::SideThread;
 
 /// The default limit in bytes.

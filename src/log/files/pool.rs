@@ -12,9 +12,8 @@ use crate::log::LogError;
 use crate::log::bounded;
 use crate::log::files::remote;
 use crate::log::files::unpacked::UnpackedFiles;
-use crate::log::files::{FileId, SourceFile, open_with_metadata};
+use crate::log::files::{FileId, SegmentId, SourceFile, open_with_metadata};
 use crate::log::side_threads::SideThread;
-use crate::log::source::SegmentId;
 
 /// A bounded number of open files. Idle ones are closed, since an open file keeps the disk space of a segment that a broker has
 /// deleted.

@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, openat, statat};
 use rustix::io::Errno;
 
+use crate::format::names::SegmentFile;
+use crate::log::LogError;
+
 /// Iterates over the entries of a directory like [`std::fs::ReadDir`]: in no particular order, without `.`
 /// and `..`.
 #[derive(Debug)]
@@ -40,6 +43,14 @@ pub fn read_dir(directory: &Path) -> io::Result<ReadDir> {
     Ok(ReadDir { entries: Dir::new(opened)?, directory: directory.to_owned() })
 }
 
+/// Lists a directory, and leaves out entries that can't be read.
+///
+/// # Errors
+/// If it can't be opened.
+pub(in crate::log) fn list(directory: &Path) -> Result<impl Iterator<Item = Entry> + use<>, LogError> {
+    Ok(read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?.flatten())
+}
+
 impl Iterator for ReadDir {
     type Item = io::Result<Entry>;
 
@@ -67,6 +78,11 @@ impl Entry {
     /// The name without the directory.
     pub fn file_name(&self) -> OsString {
         self.path.file_name().unwrap_or_default().to_owned()
+    }
+
+    /// Parses the name; `None` if the entry is no file of a segment.
+    pub(in crate::log) fn segment_file(&self) -> Option<SegmentFile> {
+        SegmentFile::parse(self.path.file_name()?.to_str()?)
     }
 
     /// Returns the metadata. Symbolic links are not followed.

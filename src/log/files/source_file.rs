@@ -9,9 +9,10 @@ use std::path::Path;
 use rustix::fs::{StatVfsMountFlags, fstatvfs};
 
 use crate::log::counter::Counter;
+use crate::log::files::identity::{FileId, FileState, SegmentId, state_of};
+use crate::log::files::open_file::{OpenFile, ReadAt, read_full};
 use crate::log::files::page_cache::ReadTracker;
-use crate::log::files::{FileId, ReadAt, open_without_trace, read_full, state_of};
-use crate::log::source::{FileState, OpenFile, SegmentId};
+use crate::log::files::sys::open_without_trace;
 
 /// The number of bytes that this process has read from sources.
 pub static BYTES_READ: Counter = Counter::new();

@@ -1,9 +1,11 @@
 //! Linux system calls that `std` doesn't have. This is the only unsafe code of the `log` layer.
 
-use std::fs::File;
+use std::fs::{File, Metadata, OpenOptions};
 use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 
 /// Returns the position of the first byte at or after `position` that is not in a hole. `None` if only a hole
 /// is left.
@@ -148,6 +150,23 @@ fn whole_file(lock_type: libc::c_int) -> libc::flock {
 pub fn effective_uid() -> u32 {
     // SAFETY: geteuid has no arguments, touches no memory and can't fail.
     unsafe { libc::geteuid() }
+}
+
+/// Opens a regular file of the source read-only, and returns its metadata. Doesn't change the access time where that is allowed,
+/// doesn't follow a symbolic link, and never waits: a FIFO that is named like a segment must not hang the mount.
+///
+/// # Errors
+/// If the file can't be opened; `InvalidInput` if it is no regular file.
+pub(in crate::log) fn open_without_trace(path: &Path) -> io::Result<(File, Metadata)> {
+    let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK | libc::O_CLOEXEC;
+    let open = |extra| OpenOptions::new().read(true).custom_flags(flags | extra).open(path);
+    let file = open(libc::O_NOATIME)
+        .or_else(|error| if error.raw_os_error() == Some(libc::EPERM) { open(0) } else { Err(error) })?;
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file"));
+    }
+    Ok((file, metadata))
 }
 
 #[cfg(test)]

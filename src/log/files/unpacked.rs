@@ -18,8 +18,7 @@ use parking_lot::Mutex;
 use crate::format::names::Packing;
 pub use crate::log::cache::room::Room;
 use crate::log::cache::room::nameless_in;
-use crate::log::files::{self, FileId, Sequential, SourceFile};
-use crate::log::source::SegmentId;
+use crate::log::files::{self, FileId, SegmentId, Sequential, SourceFile};
 
 /// The largest size of a segment: positions in it have 31 bits.
 const MAX_SEGMENT_BYTES: u64 = 1 << 31;

@@ -11,9 +11,7 @@ use crate::log::metadata::image::Configs;
 use crate::log::metadata::synonyms;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::cluster::CLUSTER_SCHEME;
-use crate::log::source::local::roots::{
-    MAX_PROPERTIES_BYTES, data_directories_of, properties_of, split_spec,
-};
+use crate::log::source::spec::{MAX_PROPERTIES_BYTES, data_directories_of, properties_of, split_spec};
 
 /// The topic in which brokers store metadata of tiered segments.
 const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";

@@ -23,7 +23,7 @@ use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::source::local::partition_at;
-use crate::units::{Offset, Position, Timestamp, TopicPartition};
+use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// The maximum number of open files.
 const OPEN_FILES: NonZeroUsize = NonZeroUsize::MIN;
@@ -112,17 +112,13 @@ impl MetadataLog {
                 let is_same =
                     self.last_version.is_some_and(|last_version| last_version.generation == state.generation);
                 if let Err(error) = self.read(is_same) {
-                    self.read.add_problem(Problem::of_file(
-                        &self.directory,
-                        Kind::Unreadable,
-                        error.to_string(),
-                    ));
+                    self.read.add_problem(Problem::unreadable(&self.directory, &error));
                 }
                 self.last_version = Some(state);
                 true
             }
             Err(error) => {
-                let problem = Problem::of_file(&self.directory, Kind::Unreadable, error.to_string());
+                let problem = Problem::unreadable(&self.directory, &error);
                 self.last_version.take();
                 let is_new = !self.read.problems.contains(&problem);
                 self.read.add_problem(problem);
@@ -237,8 +233,7 @@ impl ReadState {
 /// If the snapshot is damaged or incomplete.
 fn snapshot(path: &Path, limits: Limits) -> Result<Replay, String> {
     let (file, metadata) = files::open_with_metadata(path).map_err(|error| error.to_string())?;
-    let start = Start::new(Position(0), Offset(0), Offset(i64::MAX));
-    let mut scanner = Scanner::new(file, metadata.len(), start, limits);
+    let mut scanner = Scanner::new(file, metadata.len(), Start::ANY, limits);
     let (mut replay, mut decoder, mut last) = (Replay::default(), Decoder::default(), None);
     loop {
         match scanner.step().map_err(|error| error.to_string())? {

@@ -2,7 +2,7 @@
 //!
 //! If there are several names, the first one has priority.
 
-use crate::log::metadata::image::Configs;
+use std::collections::BTreeMap;
 
 /// For each topic configuration, the broker's names for its default.
 const SYNONYMS: &[(&str, &[&str])] = &[
@@ -42,7 +42,7 @@ pub fn is_default_of_topics(name: &str) -> bool {
 }
 
 /// Translates a broker's configurations into the topic configurations for which they are defaults.
-pub fn topic_configs(broker: &Configs) -> impl Iterator<Item = (&'static str, String)> {
+pub fn topic_configs(broker: &BTreeMap<String, String>) -> impl Iterator<Item = (&'static str, String)> {
     SYNONYMS.iter().filter_map(|(name, synonyms)| {
         let set = |synonym: &&str| Some(in_milliseconds(synonym, broker.get(*synonym)?.trim()));
         synonyms.iter().find_map(set).map(|value| (*name, value))

@@ -138,7 +138,7 @@ impl<'a> Copier<'a> {
     fn segment(&mut self, segment: &Arc<Segment>, progress: &dyn Fn(u64)) -> Result<(), LogError> {
         let (file, len) = segment.open()?;
         let source = ReadSegment {
-            name: segment.path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            name: segment.file_name(),
             base: segment.base,
             modified: modified(segment),
             limits: segment.limits(),
@@ -240,9 +240,7 @@ impl<'a> Copier<'a> {
             None => self.begin(first, place.source.modified)?,
         };
         segment.append(&new_batch)?;
-        if let Ok(Some(aborted)) = self.producers.append(header, contents) {
-            segment.abort(aborted);
-        }
+        segment.indexes.abort(self.producers.append(header, contents).ok().flatten());
         self.current = Some(segment);
         if let Some(epoch) = epoch {
             self.epochs.append(epoch, first);

@@ -13,14 +13,12 @@ use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::Producers;
+use crate::log::derived::saved::snapshots;
 use crate::log::files;
 use crate::log::files::durable::{self, NewFile};
 use crate::log::partition::Partition;
 use crate::log::salvage::report::LostPart;
-use crate::units::{Offset, Position};
-
-/// The largest file that is read into memory. It has room for a producer snapshot with more than a million producers.
-const MAX_BYTES: u64 = 64 * 1024 * 1024;
+use crate::units::Offset;
 
 /// Bytes per read when a KRaft snapshot is copied.
 const PIECE: usize = 1024 * 1024;
@@ -78,15 +76,7 @@ impl SmallFiles {
 
     /// The offset of the source's last producer snapshot.
     pub(super) fn last_snapshot(&self) -> Option<Offset> {
-        let files = self.names().into_iter().filter_map(|name| SegmentFile::parse(&name));
-        let snapshots = files.filter(|file| *file == SegmentFile::live(file.base, FileType::Snapshot));
-        snapshots.map(|file| file.base).max()
-    }
-
-    /// The names in the partition's directory.
-    fn names(&self) -> Vec<String> {
-        let entries = files::read_dir(&self.directory).into_iter().flatten().flatten();
-        entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
+        snapshots(&self.directory).pop()
     }
 
     /// Writes the copies and the leader epochs. A log without epochs (magic 0 and 1) gets no epoch checkpoint.
@@ -109,7 +99,7 @@ impl SmallFiles {
 
     /// The bytes of a file; `None` if it doesn't exist.
     fn read_file(&self, name: &str) -> Option<Result<Vec<u8>, String>> {
-        match files::read_small(&self.directory.join(name), MAX_BYTES) {
+        match files::read_small(&self.directory.join(name), files::MAX_SMALL_BYTES) {
             Ok(bytes) => Some(Ok(bytes)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => Some(Err(error.to_string())),
@@ -153,7 +143,8 @@ impl SmallFiles {
     /// # Errors
     /// If one has a sound batch above the limits.
     pub(super) fn read_kraft_snapshots(&mut self, limits: Limits) -> Result<Vec<LostPart>, LogError> {
-        let mut found = self.names();
+        let entries = files::list(&self.directory).into_iter().flatten();
+        let mut found: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
         found.retain(|name| KraftSnapshot::parse(name).is_some_and(|file| file.state == FileState::Live));
         found.sort_unstable();
         for name in found {
@@ -175,8 +166,7 @@ impl SmallFiles {
 fn fault_of_batches(path: &Path, limits: Limits) -> std::io::Result<Option<(u64, String)>> {
     let (file, metadata) = files::open_with_metadata(path)?;
     let len = metadata.len();
-    let start = Start::new(Position(0), Offset(0), Offset(i64::MAX));
-    let mut scanner = Scanner::new(file, len, start, limits);
+    let mut scanner = Scanner::new(file, len, Start::ANY, limits);
     loop {
         match scanner.step_within_limit()? {
             Step::Batch { .. } => {}

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::format::index::{AbortedTxn, relative};
+use crate::format::index::relative;
 use crate::format::names::FileType;
 use crate::format::snapshot;
 use crate::log::LogError;
@@ -34,8 +34,7 @@ pub(super) struct NewSegment {
     /// The modification time of the source. Retention uses it if records have no timestamps.
     modified: Option<SystemTime>,
     bytes: u64,
-    indexes: IndexBytes,
-    txn_index: Vec<u8>,
+    pub(super) indexes: IndexBytes,
 }
 
 impl NewSegment {
@@ -50,15 +49,8 @@ impl NewSegment {
         builder: IndexBuilder,
     ) -> Result<Self, LogError> {
         let log = directory.as_deref().map(|directory| NewFile::create(path(directory, base, FileType::Log)));
-        Ok(Self {
-            base,
-            log: log.transpose()?,
-            directory,
-            modified,
-            bytes: 0,
-            indexes: IndexBytes::new(base, builder),
-            txn_index: Vec::new(),
-        })
+        let indexes = IndexBytes::new(base, builder);
+        Ok(Self { base, log: log.transpose()?, directory, modified, bytes: 0, indexes })
     }
 
     /// Whether the segment has room for a batch: index entries have 31 bits for relative offsets and positions (KAFKA-6264).
@@ -83,11 +75,6 @@ impl NewSegment {
         Ok(())
     }
 
-    /// Adds an aborted transaction to the transaction index of the segment that has its marker.
-    pub(super) fn abort(&mut self, aborted: AbortedTxn) {
-        self.txn_index.extend(aborted.encode());
-    }
-
     /// Writes the indexes and closes the segment as a broker does: the last entry of the time index has the largest timestamp.
     ///
     /// # Errors
@@ -95,10 +82,8 @@ impl NewSegment {
     pub(super) fn close(mut self) -> Result<(), LogError> {
         self.indexes.close();
         let (Some(log), Some(directory)) = (self.log, self.directory) else { return Ok(()) };
-        durable::write(path(&directory, self.base, FileType::OffsetIndex), &self.indexes.offsets)?;
-        durable::write(path(&directory, self.base, FileType::TimeIndex), &self.indexes.times)?;
-        if !self.txn_index.is_empty() {
-            durable::write(path(&directory, self.base, FileType::TxnIndex), &self.txn_index)?;
+        for (file_type, bytes) in self.indexes.files() {
+            durable::write(path(&directory, self.base, file_type), bytes)?;
         }
         log.finish(self.modified)
     }

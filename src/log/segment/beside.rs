@@ -6,10 +6,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::format::names::{FileType, SegmentFile};
+use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::files::{self, FileId, SourceFile};
 use crate::units::Offset;
+
+#[doc(hidden)]
+pub use crate::log::files::real;
 
 /// The largest index that is read, in bytes. Kafka's default is 10 MiB (`segment.index.bytes`).
 pub const MAX_INDEX_BYTES: u64 = 256 * 1024 * 1024;
@@ -95,11 +98,6 @@ impl SiblingFiles {
     }
 }
 
-/// Resolves symbolic links. Returns `path` itself if that fails.
-pub fn real(path: &Path) -> PathBuf {
-    std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
-}
-
 /// Returns the path of another file of the same segment, with the same state suffix. `file_type` is an
 /// extension without a dot.
 pub fn sibling(path: &Path, file_type: &str) -> PathBuf {
@@ -114,6 +112,20 @@ fn absent_is_none<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
+    }
+}
+
+/// The base offset in the name of a `.log`; `None` if it is no segment's name.
+pub fn base_of_name(path: &Path) -> Option<Offset> {
+    let file = SegmentFile::parse(path.file_name()?.to_str()?)?;
+    (file.file_type == FileType::Log && file.state == FileState::Live).then_some(file.base)
+}
+
+/// The path of the index or other file that belongs to the log at `path`.
+pub(in crate::log) fn beside(log: &Path, file_type: FileType) -> PathBuf {
+    match SegmentFile::beside_log(files::name_of(log), file_type) {
+        Some(other) => log.with_file_name(other.to_string()),
+        None => log.with_extension(file_type.suffix().trim_start_matches('.')),
     }
 }
 

@@ -9,7 +9,6 @@ use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::SystemTime;
 
-use crate::log::append::lock::DirectoryLock;
 use crate::log::batches::scan::BatchHead;
 use crate::log::files::{self, ReadAt};
 
@@ -108,6 +107,6 @@ pub fn may_be_written(log: &Path) -> bool {
     files::is_young(log)
         && std::fs::canonicalize(log).is_ok_and(|log| {
             let data_directory = log.parent().and_then(Path::parent);
-            data_directory.is_some_and(DirectoryLock::is_taken)
+            data_directory.is_some_and(files::is_locked)
         })
 }

@@ -36,9 +36,10 @@ use crate::log::LogError;
 pub use crate::log::batches::heads;
 use crate::log::batches::scan::{BatchHead, LastBatchRead, Scanner, Start, Step, Tail};
 use crate::log::files::{self, ReadAt};
+use crate::log::listed::SharedSource;
 use crate::log::segment::facts::Facts;
 use crate::log::segment::file_state::{LastFileState, may_be_written};
-use crate::log::source::{Cost, FileState, OpenFile, SegmentInfo, SharedSource};
+use crate::log::source::{Cost, FileState, OpenFile, SegmentInfo};
 use crate::units::{Offset, Position, Timestamp};
 
 /// An open log, or a file beside it.
@@ -441,6 +442,11 @@ impl Segment {
         Start::new(Position(0), self.min_offset(), self.next_segment_offset())
     }
 
+    /// Where a scan continues that has ended at `at`, if there was one. A broker may have sealed the segment since.
+    pub(in crate::log) fn resume(&self, at: Option<Start>) -> Start {
+        at.map_or_else(|| self.start(), |at| Start { next_segment_offset: self.next_segment_offset(), ..at })
+    }
+
     /// Returns a scanner of the log up to its current length.
     ///
     /// # Errors
@@ -490,9 +496,7 @@ impl Segment {
         let known = known.filter(|end| end.at.position.0 <= len);
         let (start, mut last_timestamp) = match known {
             Some(end) if end.len == len && end.tail == Tail::Clean => return Ok(end),
-            Some(end) => {
-                (Start { next_segment_offset: self.next_segment_offset(), ..end.at }, end.last_timestamp)
-            }
+            Some(end) => (self.resume(Some(end.at)), end.last_timestamp),
             None => self.last_indexed()?,
         };
         let mut scanner = self.scanner(file, len, start);

@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 
 use crate::format::names::FileType;
 use crate::log::batches::scan::BatchHead;
+use crate::log::listed::SharedSource;
 use crate::log::segment::beside::live_path;
 use crate::log::segment::file_state::LastFileState;
 use crate::log::segment::{Segment, SegmentEnd, SegmentUid};
-use crate::log::source::{Cost, SegmentId, SegmentInfo, SharedSource};
+use crate::log::source::{Cost, SegmentId, SegmentInfo};
 use crate::units::Offset;
 
 /// An unused segment.

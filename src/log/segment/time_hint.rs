@@ -2,9 +2,9 @@
 //!
 //! Only listings use this. If an index is wrong, a listing is wrong too, but no record is missed.
 
-use crate::format::batch::{HEADER_V2_LEN, Header};
 use crate::format::index::{StoredTimeEntry, TIME_ENTRY_LEN};
 use crate::format::names::FileType;
+use crate::log::batches::heads::first_header;
 use crate::log::files::{self, ReadAt};
 use crate::log::segment::Segment;
 use crate::log::segment::times::LONGEST_BATCH_MS;
@@ -53,10 +53,7 @@ pub(in crate::log) fn entry(index: &impl ReadAt, number: u64) -> Option<StoredTi
 
 /// Returns a timestamp of the first batch.
 fn first_time(segment: &Segment) -> Option<Timestamp> {
-    let (file, _) = segment.open().ok()?;
-    let mut bytes = [0; HEADER_V2_LEN];
-    let read = files::read_full(&file, &mut bytes, 0).ok()?;
-    let header = Header::peek(bytes.get(..read)?).ok()?;
+    let header = first_header(&segment.open().ok()?.0).ok()??;
     let first = if header.has_delete_horizon { header.max_timestamp } else { header.base_timestamp };
     (first.0 >= 0).then_some(first)
 }

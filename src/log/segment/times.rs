@@ -229,10 +229,7 @@ impl Times {
             return Ok(0);
         }
         let version = segment.version();
-        let start = self.at.map_or_else(
-            || segment.start(),
-            |at| Start { next_segment_offset: segment.next_segment_offset(), ..at },
-        );
+        let start = segment.resume(self.at);
         let mut scanner = segment.scan(start)?;
         let stop = start.position.plus(STEP_BYTES);
         let mut decoder = Decoder::default();

@@ -1,38 +1,48 @@
 //! Where partitions come from.
 //!
-//! A [`Source`] has four calls: which partitions there are, which segments one of them has, open a segment, and watch for new records. All layers above
-//! read any source. [`local`] reads directories, and [`cluster`] a live cluster.
+//! A [`Source`] must implement four calls: which partitions there are, which segments one of them has, open a segment, and watch for
+//! new records. The others have a default, which is right for a source on this machine whose segments only grow.
 //!
-//! The other calls have a default, which is right for a source on this machine whose segments only grow. Nothing above asks which kind
-//! of source it reads. It asks what a read costs ([`ReadCost`]), whether the segments are stored ones, or for an optional part.
+//! Nothing above asks which kind of source it reads. It asks what a read costs ([`ReadCost`]), whether the source makes its own
+//! segments, or for an optional part.
+//!
+//! | module | content |
+//! |---|---|
+//! | `listing` | partitions and segments, as a source lists them |
+//! | `on_demand`, [`services`] | optional parts: fetching records; configurations, coordinators and traffic |
+//! | `spec` | splits SOURCE into paths |
+//! | [`local`], [`cluster`] | the two sources: directories, and a live cluster |
 
 pub mod cluster;
+mod listing;
 pub mod local;
 pub(crate) mod on_demand;
 pub mod services;
+pub(in crate::log) mod spec;
 
-pub use local::roots::{CLUSTER_HAS_NO_FILES, data_directories};
+pub use listing::{Cost, Origin, PartitionInfo, PartitionList, SegmentInfo};
+#[doc(hidden)]
+pub use local::{checkpoints, data_directories, tiered};
+pub use spec::{CLUSTER_HAS_NO_FILES, SourceOptions};
 
-use std::collections::HashMap;
+pub use crate::log::files::{FileState, OpenFile, SegmentId};
+#[doc(hidden)]
+pub use crate::log::listed::SharedSource;
+
 use std::fmt::Debug;
-use std::io;
-use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use crate::client::Cluster;
-use crate::format::batch::Limits;
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::files::ReadAt;
 use crate::log::files::unpacked::Room;
-use crate::log::listed::Listings;
 use crate::log::problem::Problem;
 use crate::log::source::on_demand::OnDemand;
 use crate::log::source::services::Services;
 use crate::log::watch::{Watch, Watched};
-use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Where partitions come from. Each call may block: it runs on the thread of the request that needs it.
 pub trait Source: Debug + Send + Sync {
@@ -165,145 +175,6 @@ pub trait Source: Debug + Send + Sync {
     fn expire(&self, _idle: Duration) {}
 }
 
-/// An open file of a source. It stays readable while it is open.
-pub trait OpenFile: ReadAt + Debug + Send + Sync {
-    /// The file's length and last change.
-    ///
-    /// # Errors
-    /// If the source doesn't answer.
-    fn state(&self) -> io::Result<FileState>;
-
-    /// Identifies the file in later runs of topicfs, so that measurements can be saved for it. `None` if nothing can.
-    fn id(&self) -> Option<SegmentId>;
-
-    /// The smallest offset that belongs to a segment, and the offset after its last batch. `None` if the listing has told them.
-    fn offsets(&self) -> Option<Range<Offset>> {
-        None
-    }
-
-    /// Returns the log start offset at which the segment was fetched, if retention had deleted some of its records by then.
-    /// Otherwise 0.
-    fn deleted_below(&self) -> Offset {
-        Offset(0)
-    }
-}
-
-impl<T: OpenFile + ?Sized> OpenFile for Arc<T> {
-    fn state(&self) -> io::Result<FileState> {
-        (**self).state()
-    }
-
-    fn id(&self) -> Option<SegmentId> {
-        (**self).id()
-    }
-
-    fn offsets(&self) -> Option<Range<Offset>> {
-        (**self).offsets()
-    }
-
-    fn deleted_below(&self) -> Offset {
-        (**self).deleted_below()
-    }
-}
-
-/// The partitions of a source.
-#[derive(Debug, Default)]
-pub struct PartitionList {
-    /// The partitions, in any order.
-    pub partitions: Vec<PartitionInfo>,
-    /// Problems of the source as a whole.
-    pub problems: Vec<Problem>,
-    /// Directories that could not be listed, and why.
-    pub unlisted: Vec<(PathBuf, io::ErrorKind)>,
-    /// The cluster that the source says it belongs to.
-    pub cluster_id: Option<String>,
-    /// Devices of the partitions that may stop answering, by path.
-    pub remote: HashMap<PathBuf, u64>,
-}
-
-/// One partition, as a source lists it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionInfo {
-    /// Topic and number.
-    pub name: TopicPartition,
-    /// The name in the topic's directory: the number, or `0.delete`, `0.source-2`.
-    pub label: String,
-    /// Tells apart several partitions that would get the same label.
-    pub distinction: Option<String>,
-    /// The files.
-    pub origin: Origin,
-    /// Changes when the partition is deleted and created again. `None` if the partition is the same whatever happens.
-    pub id: Option<SegmentId>,
-    /// Whether [`Source::bound`] has offsets for it. Leftovers of deleted partitions have none.
-    pub has_bounds: bool,
-}
-
-/// Where the files of a partition are.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Origin {
-    /// All segments of a directory.
-    Directory(PathBuf),
-    /// One segment file.
-    File(PathBuf),
-    /// Not on this machine. The path names the partition in messages.
-    Elsewhere(PathBuf),
-}
-
-impl Origin {
-    /// The directory or file; for people, if the partition is elsewhere.
-    pub fn path(&self) -> &Path {
-        match self {
-            Self::Directory(path) | Self::File(path) | Self::Elsewhere(path) => path,
-        }
-    }
-
-    /// The directory or file on this machine.
-    pub fn local(&self) -> Option<&Path> {
-        match self {
-            Self::Directory(path) | Self::File(path) => Some(path),
-            Self::Elsewhere(_) => None,
-        }
-    }
-
-    /// The directory on this machine that has the segments and their indexes.
-    pub fn directory_of_files(&self) -> Option<&Path> {
-        match self {
-            Self::Directory(path) => Some(path),
-            Self::File(path) => Some(path.parent().unwrap_or(path)),
-            Self::Elsewhere(_) => None,
-        }
-    }
-
-    /// The partition's own directory on this machine. Features that write to a partition need one.
-    pub fn directory(&self) -> Option<&Path> {
-        match self {
-            Self::Directory(path) => Some(path),
-            Self::File(_) | Self::Elsewhere(_) => None,
-        }
-    }
-}
-
-/// One segment, as a source lists it.
-#[derive(Debug, Clone)]
-pub struct SegmentInfo {
-    /// The number in the segment's name.
-    pub base: Offset,
-    /// Changes when the segment is replaced.
-    pub id: SegmentId,
-    /// Names the segment in messages; the source finds the segment by it.
-    pub path: PathBuf,
-    /// The bytes that the segment takes where it is stored.
-    pub len: u64,
-    /// The last change, if the listing says it.
-    pub changed: Option<SystemTime>,
-    /// Whether the segment has to be fetched or unpacked.
-    pub cost: Cost,
-}
-
-/// Identifies a segment. Only the source knows how it is made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SegmentId(pub [u8; 16]);
-
 /// How expensive it is to read records of a source, from the cheapest to the most expensive.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReadCost {
@@ -321,29 +192,6 @@ impl ReadCost {
     pub fn is_far(self) -> bool {
         self != Self::Local
     }
-}
-
-/// The work before the first read of a segment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cost {
-    /// The bytes are on this machine.
-    Local,
-    /// The bytes are fetched, or unpacked, before the first read. That is never done only to learn a size.
-    Fetched,
-    /// The segment stands for offsets that were not fetched yet, however many. Opening it fetches all of them. Later listings
-    /// have the fetched parts as segments of their own.
-    Missing,
-}
-
-/// A file's length and times.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FileState {
-    /// In bytes.
-    pub len: u64,
-    /// Differs after each change of the file, also of its rights.
-    pub changed: SystemTime,
-    /// When bytes were written last.
-    pub modified: SystemTime,
 }
 
 /// Which record to find by its time.
@@ -385,17 +233,4 @@ pub struct Version {
     pub number: u64,
     /// Whether the last change is so recent that another one may follow without a new number.
     pub is_young: bool,
-}
-
-/// A source, and the state that all of its segments share.
-#[derive(Debug)]
-pub struct SharedSource {
-    /// The source.
-    pub source: Arc<dyn Source>,
-    /// Names the source to people: its directory, if it has one.
-    pub name: Arc<Path>,
-    /// Which partitions were used last.
-    pub listings: Arc<Listings>,
-    /// How much memory one batch may cost.
-    pub limits: Limits,
 }

@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::ops::Range;
 
 use crate::log::LogError;
-use crate::log::source::{PartitionInfo, SegmentInfo};
+use crate::log::source::listing::{PartitionInfo, SegmentInfo};
 use crate::units::{Offset, Timestamp};
 
 /// The part of a [`Source`](super::Source) that fetches records.

@@ -6,28 +6,28 @@
 //! this offset, since a broker writes a snapshot whenever it begins a segment. Snapshots below it are ignored, since the records after
 //! them are gone.
 
-use std::path::{Path, PathBuf};
-
-use crate::format::names::{self, FileState, FileType};
-use crate::format::snapshot::{self, ProducerEntry};
+use crate::format::snapshot::ProducerEntry;
+use crate::log::LogError;
+use crate::log::derived::saved::{snapshot_entries, snapshots};
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::transactions::outcomes::{OpenTxn, TransactionOutcomes};
 use crate::log::transactions::scanned;
-use crate::log::{LogError, files};
 use crate::units::Offset;
 
-/// The largest snapshot that is read. It has room for more than a million producers.
-const MAX_SNAPSHOT_BYTES: u64 = 64 * 1024 * 1024;
+impl TransactionOutcomes {
+    /// The open transactions at the beginning of `first`, the first segment of the log.
+    pub fn before(first: &Segment) -> Self {
+        Self::with(open_before(first).into_iter(), first.min_offset())
+    }
+}
 
-/// The transactions that are open at the beginning of `first`.
-pub(super) fn open_before(first: &Segment) -> Vec<OpenTxn> {
+fn open_before(first: &Segment) -> Vec<OpenTxn> {
     let Some(directory) = first.path.parent().filter(|_| first.min_offset() > Offset(0)) else {
         return Vec::new();
     };
-    let mut snapshots = snapshots(directory);
-    snapshots.retain(|(offset, _)| *offset >= first.min_offset());
-    let sound = snapshots.iter().find_map(|(_, path)| read(path)).unwrap_or_default();
+    let mut later = snapshots(directory).into_iter().filter(|at| *at >= first.min_offset());
+    let sound = later.find_map(|at| snapshot_entries(directory, at)).unwrap_or_default();
     sound.iter().filter_map(open).filter(|txn| txn.first < first.min_offset()).collect()
 }
 
@@ -40,11 +40,11 @@ pub fn open_at_end(partition: &Partition, budget: u64) -> Result<Option<Transact
     let segments = partition.segments()?;
     let Some(directory) = segments.last().and_then(|active| active.path.parent()) else { return Ok(None) };
     let end = partition.log_end()?;
-    let mut snapshots = snapshots(directory);
-    snapshots.retain(|(offset, _)| *offset <= end);
-    let newest = snapshots.iter().rev().find_map(|(offset, path)| Some((*offset, read(path)?)));
+    let mut earlier = snapshots(directory).into_iter().rev().filter(|at| *at <= end);
+    let newest = earlier.find_map(|at| Some((at, snapshot_entries(directory, at)?)));
     let Some((offset, entries)) = newest else { return Ok(None) };
-    let mut decided = TransactionOutcomes::with(entries.iter().filter_map(open), &segments);
+    let floor = segments.first().map_or(Offset(0), |first| first.min_offset());
+    let mut decided = TransactionOutcomes::with(entries.iter().filter_map(open), floor);
     decided.scanned_to = end;
     let mut left = budget;
     for segment in segments.iter().skip(Partition::floor(&segments, offset)).filter(|_| offset < end) {
@@ -65,21 +65,4 @@ fn open(entry: &ProducerEntry) -> Option<OpenTxn> {
     let ProducerEntry { producer_id, producer_epoch, last_timestamp, .. } = *entry;
     let first = entry.current_txn_first_offset?;
     Some(OpenTxn { producer: producer_id, epoch: producer_epoch, first, since: last_timestamp })
-}
-
-fn read(path: &Path) -> Option<Vec<ProducerEntry>> {
-    snapshot::parse(&files::read_small(path, MAX_SNAPSHOT_BYTES).ok()?).ok()
-}
-
-/// The producer snapshots in a directory, sorted by offset.
-fn snapshots(directory: &Path) -> Vec<(Offset, PathBuf)> {
-    let Ok(entries) = files::read_dir(directory) else { return Vec::new() };
-    let snapshot = |path: PathBuf| {
-        let file = names::SegmentFile::parse(path.file_name()?.to_str()?)?;
-        let is_snapshot = file.file_type == FileType::Snapshot && file.state == FileState::Live;
-        is_snapshot.then_some((file.base, path))
-    };
-    let mut found: Vec<_> = entries.flatten().filter_map(|entry| snapshot(entry.path())).collect();
-    found.sort_unstable();
-    found
 }

@@ -75,8 +75,7 @@ impl Transactions {
         else {
             return Ok(state.outcomes.clone());
         };
-        let (scanned, _) =
-            scanned::from(segment, Start { next_segment_offset: segment.next_segment_offset(), ..start })?;
+        let (scanned, _) = scanned::from(segment, segment.resume(Some(start)))?;
         if scanned.at.position != start.position || !later.is_empty() {
             let mut outcomes = TransactionOutcomes::clone(&state.outcomes);
             apply(&mut outcomes, segment, &scanned);

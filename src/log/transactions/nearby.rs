@@ -10,7 +10,6 @@ use std::sync::Arc;
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use crate::log::batches::scan::Start;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
@@ -68,9 +67,8 @@ impl NearbyTransactions {
         let first = resumed.or_else(|| listed(segment.uid)).ok_or_else(|| segment.stale())?;
         for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
             let next = &next?;
-            let next_segment_offset = next.next_segment_offset();
             let scanned = match state.at.filter(|(uid, _)| *uid == next.uid) {
-                Some((_, at)) => scanned::from(next, Start { next_segment_offset, ..at })?.0,
+                Some((_, at)) => scanned::from(next, next.resume(Some(at)))?.0,
                 None => scanned::whole(next, sidecars)?,
             };
             apply(Arc::make_mut(&mut state.outcomes), next, &scanned);

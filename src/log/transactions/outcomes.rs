@@ -1,10 +1,7 @@
 //! Aborted and open transactions of a log at one time.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
-use crate::log::segment::Segment;
-use crate::log::transactions::carried;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, Timestamp};
 
@@ -46,15 +43,8 @@ pub struct TransactionOutcomes {
 }
 
 impl TransactionOutcomes {
-    /// The open transactions at the beginning of `first`, the first segment of the log.
-    pub fn before(first: &Segment) -> Self {
-        let open = carried::open_before(first).into_iter().map(|txn| (txn.producer, txn)).collect();
-        Self { open, floor: first.min_offset(), ..Self::default() }
-    }
-
-    /// Creates a state with only these open transactions, for a log with these segments.
-    pub(super) fn with(open: impl Iterator<Item = OpenTxn>, segments: &[Arc<Segment>]) -> Self {
-        let floor = segments.first().map_or(Offset(0), |first| first.min_offset());
+    /// Creates a state with only these open transactions, for a log that begins at `floor`.
+    pub(super) fn with(open: impl Iterator<Item = OpenTxn>, floor: Offset) -> Self {
         Self { open: open.map(|txn| (txn.producer, txn)).collect(), floor, ..Self::default() }
     }
 

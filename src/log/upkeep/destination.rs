@@ -32,7 +32,7 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
         Err(error) => return refuse(error.to_string()),
     };
     for source in sources.iter().map(AsRef::as_ref) {
-        let source = source.canonicalize().unwrap_or_else(|_| source.to_owned());
+        let source = files::real(source);
         if real.starts_with(&source) || source.starts_with(&real) {
             return refuse(format!("the source {} must not share a directory with it", source.display()));
         }
@@ -71,12 +71,10 @@ fn is_data_directory(path: &Path) -> bool {
         return true;
     }
     let is_partition = path.file_name().and_then(OsStr::to_str).and_then(PartitionDir::parse).is_some();
+    let is_log = |file: SegmentFile| file.file_type == FileType::Log;
     is_partition
-        && files::read_dir(path).is_ok_and(|entries| {
-            let is_log =
-                |name: &str| SegmentFile::parse(name).is_some_and(|file| file.file_type == FileType::Log);
-            entries.flatten().any(|entry| entry.file_name().to_str().is_some_and(is_log))
-        })
+        && files::list(path)
+            .is_ok_and(|mut entries| entries.any(|entry| entry.segment_file().is_some_and(is_log)))
 }
 
 /// The absolute path without links. The directory and its parents need not exist.

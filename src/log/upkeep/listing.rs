@@ -3,10 +3,11 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::format::batch::{HEADER_V2_LEN, Header, Limits};
+use crate::format::batch::Limits;
 use crate::format::index::{OffsetIndex, TIME_ENTRY_LEN, TimeEntry};
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
+use crate::log::batches::heads::first_header;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::files::{self, SourceFile};
 use crate::log::segment::beside::{MAX_INDEX_BYTES, live_path};
@@ -53,7 +54,7 @@ pub fn segments(directory: &Path) -> Result<Vec<ListedSegment>, LogError> {
     let mut found = Vec::new();
     for entry in files::read_dir(directory).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let file = entry.file_name().to_str().and_then(SegmentFile::parse);
+        let file = entry.segment_file();
         let Some(file) = file.filter(|file| *file == SegmentFile::live(file.base, FileType::Log)) else {
             continue;
         };
@@ -75,8 +76,7 @@ pub fn segments(directory: &Path) -> Result<Vec<ListedSegment>, LogError> {
 /// # Errors
 /// If the directory can't be listed.
 pub(in crate::log) fn has_swap(directory: &Path) -> Result<bool, LogError> {
-    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
-    let mut found = entries.flatten().filter_map(|entry| SegmentFile::parse(entry.file_name().to_str()?));
+    let mut found = files::list(directory)?.filter_map(|entry| entry.segment_file());
     Ok(found.any(|file| (file.file_type, file.state) == (FileType::Log, FileState::Swap)))
 }
 
@@ -97,24 +97,7 @@ impl ListedSegment {
         next_segment_offset: Offset,
         limits: Limits,
     ) -> Result<LargestTimestamp, LogError> {
-        let by_file = LargestTimestamp { timestamp: self.modified, from: TimeSource::File };
-        if self.len == 0 {
-            return Ok(by_file);
-        }
-        match self.last_entry(directory, next_segment_offset) {
-            // The index of the active segment may lack the newest batches, so read what follows its last entry.
-            Some(entry) if next_segment_offset == Offset(i64::MAX) => {
-                return self.largest_from(directory, entry, limits);
-            }
-            Some(entry) => {
-                return Ok(LargestTimestamp { timestamp: entry.timestamp, from: TimeSource::TimeIndex });
-            }
-            None => {}
-        }
-        if !self.first_has_time(directory) {
-            return Ok(by_file);
-        }
-        self.largest_of_batches(directory, next_segment_offset, limits)
+        TimeSearch { segment: self, directory, next_segment_offset, limits }.largest()
     }
 
     /// Like [`Self::largest`], but believes the time index only if a batch has its last offset and timestamp. Otherwise reads the
@@ -128,25 +111,77 @@ impl ListedSegment {
         next_segment_offset: Offset,
         limits: Limits,
     ) -> Result<LargestTimestamp, LogError> {
-        let largest = self.largest(directory, next_segment_offset, limits)?;
-        if largest.from != TimeSource::TimeIndex
-            || self.is_confirmed(directory, next_segment_offset, limits)?
-        {
+        TimeSearch { segment: self, directory, next_segment_offset, limits }.confirmed()
+    }
+
+    /// Returns the largest timestamp of all batches. Reads the whole log.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub fn largest_of_batches(
+        &self,
+        directory: &Path,
+        next_segment_offset: Offset,
+        limits: Limits,
+    ) -> Result<LargestTimestamp, LogError> {
+        TimeSearch { segment: self, directory, next_segment_offset, limits }.largest_of_batches()
+    }
+}
+
+/// Finds the largest timestamp in the files of a segment.
+struct TimeSearch<'a> {
+    segment: &'a ListedSegment,
+    directory: &'a Path,
+    next_segment_offset: Offset,
+    limits: Limits,
+}
+
+impl TimeSearch<'_> {
+    fn path(&self) -> PathBuf {
+        self.segment.path(self.directory)
+    }
+
+    fn largest(&self) -> Result<LargestTimestamp, LogError> {
+        let by_file = LargestTimestamp { timestamp: self.segment.modified, from: TimeSource::File };
+        if self.segment.len == 0 {
+            return Ok(by_file);
+        }
+        match self.last_entry() {
+            // The index of the active segment may lack the newest batches, so read what follows its last entry.
+            Some(entry) if self.next_segment_offset == Offset(i64::MAX) => {
+                return self.largest_from(entry);
+            }
+            Some(entry) => {
+                return Ok(LargestTimestamp { timestamp: entry.timestamp, from: TimeSource::TimeIndex });
+            }
+            None => {}
+        }
+        if !self.first_has_time() {
+            return Ok(by_file);
+        }
+        self.largest_of_batches()
+    }
+
+    fn confirmed(&self) -> Result<LargestTimestamp, LogError> {
+        let largest = self.largest()?;
+        if largest.from != TimeSource::TimeIndex || self.is_confirmed()? {
             return Ok(largest);
         }
-        self.largest_of_batches(directory, next_segment_offset, limits)
+        self.largest_of_batches()
+    }
+
+    fn largest_of_batches(&self) -> Result<LargestTimestamp, LogError> {
+        let timestamp = self.newest(self.scan(Position(0))?)?;
+        Ok(if timestamp.0 >= 0 {
+            LargestTimestamp { timestamp, from: TimeSource::Log }
+        } else {
+            LargestTimestamp { timestamp: self.segment.modified, from: TimeSource::File }
+        })
     }
 
     /// The larger one of `entry` and the timestamps of all later batches.
-    fn largest_from(
-        &self,
-        directory: &Path,
-        entry: TimeEntry,
-        limits: Limits,
-    ) -> Result<LargestTimestamp, LogError> {
-        let next_segment_offset = Offset(i64::MAX);
-        let timestamp =
-            self.newest(directory, self.scan_at(directory, entry.offset, next_segment_offset, limits)?)?;
+    fn largest_from(&self, entry: TimeEntry) -> Result<LargestTimestamp, LogError> {
+        let timestamp = self.newest(self.scan_at(entry.offset)?)?;
         Ok(if timestamp > entry.timestamp {
             LargestTimestamp { timestamp, from: TimeSource::Log }
         } else {
@@ -156,15 +191,14 @@ impl ListedSegment {
 
     /// The largest timestamp of the batches that `scanner` finds. If there is damage, it is at least the modification time, since the
     /// damaged records may be that new.
-    fn newest(&self, directory: &Path, mut scanner: Scanner<SourceFile>) -> Result<Timestamp, LogError> {
+    fn newest(&self, mut scanner: Scanner<SourceFile>) -> Result<Timestamp, LogError> {
         let mut newest = Timestamp::NONE;
         loop {
-            match scanner
-                .step_within_limit()
-                .map_err(|error| LogError::io(&self.path(directory), "read", error))?
-            {
+            match scanner.step_within_limit().map_err(|error| LogError::io(&self.path(), "read", error))? {
                 Step::Batch { batch, .. } => newest = newest.max(batch.header.max_timestamp),
-                Step::Damage(_) | Step::End(Tail::Bad(_)) if newest < self.modified => newest = self.modified,
+                Step::Damage(_) | Step::End(Tail::Bad(_)) if newest < self.segment.modified => {
+                    newest = self.segment.modified;
+                }
                 Step::Damage(_) => {}
                 Step::End(_) => return Ok(newest),
             }
@@ -172,41 +206,25 @@ impl ListedSegment {
     }
 
     /// A scanner that begins at or before the batch with this offset.
-    fn scan_at(
-        &self,
-        directory: &Path,
-        offset: Offset,
-        next_segment_offset: Offset,
-        limits: Limits,
-    ) -> Result<Scanner<SourceFile>, LogError> {
-        let index = live_path(directory, self.base, FileType::OffsetIndex);
+    fn scan_at(&self, offset: Offset) -> Result<Scanner<SourceFile>, LogError> {
+        let index = live_path(self.directory, self.segment.base, FileType::OffsetIndex);
         let index = files::read_small(&index, MAX_INDEX_BYTES).unwrap_or_default();
-        let position = OffsetIndex::new(self.base, &index).floor(offset.plus(-1));
+        let position = OffsetIndex::new(self.segment.base, &index).floor(offset.plus(-1));
         let position = position.map_or(Position(0), |floor| floor.position);
-        self.scan(directory, position, next_segment_offset, limits)
+        self.scan(position)
     }
 
-    fn scan(
-        &self,
-        directory: &Path,
-        position: Position,
-        next_segment_offset: Offset,
-        limits: Limits,
-    ) -> Result<Scanner<SourceFile>, LogError> {
-        let path = self.path(directory);
+    fn scan(&self, position: Position) -> Result<Scanner<SourceFile>, LogError> {
+        let path = self.path();
         let file = files::open(&path).map_err(|error| LogError::io(&path, "read", error))?;
-        Ok(Scanner::new(file, self.len, Start::new(position, self.base, next_segment_offset), limits))
+        let start = Start::new(position, self.segment.base, self.next_segment_offset);
+        Ok(Scanner::new(file, self.segment.len, start, self.limits))
     }
 
-    fn is_confirmed(
-        &self,
-        directory: &Path,
-        next_segment_offset: Offset,
-        limits: Limits,
-    ) -> Result<bool, LogError> {
-        let Some(entry) = self.last_entry(directory, next_segment_offset) else { return Ok(false) };
-        let mut scanner = self.scan_at(directory, entry.offset, next_segment_offset, limits)?;
-        let failed = |error| LogError::io(&self.path(directory), "read", error);
+    fn is_confirmed(&self) -> Result<bool, LogError> {
+        let Some(entry) = self.last_entry() else { return Ok(false) };
+        let mut scanner = self.scan_at(entry.offset)?;
+        let failed = |error| LogError::io(&self.path(), "read", error);
         loop {
             match scanner.step_within_limit().map_err(failed)? {
                 Step::Batch { batch, .. } if batch.header.last_offset >= entry.offset => {
@@ -221,28 +239,9 @@ impl ListedSegment {
         }
     }
 
-    /// Returns the largest timestamp of all batches. Reads the whole log.
-    ///
-    /// # Errors
-    /// If the log can't be read.
-    pub fn largest_of_batches(
-        &self,
-        directory: &Path,
-        next_segment_offset: Offset,
-        limits: Limits,
-    ) -> Result<LargestTimestamp, LogError> {
-        let timestamp =
-            self.newest(directory, self.scan(directory, Position(0), next_segment_offset, limits)?)?;
-        Ok(if timestamp.0 >= 0 {
-            LargestTimestamp { timestamp, from: TimeSource::Log }
-        } else {
-            LargestTimestamp { timestamp: self.modified, from: TimeSource::File }
-        })
-    }
-
     /// The last entry of the time index; `None` if there is none, or if its offset is not in this segment.
-    fn last_entry(&self, directory: &Path, next_segment_offset: Offset) -> Option<TimeEntry> {
-        let path = live_path(directory, self.base, FileType::TimeIndex);
+    fn last_entry(&self) -> Option<TimeEntry> {
+        let path = live_path(self.directory, self.segment.base, FileType::TimeIndex);
         let (index, metadata) = files::open_with_metadata(&path).ok()?;
         let len = metadata.len();
         let count = len / TIME_ENTRY_LEN as u64;
@@ -261,17 +260,15 @@ impl ListedSegment {
             low = count;
         }
         let entry = last(low)?;
-        let offset = self.base.plus(i64::from(entry.relative_offset()));
+        let offset = self.segment.base.plus(i64::from(entry.relative_offset()));
         let timestamp = entry.timestamp();
-        (timestamp.0 >= 0 && offset >= self.base && offset < next_segment_offset)
+        (timestamp.0 >= 0 && offset >= self.segment.base && offset < self.next_segment_offset)
             .then_some(TimeEntry { timestamp, offset })
     }
 
     /// Whether the first batch has timestamps, that is, magic 1 or higher.
-    fn first_has_time(&self, directory: &Path) -> bool {
-        let Ok(file) = files::open(&self.path(directory)) else { return true };
-        let mut bytes = [0; HEADER_V2_LEN];
-        let read = files::read_full(&file, &mut bytes, 0).unwrap_or(0);
-        Header::peek(bytes.get(..read).unwrap_or_default()).is_ok_and(|header| header.magic > 0)
+    fn first_has_time(&self) -> bool {
+        let Ok(file) = files::open(&self.path()) else { return true };
+        first_header(&file).ok().flatten().is_some_and(|header| header.magic > 0)
     }
 }

@@ -10,21 +10,20 @@ use std::sync::Arc;
 
 use crate::format::batch::Limits;
 use crate::format::checkpoint;
-use crate::format::index::{AbortedTxn, OFFSET_ENTRY_LEN, TIME_ENTRY_LEN};
+use crate::format::index::{OFFSET_ENTRY_LEN, TIME_ENTRY_LEN};
 use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::snapshot;
 use crate::log::LogError;
 use crate::log::append::lock::DirectoryLock;
 use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::recovery::RecoveryError;
-use crate::log::append::recovery::files::{
-    is_swap, name_of, odd_log, read_epochs, read_snapshot, segments_of,
-};
+use crate::log::append::recovery::files::is_swap;
+use crate::log::append::recovery::{RecoveryError, loadable_segments};
 use crate::log::append::replay::Replay;
 use crate::log::batches::scan::{Damage, Step, Tail};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
 use crate::log::derived::producers::Producers;
+use crate::log::derived::saved::{read_epochs, read_snapshot};
 use crate::log::files;
 use crate::log::files::access;
 use crate::log::files::disk::{self, Disk};
@@ -124,13 +123,7 @@ pub fn in_place(
     to: Output<'_>,
     progress: &dyn Fn(u64),
 ) -> Result<Reindexed, ReindexError> {
-    if let Some(path) = odd_log(directory)? {
-        return Err(RecoveryError::NoFile { path }.into());
-    }
-    let segments = segments_of(directory, name, limits)?;
-    if let Some(packed) = segments.iter().find(|one| one.is_fetched() || name_of(one).is_none()) {
-        return Err(RecoveryError::Packed { path: packed.path.clone() }.into());
-    }
+    let segments = loadable_segments(directory, name, limits)?;
     if let Some(swap) = segments.iter().find(|segment| is_swap(segment)) {
         return Err(ReindexError::Swap { path: swap.path.clone() });
     }
@@ -226,21 +219,19 @@ impl<'a> Rebuild<'a> {
     /// Rebuilds the indexes of a segment. Returns the offset after its last batch.
     fn segment(&mut self, segment: &Segment, replay: &mut Replay) -> Result<Offset, LogError> {
         let mut indexes = IndexBytes::new(segment.base, IndexBuilder::new(self.sizes.interval_bytes));
-        let (mut txn_index, mut end, mut above) = (Vec::new(), segment.base, Position(0));
+        let (mut end, mut above) = (segment.base, Position(0));
         let mut scanner = segment.scan(segment.start())?;
         let tail = loop {
             match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
-                    let (len, header) = (batch.bytes.len() as u64, &batch.header);
-                    let (last_offset, max_timestamp) = (header.last_offset, header.max_timestamp);
-                    txn_index.extend(replay.append(&batch).into_iter().flat_map(AbortedTxn::encode));
+                    indexes.abort(replay.append(&batch));
                     // If two batches have changed places, the scanner returns the second one first. The other one, at a lower
                     // position, can't be in an index.
                     if position >= above {
-                        indexes.append(&Appended { position, len, last_offset, max_timestamp });
-                        above = position.plus(len);
+                        indexes.append(&Appended::new(position, &batch));
+                        above = position.plus(batch.bytes.len() as u64);
                     }
-                    end = last_offset.next();
+                    end = batch.header.last_offset.next();
                 }
                 Step::Damage(damage) => self.done.damage.push((segment.path.clone(), damage)),
                 Step::End(tail) => break tail,
@@ -251,11 +242,7 @@ impl<'a> Rebuild<'a> {
         }
         indexes.close();
         self.cut_to_size(segment.base, &mut indexes);
-        self.index(segment.base, FileType::OffsetIndex, &indexes.offsets)?;
-        self.index(segment.base, FileType::TimeIndex, &indexes.times)?;
-        if !txn_index.is_empty() {
-            self.index(segment.base, FileType::TxnIndex, &txn_index)?;
-        }
+        indexes.files().try_for_each(|(file_type, bytes)| self.index(segment.base, file_type, bytes))?;
         Ok(end)
     }
 
@@ -319,8 +306,7 @@ impl<'a> Rebuild<'a> {
     /// Removes indexes and snapshots that belong to no segment. Files with other states, such as `.deleted`, stay.
     fn remove_others(&mut self) -> Result<(), LogError> {
         let directory = self.directory;
-        let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
-        let found = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+        let found = files::list(directory)?.filter_map(|entry| entry.file_name().into_string().ok());
         let is_ours = |name: &String| {
             SegmentFile::parse(name).is_some_and(|file| {
                 file.file_type != FileType::Log && file == SegmentFile::live(file.base, file.file_type)

@@ -95,14 +95,12 @@ fn set_file_aside(
 /// # Errors
 /// If the directory can't be listed.
 pub(in crate::log) fn left_over(directory: &Path, first: Offset) -> Result<Vec<PathBuf>, LogError> {
-    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
-    let is_left = |path: &PathBuf| {
-        let file = path.file_name().and_then(|name| SegmentFile::parse(name.to_str()?));
-        file.is_some_and(|file| match file.state {
+    let is_left = |entry: &files::Entry| {
+        entry.segment_file().is_some_and(|file| match file.state {
             FileState::Deleted => true,
             FileState::Live => file.base < first && FILE_TYPES.contains(&file.file_type),
             FileState::Cleaned | FileState::Swap => false,
         })
     };
-    Ok(entries.flatten().map(|entry| entry.path()).filter(is_left).collect())
+    Ok(files::list(directory)?.filter(is_left).map(|entry| entry.path()).collect())
 }

@@ -4,10 +4,11 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-use crate::format::batch::{HEADER_V2_LEN, Header, Limits};
+use crate::format::batch::Limits;
 use crate::format::snapshot::ProducerEntry;
 use crate::log::LogError;
 use crate::log::append::recovery::files::partition_of;
+use crate::log::batches::heads::first_header;
 use crate::log::batches::scan::{Start, Tail};
 use crate::log::files;
 use crate::log::files::disk::{Disk, SystemDisk};
@@ -21,29 +22,7 @@ use crate::log::upkeep::policy::Policy;
 use crate::log::upkeep::retention::{self, Decision};
 use crate::units::{Offset, Timestamp, TopicPartition};
 
-/// Offsets of a partition that a data directory's checkpoints have.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Bounds {
-    /// The log start offset, if it isn't the base offset of the first segment.
-    pub log_start: Option<Offset>,
-    /// The high watermark; if there is none, the log end offset is used.
-    pub high_watermark: Option<Offset>,
-    /// The offset up to which the log was compacted.
-    pub cleaned: Option<Offset>,
-    /// The state of the log, if it is open for appending.
-    pub open: Option<OpenLog>,
-}
-
-/// The state of a log that is open for appending.
-#[derive(Debug, Clone, Copy)]
-pub struct OpenLog {
-    /// The log end offset.
-    pub end: Offset,
-    /// The last stable offset.
-    pub last_stable: Offset,
-    /// The largest timestamp in the active segment.
-    pub largest: Timestamp,
-}
+pub use crate::log::append::bounds::{Bounds, OpenLog};
 
 /// The segments and bounds of a log at one time.
 #[derive(Debug)]
@@ -260,10 +239,8 @@ impl Times for ByFiles<'_> {
     fn first(&mut self, number: usize) -> Result<Option<Timestamp>, LogError> {
         let Some(segment) = self.0.segments.get(number) else { return Ok(None) };
         let path = segment.path(&self.0.directory);
-        let mut bytes = [0; HEADER_V2_LEN];
-        let read = files::open(&path).and_then(|file| files::read_full(&file, &mut bytes, 0));
-        let read = read.map_err(|error| LogError::io(&path, "read", error))?;
-        Ok(Header::peek(bytes.get(..read).unwrap_or_default()).ok().map(|header| header.max_timestamp))
+        let header = files::open(&path).and_then(|file| first_header(&file));
+        Ok(header.map_err(|error| LogError::io(&path, "read", error))?.map(|header| header.max_timestamp))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::log::append::recovery::files::read_epochs;
+use crate::log::derived::saved::read_epochs;
 use crate::log::upkeep::listing;
 use crate::units::Offset;
 

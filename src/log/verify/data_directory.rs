@@ -128,7 +128,7 @@ impl DataDirectory {
                 _ => "first offset to compact: a broker begins anew",
             };
             let cause = format!("{partition}: {offset}, the log ends at {end}; this is the {means}");
-            let (position, len) = small::place_of_partition(&checkpoint.bytes, partition);
+            let (position, len) = crate::log::files::text::place_of_partition(&checkpoint.bytes, partition);
             let problem = Problem::of_file(&checkpoint.path, Kind::Checkpoint, cause);
             problems.push(problem.at(position, len).about(*offset));
         }

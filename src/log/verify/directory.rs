@@ -34,21 +34,19 @@ const SMALL: [&str; 3] = [names::PARTITION_METADATA, names::LEADER_EPOCHS, names
 impl Listing {
     pub(super) fn of(directory: &Path) -> Self {
         let mut listing = Self::default();
-        let to_problem =
-            |error: std::io::Error| Problem::of_file(directory, Kind::Unreadable, error.to_string());
         let entries = match files::read_dir(directory) {
             Ok(entries) => entries,
             // If a broker has deleted the directory since it was listed, that is no problem.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return listing,
             Err(error) => {
-                listing.problems.push(to_problem(error));
+                listing.problems.push(Problem::unreadable(directory, &error));
                 return listing;
             }
         };
         for entry in entries {
             match entry {
                 Ok(entry) => listing.add(&entry),
-                Err(error) => listing.problems.push(to_problem(error)),
+                Err(error) => listing.problems.push(Problem::unreadable(directory, &error)),
             }
         }
         listing.snapshots.sort_unstable();

@@ -2,47 +2,19 @@
 
 use std::path::Path;
 
-use crate::format::names::{self, FileState, FileType, KraftSnapshot, SegmentFile};
+use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::catalog::{Catalog, SourceOptions};
+use crate::log::files;
 use crate::log::problem::{Kind, Problem};
+use crate::log::verify::file_kind::FileKind;
 use crate::log::verify::index_file::{IndexFile, log_beside};
-use crate::log::verify::{Plan, Report, kraft, offset_index, small, time_index, txn_index};
-
-/// The kind of a file, by its name.
-enum FileKind {
-    Index(SegmentFile),
-    Small,
-    Kraft,
-}
-
-impl FileKind {
-    fn of(path: &Path) -> Option<Self> {
-        let name = path.file_name()?.to_str()?;
-        let small =
-            [names::PARTITION_METADATA, names::LEADER_EPOCHS, names::QUORUM_STATE, names::META_PROPERTIES];
-        if small.contains(&name) || names::OFFSET_CHECKPOINTS.contains(&name) {
-            return Some(Self::Small);
-        }
-        if name == names::BOOTSTRAP_CHECKPOINT || KraftSnapshot::parse(name).is_some() {
-            return Some(Self::Kraft);
-        }
-        let file = SegmentFile::parse(name)?;
-        match file.file_type {
-            FileType::Log => None,
-            FileType::Snapshot => Some(Self::Small),
-            _ => Some(Self::Index(file)),
-        }
-    }
-}
-
-/// Whether [`single_file`] can check `path`. Logs are sources of their own.
-pub fn is_single_file(path: &Path) -> bool {
-    path.is_file() && FileKind::of(path).is_some()
-}
+use crate::log::verify::plan::Plan;
+use crate::log::verify::report::{Counts, Report};
+use crate::log::verify::{kraft, offset_index, small, time_index, txn_index};
 
 /// Checks one file. An index is compared with the log beside it. Without a log, only the order of its entries is checked.
 pub fn single_file(path: &Path, options: SourceOptions) -> Report {
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let name = files::name_of(path);
     match FileKind::of(path) {
         None => Report::default(),
         Some(FileKind::Small) => Report::of(small::by_name(path, name)),
@@ -59,17 +31,17 @@ fn with_log(path: &Path, log: &Path, options: SourceOptions) -> Report {
     // `Catalog::open` takes an existing path as one name, even if it has commas.
     let source = match Catalog::open(&log.to_string_lossy(), options) {
         Ok(source) => source,
-        Err(error) => return Report::of([Problem::of_file(log, Kind::Unreadable, error.to_string())]),
+        Err(error) => return Report::of([Problem::unreadable(log, &error)]),
     };
     let mut problems = Vec::new();
-    let mut counts = super::Counts::default();
+    let mut counts = Counts::default();
     Plan::new(&source).run(1, &|_| (), &mut |report: Report| {
         counts.add(&report.counts);
         problems.extend(report.problems.into_iter().filter(|problem| problem.file == path));
     });
     let report = Report::of(problems);
     Report {
-        counts: super::Counts { problems: report.counts.problems, notes: report.counts.notes, ..counts },
+        counts: Counts { problems: report.counts.problems, notes: report.counts.notes, ..counts },
         ..report
     }
 }

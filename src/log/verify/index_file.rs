@@ -36,7 +36,7 @@ impl IndexFile {
     /// Reads an index file; `None` if it doesn't exist.
     pub(super) fn read(path: &Path, file_type: FileType) -> Result<Option<Self>, Problem> {
         let entry_len = entry_len(file_type);
-        let to_problem = |error: io::Error| Problem::of_file(path, Kind::Unreadable, error.to_string());
+        let to_problem = |error: io::Error| Problem::unreadable(path, &error);
         let (file, metadata) = match files::open_with_metadata(path) {
             Ok(opened) => opened,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -125,15 +125,6 @@ pub(super) fn wrong_txn(path: &Path, len: u64, wrong: WrongTxn) -> Problem {
         None => (len, 0, wrong.cause),
     };
     Problem::of_file(path, Kind::TxnIndex, cause).at(Position(position), len).about(wrong.offset)
-}
-
-/// The path of another file of a segment. A renamed log may have such a file with the same new name.
-pub(super) fn beside(log: &Path, file_type: FileType) -> PathBuf {
-    let name = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    match SegmentFile::beside_log(name, file_type) {
-        Some(file) => log.with_file_name(file.to_string()),
-        None => log.with_extension(&file_type.suffix()[1..]),
-    }
 }
 
 /// Whether the segment comes from a tiered store, which keeps all indexes in one file. That file is not read.

@@ -1,12 +1,11 @@
 //! Checks KRaft snapshots (KIP-630). A snapshot has batches from offset 0 on; the first one has a header record, the last one a footer.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::control::ControlType;
 use crate::format::names::KraftSnapshot;
-use crate::log::batches::scan::{Scanner, Start, Step};
+use crate::log::batches::scan::{Fault, Scanner, Start, Step};
 use crate::log::files;
 use crate::log::problem::{Kind, Problem};
 use crate::units::{Offset, Position};
@@ -34,17 +33,16 @@ pub(super) fn missing_beginning(directory: &Path, start: Offset, snapshots: &[Pa
 pub(super) fn check(path: &Path, limits: Limits) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Err(error) = scan(path, limits, &mut problems) {
-        problems.push(Problem::of_file(path, Kind::Unreadable, error.to_string()));
+        problems.push(Problem::unreadable(path, &error));
     }
     problems
 }
 
 fn scan(path: &Path, limits: Limits, problems: &mut Vec<Problem>) -> std::io::Result<()> {
     let (file, metadata) = files::open_with_metadata(path)?;
-    let start = Start::new(Position(0), Offset(0), Offset(i64::MAX));
-    let mut scanner = Scanner::new(Arc::new(file), metadata.len(), start, limits);
+    let mut scanner = Scanner::new(file, metadata.len(), Start::ANY, limits);
     let (mut decoder, mut last) = (Decoder::default(), None);
-    loop {
+    let tail = loop {
         match scanner.step()? {
             Step::Batch { position, batch } => match read(&batch, &mut decoder, limits) {
                 Ok(control) => last = control,
@@ -58,27 +56,18 @@ fn scan(path: &Path, limits: Limits, problems: &mut Vec<Problem>) -> std::io::Re
             Step::Damage(damage) => {
                 problems.push(Problem::of_damage(path, &damage, Kind::of_fault(&damage.fault)));
             }
-            Step::End(tail) => {
-                let kind = |fault| {
-                    if matches!(fault, crate::log::batches::scan::Fault::Torn { .. }) {
-                        Kind::TornTail
-                    } else {
-                        Kind::of_fault(&fault)
-                    }
-                };
-                let damage = tail.damage();
-                problems.extend(
-                    damage.map(|damage| Problem::of_damage(path, damage, kind(damage.fault.clone()))),
-                );
-                if damage.is_none() && last != Some(ControlType::SnapshotFooter) {
-                    let cause = "the snapshot ends without its SNAPSHOT_FOOTER record";
-                    problems
-                        .push(Problem::of_file(path, Kind::TornTail, cause).at(Position(metadata.len()), 0));
-                }
-                return Ok(());
-            }
+            Step::End(tail) => break tail,
         }
+    };
+    if let Some(damage) = tail.damage() {
+        let is_torn = matches!(damage.fault, Fault::Torn { .. });
+        let kind = if is_torn { Kind::TornTail } else { Kind::of_fault(&damage.fault) };
+        problems.push(Problem::of_damage(path, damage, kind));
+    } else if last != Some(ControlType::SnapshotFooter) {
+        let cause = "the snapshot ends without its SNAPSHOT_FOOTER record";
+        problems.push(Problem::of_file(path, Kind::TornTail, cause).at(Position(metadata.len()), 0));
     }
+    Ok(())
 }
 
 /// Reads all records of a batch. Returns the type of the last one if they are control records.

@@ -6,17 +6,19 @@ use std::sync::Arc;
 use crate::format::batch::Limits;
 use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir, SegmentFile};
 use crate::log::LogError;
+use crate::log::files::name_of;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
+use crate::log::segment::beside::beside;
 use crate::log::verify::data_directory::{Compaction, DataDirectory};
 use crate::log::verify::directory::Listing;
 use crate::log::verify::epochs::{self, EpochRun};
-use crate::log::verify::index_file::{are_joined, beside, wrong_txn};
-use crate::log::verify::problem_list::ProblemList;
+use crate::log::verify::index_file::{are_joined, wrong_txn};
+use crate::log::verify::report::{Counts, ProblemList, Progress, Report};
 use crate::log::verify::segment::{self, Gap, SegmentContext, SegmentReport};
 use crate::log::verify::txn_index::OpenTxns;
-use crate::log::verify::{Counts, Progress, Report, kraft, small, sources};
+use crate::log::verify::{kraft, small, sources};
 use crate::units::{Offset, Position, TopicPartition};
 
 /// A partition with more gaps was compacted. A missing segment makes one gap.
@@ -40,16 +42,15 @@ impl Job {
     pub(super) fn new(partition: Arc<Partition>, data_directory: Arc<DataDirectory>, limits: Limits) -> Self {
         let directory = partition.origin.directory();
         let listing = directory.map(Listing::of).unwrap_or_default();
-        let name = directory.and_then(|path| std::fs::canonicalize(path).ok());
-        let dir =
-            name.as_deref().and_then(Path::file_name).and_then(|name| PartitionDir::parse(name.to_str()?));
+        let real = directory.and_then(|path| std::fs::canonicalize(path).ok());
+        let dir = real.and_then(|real| PartitionDir::parse(name_of(&real)));
         let is_current = dir.is_some_and(|dir| dir.kind == names::Kind::Current);
         let (segments, unlisted) = match partition.segments() {
             Ok(segments) => (segments, None),
             // If a broker has deleted the partition since it was listed, that is no problem.
             Err(LogError::Stale { .. }) => (Arc::from([]), None),
             Err(error) => {
-                let problem = Problem::of_file(partition.origin.path(), Kind::Unreadable, error.to_string());
+                let problem = Problem::unreadable(partition.origin.path(), &error);
                 (Arc::from([]), Some(problem))
             }
         };
@@ -71,9 +72,7 @@ impl Job {
             }
             Ok(())
         };
-        let unreadable = |error: LogError| {
-            Problem::of_file(self.partition.origin.path(), Kind::Unreadable, error.to_string())
-        };
+        let unreadable = |error: LogError| Problem::unreadable(self.partition.origin.path(), &error);
         let unlisted = self.unlisted.clone().or_else(|| check_all().err().map(unreadable));
         let (partition, data_directory) = (self.partition.clone(), self.data_directory.clone());
         let (segments, listing) = (segments.into(), Listing::default());

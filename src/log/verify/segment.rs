@@ -16,10 +16,9 @@ use crate::log::segment::file_state::may_be_written;
 use crate::log::verify::epochs::{self, EpochRun};
 use crate::log::verify::indexes::{Indexes, LogSummary};
 use crate::log::verify::offset_index::{BatchOffsets, OffsetIndexCheck};
-use crate::log::verify::problem_list::ProblemList;
+use crate::log::verify::report::{Counts, ProblemList, Progress};
 use crate::log::verify::time_index::{BatchTimes, TimeIndexCheck};
 use crate::log::verify::txn_index::{CarriedTxns, TxnIndexCheck};
-use crate::log::verify::{Counts, Progress};
 use crate::units::{Offset, Position, ProducerId, Timestamp};
 
 /// Gaps that are reported for one segment. A segment with more was compacted.

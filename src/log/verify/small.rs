@@ -11,24 +11,21 @@ use crate::format::names::{self, SegmentFile};
 use crate::format::properties::{MetaProperties, PropertiesError};
 use crate::format::{partition_metadata, snapshot};
 use crate::log::files;
+use crate::log::files::text::position_of_line;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::file_state::may_be_written;
 use crate::log::verify::epochs;
-use crate::log::verify::text::position_of_line;
 use crate::units::{Offset, Position, TopicPartition};
 
-/// The largest file that is read. It has room for a checkpoint of 200,000 partitions with the longest names.
-const MAX_BYTES: u64 = 64 << 20;
-
 /// Reads a small file; `None` if it doesn't exist.
-pub(in crate::log) fn read(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
-    match files::read_small(path, MAX_BYTES) {
+pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
+    match files::read_small(path, files::MAX_SMALL_BYTES) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
             Err(Problem::of_file(path, Kind::TooLarge, error.to_string()))
         }
-        Err(error) => Err(Problem::of_file(path, Kind::Unreadable, error.to_string())),
+        Err(error) => Err(Problem::unreadable(path, &error)),
     }
 }
 
@@ -53,21 +50,6 @@ pub(super) fn offsets(
     bytes: &[u8],
 ) -> Result<std::collections::BTreeMap<TopicPartition, Offset>, Problem> {
     checkpoint::parse_offsets(bytes).map_err(|error| malformed(path, Kind::Checkpoint, bytes, &error))
-}
-
-/// The position and length of a partition's line in an offset checkpoint.
-pub(in crate::log) fn place_of_partition(bytes: &[u8], partition: &TopicPartition) -> (Position, u64) {
-    let TopicPartition { topic, partition } = partition;
-    let number = partition.to_string();
-    let is_match = |text: &[u8]| {
-        let text = String::from_utf8_lossy(text);
-        let mut words = text.split_whitespace();
-        words.next() == Some(topic) && words.next() == Some(&number)
-    };
-    let lines = bytes.split(|byte| *byte == b'\n');
-    // If a partition has several lines, the last one counts.
-    let number = (1..).zip(lines).filter(|(_, text)| is_match(text)).map(|(number, _)| number).last();
-    position_of_line(bytes, number.unwrap_or(1))
 }
 
 /// Checks `leader-epoch-checkpoint`. Returns its entries if they are in order, and the problems.
@@ -156,7 +138,7 @@ pub(super) fn producer_snapshot(path: &Path, bytes: &[u8]) -> Vec<Problem> {
         Err(_) if may_be_written(path) => return Vec::new(),
         Err(error) => return vec![whole(path, Kind::Snapshot, bytes, error.to_string())],
     };
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let name = files::name_of(path);
     let end = SegmentFile::parse(name).map(|file| file.base);
     let mut seen = HashSet::new();
     let mut problems = Vec::new();

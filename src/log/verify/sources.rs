@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use crate::log::LogError;
 use crate::log::catalog::{Catalog, SourceOptions, Tree};
+use crate::log::files::real;
 use crate::log::partition::Partition;
-use crate::log::segment::beside::real;
+use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;
 use crate::log::source::cluster::settings_of;
-use crate::log::source::local::roots::split_spec;
-use crate::log::source::local::segments::base_of_name;
-use crate::log::verify::is_single_file;
+use crate::log::source::spec::split_spec;
+use crate::log::verify::file_kind::is_single_file;
 
 /// The things that the arguments name.
 #[derive(Debug, Default)]

@@ -1,20 +1,20 @@
 //! Carries out a recovery plan. First the bytes to cut are saved elsewhere. Then files are renamed, logs cut, and indexes, snapshots
 //! and epochs written.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::{Cut, Plan, files::Files, path};
 use crate::format::checkpoint;
-use crate::format::names::{self, FileType, SegmentFile};
+use crate::format::names::{self, FileType};
 use crate::format::snapshot;
 use crate::log::LogError;
-use crate::log::append::active::write_empty_with;
+use crate::log::append::active::{write_empty_with, write_indexes};
 use crate::log::append::cut_bytes::{self, CutBytes};
 use crate::log::derived::producers::Producers;
 use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk};
+use crate::log::files::list;
 use crate::log::files::neighbours::newest_log;
-use crate::log::files::read_dir;
 use crate::units::Offset;
 
 impl Plan {
@@ -37,12 +37,7 @@ impl Plan {
             disk::cut(disk, &path, segment.is_cut.then_some(segment.len))?;
         }
         for segment in &self.rebuilt {
-            if segment.txn_index.is_empty() {
-                disk::remove_if_there(disk, &path(directory, segment.base, FileType::TxnIndex))?;
-            }
-            for (file_type, bytes) in segment.indexes() {
-                disk::replace(disk, &path(directory, segment.base, file_type), bytes)?;
-            }
+            write_indexes(disk, directory, segment.base, &segment.indexes)?;
         }
         self.write_derived(disk)?;
         disk::sync_directory(disk, directory)
@@ -92,8 +87,9 @@ impl Plan {
     /// Replaces all segments by an empty one at the log start offset.
     fn begin_anew(&self, disk: &dyn Disk) -> Result<(), LogError> {
         let access = Access::of_all(newest_log(&self.directory)).map_err(access::failed(&self.directory))?;
-        for name in names_in(&self.directory)? {
-            disk::remove_if_there(disk, &self.directory.join(name))?;
+        let old: Vec<_> = list(&self.directory)?.filter(|entry| entry.segment_file().is_some()).collect();
+        for entry in old {
+            disk::remove_if_there(disk, &entry.path())?;
         }
         let directory = &*self.directory;
         write_empty_with(disk, directory, self.start, access)?;
@@ -125,11 +121,4 @@ impl Files {
         }
         disk::sync_directory(disk, directory)
     }
-}
-
-/// The names of all segment files in a directory.
-fn names_in(directory: &Path) -> Result<Vec<PathBuf>, LogError> {
-    let entries = read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
-    let names = entries.flatten().map(|entry| PathBuf::from(entry.file_name()));
-    Ok(names.filter(|name| name.to_str().and_then(SegmentFile::parse).is_some()).collect())
 }

@@ -6,21 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::format::batch::Limits;
-use crate::format::checkpoint;
 use crate::format::names::{self, FileState, FileType, SegmentFile};
-use crate::format::snapshot;
 use crate::log::LogError;
-use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::Producers;
+use crate::log::derived::saved::read_snapshot;
 use crate::log::files;
 use crate::log::files::disk::TEMPORARY;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::source::local::partition_at;
 use crate::units::{Offset, TopicPartition};
-
-/// The largest file that is read. It has room for a producer snapshot with more than a million producers.
-const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The removals and renames that a partition directory needs.
 #[derive(Debug, Default)]
@@ -40,9 +35,8 @@ pub(super) struct Files {
 impl Files {
     /// Compares the files of a directory with `segments`, in which complete swaps have already replaced other segments.
     pub(super) fn list(directory: &Path, segments: &[Arc<Segment>]) -> Result<Self, LogError> {
-        let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
         let all: Vec<String> =
-            entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect();
+            files::list(directory)?.filter_map(|entry| entry.file_name().into_string().ok()).collect();
         let mut found: Vec<SegmentFile> = all.iter().filter_map(|name| SegmentFile::parse(name)).collect();
         // Sort the log of a segment behind its other files.
         found.sort_by_key(|file| (file.base, file.file_type == FileType::Log));
@@ -145,14 +139,13 @@ fn is_half_written(name: &str) -> bool {
 
 /// Returns the first `.log` in a directory that is no regular file, for example a symbolic link to another disk. A broker may read it.
 pub(in crate::log) fn odd_log(directory: &Path) -> Result<Option<PathBuf>, LogError> {
-    let entries = files::read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?;
     let is_odd = |entry: &files::Entry| {
-        let file = entry.file_name().to_str().and_then(SegmentFile::parse);
+        let file = entry.segment_file();
         file.is_some_and(|file| {
             file.file_type == FileType::Log && matches!(file.state, FileState::Live | FileState::Swap)
         }) && !entry.file_type().is_ok_and(rustix::fs::FileType::is_file)
     };
-    Ok(entries.flatten().filter(is_odd).map(|entry| entry.path()).min())
+    Ok(files::list(directory)?.filter(is_odd).map(|entry| entry.path()).min())
 }
 
 pub(in crate::log) fn is_swap(segment: &Segment) -> bool {
@@ -162,18 +155,4 @@ pub(in crate::log) fn is_swap(segment: &Segment) -> bool {
 /// The parsed name of a segment's log; `None` if a broker wouldn't give it this name.
 pub(in crate::log) fn name_of(segment: &Segment) -> Option<SegmentFile> {
     SegmentFile::parse(segment.path.file_name()?.to_str()?)
-}
-
-/// Reads a producer snapshot; `None` if it is missing or invalid.
-pub(in crate::log) fn read_snapshot(directory: &Path, at: Offset) -> Option<Producers> {
-    let path = super::path(directory, at, FileType::Snapshot);
-    let entries = snapshot::parse(&files::read_small(&path, MAX_BYTES).ok()?).ok()?;
-    Some(Producers::from_snapshot(&entries))
-}
-
-/// Reads the leader epochs; none if the checkpoint is missing or invalid.
-pub(in crate::log) fn read_epochs(directory: &Path) -> Epochs {
-    let bytes = files::read_small(&directory.join(names::LEADER_EPOCHS), MAX_BYTES).ok();
-    let entries = bytes.and_then(|bytes| checkpoint::parse_epochs(&bytes).ok());
-    entries.map(|entries| Epochs::from_entries(&entries)).unwrap_or_default()
 }

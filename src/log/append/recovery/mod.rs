@@ -34,16 +34,15 @@ use std::sync::Arc;
 pub use cut::{Cut, CutKind, LostBatches};
 
 use crate::format::batch::{Decoder, Limits};
-use crate::format::index::AbortedTxn;
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::append::owned::OpenError;
 use crate::log::append::replay::Replay;
 use crate::log::append::resume::resume;
 use crate::log::batches::scan::{Scanner, Step, Tail};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
 use crate::log::derived::producers::Producers;
+use crate::log::derived::saved::read_epochs;
 use crate::log::segment::Segment;
 use crate::log::segment::beside::live_path as path;
 use crate::units::{Offset, Position, TopicPartition};
@@ -89,7 +88,6 @@ struct Rebuilt {
     len: u64,
     is_cut: bool,
     indexes: IndexBytes,
-    txn_index: Vec<u8>,
     /// The producers before its first batch.
     producers: Producers,
 }
@@ -114,6 +112,23 @@ pub enum RecoveryError {
     },
 }
 
+/// Why a partition can't be appended to.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// Recovery would cut bytes that may still be useful.
+    #[error("{cut}; `topicfs recover --quarantine DIR` keeps what it cuts")]
+    NeedsRecovery {
+        /// Describes the first of these cuts.
+        cut: String,
+    },
+    /// The partition can't be recovered.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    /// A file can't be read or written.
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
+
 impl Plan {
     /// Reads the segments that need it, and makes a plan. Changes nothing.
     ///
@@ -124,14 +139,7 @@ impl Plan {
         name: &TopicPartition,
         input: &RecoveryInput,
     ) -> Result<Self, RecoveryError> {
-        if let Some(path) = files::odd_log(directory)? {
-            return Err(RecoveryError::NoFile { path });
-        }
-        let segments = files::segments_of(directory, name, input.limits)?;
-        let is_foreign = |segment: &&Arc<Segment>| segment.is_fetched() || files::name_of(segment).is_none();
-        if let Some(packed) = segments.iter().find(is_foreign) {
-            return Err(RecoveryError::Packed { path: packed.path.clone() });
-        }
+        let segments = loadable_segments(directory, name, input.limits)?;
         let files = Files::list(directory, &segments)?;
         Planner { directory, input, segments: &segments, files, cuts: Vec::new() }.plan()
     }
@@ -187,6 +195,25 @@ impl Plan {
     }
 }
 
+/// Lists the segments of a partition.
+///
+/// # Errors
+/// If the directory can't be listed, or has a log that a broker couldn't append to.
+pub(in crate::log) fn loadable_segments(
+    directory: &Path,
+    name: &TopicPartition,
+    limits: Limits,
+) -> Result<Arc<[Arc<Segment>]>, RecoveryError> {
+    if let Some(path) = files::odd_log(directory)? {
+        return Err(RecoveryError::NoFile { path });
+    }
+    let segments = files::segments_of(directory, name, limits)?;
+    match segments.iter().find(|segment| segment.is_fetched() || files::name_of(segment).is_none()) {
+        Some(packed) => Err(RecoveryError::Packed { path: packed.path.clone() }),
+        None => Ok(segments),
+    }
+}
+
 /// State while a plan is made.
 struct Planner<'a> {
     directory: &'a Path,
@@ -200,7 +227,7 @@ impl Planner<'_> {
     fn plan(mut self) -> Result<Plan, RecoveryError> {
         let first = self.first_unsure();
         let (replayed_from, producers) = self.first_to_replay(first);
-        let epochs = files::read_epochs(self.directory);
+        let epochs = read_epochs(self.directory);
         let mut replay = Replay::new(producers, epochs, self.input.limits);
         let (mut rebuilt, mut end) = (Vec::new(), None);
         for (index, segment) in self.segments.iter().enumerate().skip(replayed_from) {
@@ -321,8 +348,8 @@ impl Planner<'_> {
         is_checked: bool,
         replay: &mut Replay,
     ) -> Result<(Rebuilt, Offset), LogError> {
-        let builder = IndexBuilder::new(self.input.index_interval_bytes);
-        let mut read = Rebuilt::new(base, builder, replay.producers.clone());
+        let indexes = IndexBytes::new(base, IndexBuilder::new(self.input.index_interval_bytes));
+        let mut read = Rebuilt { base, len: 0, is_cut: false, indexes, producers: replay.producers.clone() };
         let mut start = segment.start();
         if is_far(base, start.expected) {
             start.expected = base;
@@ -333,15 +360,10 @@ impl Planner<'_> {
             match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 // If two batches have changed places, the scanner returns the second one first. Recovery cuts there.
                 Step::Batch { position, batch } if position.0 == read.len => {
-                    let header = &batch.header;
-                    let aborted = replay.append(&batch);
-                    read.txn_index.extend(aborted.into_iter().flat_map(AbortedTxn::encode));
-                    let len = batch.bytes.len() as u64;
-                    let (last_offset, max_timestamp) = (header.last_offset, header.max_timestamp);
-                    let appended = Appended { position, len, last_offset, max_timestamp };
-                    read.indexes.append(&appended);
-                    read.len += len;
-                    next = last_offset.next();
+                    read.indexes.abort(replay.append(&batch));
+                    read.indexes.append(&Appended::new(position, &batch));
+                    read.len += batch.bytes.len() as u64;
+                    next = batch.header.last_offset.next();
                 }
                 Step::End(tail) if is_whole(&tail, read.len) => break tail,
                 _ => break Tail::Clean,
@@ -413,28 +435,5 @@ impl Plan {
         }
         (self.is_below_start, self.end, self.producers) = (true, self.start, Producers::default());
         Ok(())
-    }
-}
-
-impl Rebuilt {
-    const fn new(base: Offset, builder: IndexBuilder, producers: Producers) -> Self {
-        Self {
-            base,
-            len: 0,
-            is_cut: false,
-            indexes: IndexBytes::new(base, builder),
-            txn_index: Vec::new(),
-            producers,
-        }
-    }
-
-    /// The indexes with their types. An empty transaction index is left out.
-    fn indexes(&self) -> impl Iterator<Item = (FileType, &[u8])> {
-        let all = [
-            (FileType::OffsetIndex, &*self.indexes.offsets),
-            (FileType::TimeIndex, &*self.indexes.times),
-            (FileType::TxnIndex, &*self.txn_index),
-        ];
-        all.into_iter().filter(|(file_type, bytes)| *file_type != FileType::TxnIndex || !bytes.is_empty())
     }
 }

@@ -7,9 +7,7 @@
 use std::io;
 
 use crate::format::batch::{BatchError, HEADER_V2_LEN, Header, PREFIX_LEN, Prefix};
-use crate::format::crc32c::Crc32c;
 use crate::log::batches::scan::{Damage, Fault, NextStep, Scanner, Step, Tail};
-use crate::log::batches::window::CHUNK;
 use crate::log::files::{ReadAt, read_full};
 use crate::units::Position;
 
@@ -63,20 +61,11 @@ impl<F: ReadAt> Scanner<F> {
         let limit = self.limits.max_batch_bytes as u64;
         let until = damage.position.plus(damage.len).0.min(self.len.saturating_sub(limit));
         let mut position = damage.position.0 + 1;
-        while position < until {
-            let Some(data) = self.file.next_data(position) else { break };
-            position = position.max(data.saturating_sub(PREFIX_LEN as u64));
-            let wanted = CHUNK.min(usize::try_from(self.len.saturating_sub(position)).unwrap_or(CHUNK));
-            self.window.need(&self.file, position, wanted)?;
-            match self.candidate(position, wanted) {
-                Err(skipped) => position += skipped.max(1),
-                Ok((at, size)) => {
-                    if at < until && size > limit && self.may_end_at(at + size)? {
-                        self.fault_of_large(at, size)?;
-                    }
-                    position = at + 1;
-                }
+        while let Some((at, size)) = self.next_candidate(position, until)? {
+            if at < until && size > limit && self.may_end_at(at + size)? {
+                self.fault_of_large(at, size)?;
             }
+            position = at + 1;
         }
         Ok(())
     }
@@ -102,26 +91,11 @@ impl<F: ReadAt> Scanner<F> {
             Ok(header) => header,
             Err(error) => return Ok(error),
         };
-        let got = self.checksum(&header, position, size)?;
+        let got = self.window.checksum(&self.file, position, size, header.magic == 2)?;
         if got != header.crc {
             return Ok(BatchError::Checksum { expected: header.crc, got });
         }
         let fault = Fault::TooLarge { size, limit: self.limits.max_batch_bytes as u64 };
         Err(io::Error::other(TooLarge { position: Position(position), fault }))
-    }
-
-    /// Computes the checksum of an entry. It covers all bytes behind the stored one.
-    fn checksum(&mut self, header: &Header, position: u64, size: u64) -> io::Result<u32> {
-        let (mut of_batch, mut of_message) = (Crc32c::new(), crc32fast::Hasher::new());
-        let (first, end) = (position + if header.magic == 2 { 21 } else { 16 }, position + size);
-        for at in (first..end).step_by(CHUNK) {
-            let wanted = CHUNK.min(usize::try_from(end - at).unwrap_or(CHUNK));
-            self.window.need(&self.file, at, wanted)?;
-            match header.magic {
-                2 => of_batch = of_batch.and(self.window.get(at, wanted)),
-                _ => of_message.update(self.window.get(at, wanted)),
-            }
-        }
-        Ok(if header.magic == 2 { of_batch.value() } else { of_message.finalize() })
     }
 }

@@ -7,10 +7,8 @@ use crate::client::{BrokerId, Settings, SettingsError};
 use crate::format::properties::Properties;
 use crate::log::LogError;
 use crate::log::files;
-use crate::log::source::local::roots::{MAX_PROPERTIES_BYTES, not_a_source};
+use crate::log::source::spec::{CLUSTER_SCHEME, MAX_PROPERTIES_BYTES, not_a_source};
 
-/// The beginning of a cluster's address: `kafka://HOST:PORT`.
-pub const CLUSTER_SCHEME: &str = "kafka://";
 /// Stands between a cluster and the number of the broker whose replicas are read.
 const BROKER_SUFFIX: &str = "/broker-";
 
@@ -99,7 +97,7 @@ mod tests {
             ["kafka://user:secret@host", "kafka://user:secret,1@host", "kafka://host?password=secret"]
         {
             let in_file = of_file("client.properties", format!("bootstrap.servers={address}").as_bytes());
-            let of_files = crate::log::source::local::roots::expand(address, &mut Vec::new());
+            let of_files = crate::log::source::spec::expand(address, &mut Vec::new());
             for error in [settings_of(address, None).unwrap_err().to_string(), in_file.unwrap_err()] {
                 assert!(error.contains("can't contain credentials") && !error.contains("secret"), "{error}");
             }

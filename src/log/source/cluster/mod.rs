@@ -52,7 +52,8 @@ mod validation;
 mod walks;
 mod wants;
 
-pub use address::{CLUSTER_SCHEME, settings_of};
+pub use crate::log::source::spec::CLUSTER_SCHEME;
+pub use address::settings_of;
 pub(in crate::log) use failures::failure;
 
 use std::io;
@@ -73,9 +74,9 @@ use crate::log::source::cluster::offsets::Patience;
 use crate::log::source::cluster::partition::{Bounds, ClusterPartition, Listed};
 use crate::log::source::cluster::runs::Run;
 use crate::log::source::cluster::shared::Shared;
-use crate::log::source::local::roots::not_a_source;
 use crate::log::source::on_demand::{Detail, OnDemand, Visit};
 use crate::log::source::services::Services;
+use crate::log::source::spec::not_a_source;
 use crate::log::source::{
     Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, ReadCost, SegmentInfo, Source,
     TimeAnswer, TimeQuery, Version,

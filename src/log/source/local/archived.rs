@@ -14,9 +14,10 @@ use crate::format::batch::Limits;
 use crate::format::names::{FileType, PackedSegment, Packing, TieredFile, TieredType};
 use crate::log::LogError;
 use crate::log::batches::heads;
-use crate::log::files::{self, FileId, FilePool};
+use crate::log::files::pool::FilePool;
+use crate::log::files::{self, FileId};
 use crate::log::problem::{Kind, Problem};
-use crate::log::source::local::segments::base_of_name;
+use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::tiered;
 use crate::log::source::{Cost, Origin, SegmentId, SegmentInfo};
 use crate::units::{Offset, Position};
@@ -56,8 +57,7 @@ impl ArchivedName {
 impl Archived {
     /// Adds a file of the directory if it is an archived segment.
     pub(in crate::log) fn note(&mut self, path: &Path) {
-        let name = path.file_name().and_then(|name| name.to_str());
-        let Some(name) = name.and_then(ArchivedName::parse) else { return };
+        let Some(name) = ArchivedName::parse(files::name_of(path)) else { return };
         let Some(metadata) = std::fs::symlink_metadata(path).ok().filter(std::fs::Metadata::is_file) else {
             return;
         };
@@ -109,17 +109,18 @@ const fn cost_of(packing: Option<Packing>) -> Cost {
 
 /// Finds out how the segment at `path` was compressed: from its first bytes, or else from its name.
 pub(super) fn packing_of(path: &Path) -> io::Result<Packing> {
-    let name = path.file_name().and_then(|name| name.to_str()).and_then(ArchivedName::parse);
-    let packing = match name {
+    match (packing_by_content(path)?, ArchivedName::parse(files::name_of(path))) {
+        (Some(packing), _) | (None, Some(ArchivedName::Packed(_, packing))) => Ok(packing),
+        _ => Err(io::Error::new(io::ErrorKind::NotFound, "another file has its name now")),
+    }
+}
+
+/// Reads the first bytes of a segment, and in a tiered store its manifest.
+fn packing_by_content(path: &Path) -> io::Result<Option<Packing>> {
+    Ok(match ArchivedName::parse(files::name_of(path)) {
         Some(ArchivedName::Tiered(_)) => tiered::packing(path),
         _ => heads::packing_of(&files::head_of(path, heads::HEAD_LEN)?),
-    };
-    let by_name = match name {
-        Some(ArchivedName::Packed(_, packing)) => Some(packing),
-        _ => None,
-    };
-    let replaced = || io::Error::new(io::ErrorKind::NotFound, "another file has its name now");
-    packing.or(by_name).ok_or_else(replaced)
+    })
 }
 
 /// Lists one file as a segment, whatever its name is. If the name tells no base offset, the first batch does.
@@ -131,11 +132,8 @@ pub(in crate::log) fn single_file(
     let io = |action| move |error| LogError::io(path, action, error);
     let metadata = std::fs::metadata(path).map_err(io("stat"))?;
     let (id, len) = (SegmentId::from(FileId::of(&metadata)), metadata.len());
-    let archived = path.file_name().and_then(|name| name.to_str()).and_then(ArchivedName::parse);
-    let packing = match archived {
-        Some(ArchivedName::Tiered(_)) => tiered::packing(path),
-        _ => heads::packing_of(&files::head_of(path, heads::HEAD_LEN).map_err(io("read"))?),
-    };
+    let archived = ArchivedName::parse(files::name_of(path));
+    let packing = packing_by_content(path).map_err(io("read"))?;
     let named = base_of_name(path).or_else(|| archived.map(ArchivedName::base));
     let base = match named {
         Some(base) => Some(base),
@@ -148,14 +146,8 @@ pub(in crate::log) fn single_file(
             heads::first_offset(file, len, limits).map_err(io("read"))?
         }
     };
-    Ok(SegmentInfo {
-        base: base.unwrap_or(Offset(0)),
-        path: path.to_owned(),
-        id,
-        len,
-        changed: None,
-        cost: cost_of(packing),
-    })
+    let base = base.unwrap_or(Offset(0));
+    Ok(SegmentInfo { base, path: path.to_owned(), id, len, changed: None, cost: cost_of(packing) })
 }
 
 /// Returns the archived segments that are not shown, or not whole, with reasons.
@@ -176,26 +168,21 @@ pub(in crate::log) fn notes(origin: &Origin, pool: &FilePool) -> Vec<Problem> {
     }
     let packed = archived.packed.values().chain(archived.tiered.values()).flatten();
     let mut notes: Vec<Problem> = packed.filter_map(|file| damaged(&file.path, file.id)).collect();
-    let mut note = |file: &SegmentInfo, text: String| {
-        notes.push(Problem::of_file(&file.path, Kind::Copy, text).at(Position(0), file.len));
+    let mut note = |copies: Vec<SegmentInfo>, why_none_is_shown: Option<&str>| {
+        let hidden = match why_none_is_shown {
+            Some(why) => copies.into_iter().map(|copy| (copy, why.to_owned())).collect(),
+            None => other_copies(copies),
+        };
+        for (file, why) in hidden {
+            let problem = Problem::of_file(&file.path, Kind::Copy, format!("not shown: {why}"));
+            notes.push(problem.at(Position(0), file.len));
+        }
     };
     for (base, copies) in archived.packed {
-        let others = if plain.contains(&base) {
-            copies.into_iter().map(|copy| (copy, "the segment is here uncompressed".to_owned())).collect()
-        } else {
-            other_copies(copies)
-        };
-        others.into_iter().for_each(|(file, why)| note(&file, format!("not shown: {why}")));
+        note(copies, plain.contains(&base).then_some("the segment is here uncompressed"));
     }
-    for (_, copies) in archived.tiered {
-        let others = if plain.is_empty() {
-            other_copies(copies)
-        } else {
-            let why = "it has the name of a tiered store, and segments with a broker's names are here";
-            copies.into_iter().map(|copy| (copy, why.to_owned())).collect()
-        };
-        others.into_iter().for_each(|(file, why)| note(&file, format!("not shown: {why}")));
-    }
+    let why = "it has the name of a tiered store, and segments with a broker's names are here";
+    archived.tiered.into_values().for_each(|copies| note(copies, (!plain.is_empty()).then_some(why)));
     notes
 }
 

@@ -11,9 +11,6 @@ use crate::format::checkpoint;
 use crate::log::files;
 use crate::units::{Offset, TopicPartition};
 
-/// The largest checkpoint that is read: 200,000 partitions with the longest names.
-const MAX_BYTES: u64 = 64 * 1024 * 1024;
-
 /// Offsets by partition.
 pub type Offsets = HashMap<TopicPartition, Offset>;
 
@@ -59,6 +56,6 @@ impl CheckpointFile {
 
 /// Reads the offsets of a checkpoint. A file that is missing or malformed has none, as in Kafka's loader.
 pub(in crate::log) fn read(path: &Path) -> BTreeMap<TopicPartition, Offset> {
-    let bytes = files::read_small(path, MAX_BYTES).unwrap_or_default();
+    let bytes = files::read_small(path, files::MAX_SMALL_BYTES).unwrap_or_default();
     checkpoint::parse_offsets(&bytes).unwrap_or_default()
 }

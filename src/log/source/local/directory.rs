@@ -23,8 +23,9 @@ use crate::log::files::remote;
 use crate::log::files::{self, FileId, TIME_GRAIN};
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::side_threads::SideThread;
-use crate::log::source::local::roots::{MAX_PROPERTIES_BYTES, Root, label_of, state_of};
+use crate::log::source::local::roots::{Root, label_of, state_of};
 use crate::log::source::local::tiered::{self, TieredPartition};
+use crate::log::source::spec::MAX_PROPERTIES_BYTES;
 use crate::log::source::{Origin, PartitionInfo, PartitionList};
 
 /// From this number of names on, several threads examine a data directory, since they mostly wait for the disk.
@@ -237,8 +238,7 @@ fn partitions_in(
     list: &mut PartitionList,
 ) -> io::Result<Vec<PartitionOnDevice>> {
     let entries = files::read_dir(path)?;
-    let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    if let Some(partitions) = tiered::partitions(&real) {
+    if let Some(partitions) = tiered::partitions(&files::real(path)) {
         return Ok(partitions.into_iter().map(PartitionOnDevice::of_store).collect());
     }
     let mut names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<OsString>>>()?;
@@ -296,7 +296,7 @@ fn classify_all(path: &Path, names: &[OsString], follow_symlinks: bool) -> Vec<D
 
 fn classify(path: &Path, follow_symlinks: bool) -> DirectoryEntry {
     use DirectoryEntry::{Foreign, Partitions, Unreadable};
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let name = files::name_of(path);
     let partitions = |id| match PartitionDir::parse(name) {
         Some(dir) => Some(vec![PartitionOnDevice::of_broker(dir, path, id)]),
         None => Some(tiered::partitions(path)?.into_iter().map(PartitionOnDevice::of_store).collect()),

@@ -20,25 +20,32 @@ pub(in crate::log) mod segments;
 mod swaps;
 pub mod tiered;
 
-use std::fs::Metadata;
+pub use roots::data_directories;
+pub use segments::segment_at;
+
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::num::NonZeroUsize;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::format::batch::Limits;
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::files::{self, FileId, FilePool, SourceFile, TIME_GRAIN};
+use crate::log::batches::scan::Tail;
+use crate::log::files::pool::FilePool;
+use crate::log::files::{self, FileId, SourceFile, TIME_GRAIN};
+use crate::log::listed::SharedSource;
 use crate::log::partition::Partition;
 use crate::log::problem::Problem;
+use crate::log::segment::Segment;
+use crate::log::segment::beside::beside;
 use crate::log::source::local::directory::Directory;
 use crate::log::source::local::roots::Root;
 use crate::log::source::{
     Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, SegmentId,
-    SegmentInfo, SharedSource, Source, Version,
+    SegmentInfo, Source, Version,
 };
 use crate::log::watch::{Watch, Watched};
 use crate::units::{Offset, TopicPartition};
@@ -103,18 +110,6 @@ pub fn partition_at(
     Partition::new(info, LocalSource::of_files(open_files, limits))
 }
 
-/// The log at `path` as a segment with the offsets from `base` on.
-pub fn segment_at(path: PathBuf, base: Offset, metadata: &Metadata) -> SegmentInfo {
-    SegmentInfo {
-        base,
-        path,
-        id: FileId::of(metadata).into(),
-        len: metadata.len(),
-        changed: Some(files::changed(metadata)),
-        cost: Cost::Local,
-    }
-}
-
 impl Source for LocalSource {
     fn partitions(&self) -> Arc<PartitionList> {
         self.directory.look()
@@ -122,7 +117,7 @@ impl Source for LocalSource {
 
     fn listing(&self, partition: &PartitionInfo) -> Result<Vec<SegmentInfo>, LogError> {
         match &partition.origin {
-            Origin::Directory(path) => segments::of_directory(path, self.limits),
+            Origin::Directory(path) => segments::of_directory(path, &|swap| end_of_swap(swap, self.limits)),
             Origin::File(path) => Ok(vec![archived::single_file(path, &self.pool, self.limits)?]),
             Origin::Elsewhere(_) => Ok(Vec::new()),
         }
@@ -131,7 +126,7 @@ impl Source for LocalSource {
     fn open(&self, segment: &SegmentInfo, file: FileType) -> Result<Option<Arc<dyn OpenFile>>, LogError> {
         let SegmentInfo { path, id, .. } = segment;
         if file != FileType::Log {
-            let path = segments::beside(path, file);
+            let path = beside(path, file);
             return match files::open(&path) {
                 Ok(file) => Ok(Some(Arc::new(file))),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -201,4 +196,11 @@ impl Source for LocalSource {
     fn expire(&self, idle: Duration) {
         self.pool.expire(idle);
     }
+}
+
+/// The offset after the last one of a segment; `None` if damage follows its last batch.
+fn end_of_swap(segment: &SegmentInfo, limits: Limits) -> Option<Offset> {
+    let source = LocalSource::of_files(NonZeroUsize::MIN, limits);
+    let end = Segment::listed(segment, None, Offset(i64::MAX), source).end().ok()?;
+    matches!(end.tail, Tail::Clean | Tail::Zero(_)).then_some(end.next_offset)
 }

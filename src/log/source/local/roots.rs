@@ -12,27 +12,18 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::client::{Settings, SettingsError};
 use crate::format::names::{self, Kind, PartitionDir, RemoteIndexFile, SegmentFile};
-use crate::format::properties::Properties;
 use crate::log::LogError;
 use crate::log::batches::heads::{self, HEAD_LEN, looks_like_text};
-use crate::log::catalog::{SourceOptions, Tree};
 use crate::log::files::unpacked;
-use crate::log::files::{self, FileId};
-use crate::log::source::cluster::CLUSTER_SCHEME;
+use crate::log::files::{self, FileId, real};
+use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
 use crate::log::source::local::checkpoints::CheckpointFile;
-use crate::log::source::local::segments::base_of_name;
 use crate::log::source::local::{redpanda, tiered};
+use crate::log::source::spec::{SourceOptions, expand, not_a_source, not_openable, split_spec};
 use crate::log::source::{Bound, Origin, PartitionInfo};
 use crate::units::TopicPartition;
-
-/// The largest properties file that is read.
-pub(in crate::log) const MAX_PROPERTIES_BYTES: u64 = 1024 * 1024;
-/// The reason why commands such as `clean` refuse a cluster.
-pub const CLUSTER_HAS_NO_FILES: &str =
-    "a live cluster has no files, and this command works on a broker's files";
 
 /// The kind of one part of SOURCE.
 #[derive(Debug)]
@@ -112,25 +103,6 @@ impl Root {
             Bound::LogStart => checkpoints.log_start.as_ref(),
             Bound::HighWatermark => checkpoints.high_watermark.as_ref(),
             Bound::LogEnd => None,
-        }
-    }
-}
-
-impl Tree {
-    /// Checks that all partitions of a topic could be listed. Otherwise a file that merges them would lack records.
-    ///
-    /// # Errors
-    /// The I/O error of the first directory that could not be listed.
-    pub fn check_listed(&self, topic: &str) -> Result<(), LogError> {
-        let is_of_topic = |path: &Path| {
-            let dir = path.file_name().and_then(|name| PartitionDir::parse(name.to_str()?));
-            dir.is_some_and(|dir| dir.kind == Kind::Current && dir.partition.topic == topic)
-        };
-        match self.unlisted.iter().find(|(path, _)| is_of_topic(path)) {
-            Some((path, kind)) => {
-                Err(LogError::Io { path: path.clone(), action: "list", source: (*kind).into() })
-            }
-            None => Ok(()),
         }
     }
 }
@@ -252,10 +224,7 @@ fn better_source(path: &Path) -> Option<String> {
     /// The number of entries to examine. A home directory or a disk may have many.
     const MOST: usize = 1000;
     let entries = |path: &Path| files::read_dir(path).into_iter().flatten().flatten().take(MOST);
-    let is_partition = |path: &Path| {
-        let name = path.file_name().and_then(|name| name.to_str());
-        name.and_then(PartitionDir::parse).is_some() && holds_log(path)
-    };
+    let is_partition = |path: &Path| PartitionDir::parse(files::name_of(path)).is_some() && holds_log(path);
     let is_data_directory = |path: &PathBuf| {
         path.join(names::META_PROPERTIES).is_file() || entries(path).any(|entry| is_partition(&entry.path()))
     };
@@ -272,11 +241,6 @@ fn better_source(path: &Path) -> Option<String> {
     let configurations = ["server.properties", "config/server.properties"].map(|name| path.join(name));
     let file = configurations.into_iter().find(|path| path.is_file())?;
     Some(format!("this is not a data directory; {} names the broker's: name that file", file.display()))
-}
-
-/// The path without symbolic links, or the path itself if it can't be resolved.
-fn real(path: &Path) -> PathBuf {
-    std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// A partition or segment that was named by itself. Its topic and number are guessed from the names around it.
@@ -388,89 +352,10 @@ fn is_broker_file(name: &str) -> bool {
     .contains(&name)
 }
 
-/// Splits SOURCE at commas. A path that exists as written is one part.
-pub(in crate::log) fn split_spec(spec: &str) -> Vec<String> {
-    if Path::new(spec).exists() {
-        return vec![spec.to_owned()];
-    }
-    spec.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
-}
-
-/// Reads `part` if it is a broker's configuration.
-pub(in crate::log) fn properties_of(part: &str) -> Option<Result<Properties, LogError>> {
-    let path = Path::new(part);
-    if !(path.extension().is_some_and(|extension| extension == "properties") && path.is_file()) {
-        return None;
-    }
-    let bytes = files::read_small(path, MAX_PROPERTIES_BYTES).map_err(|source| not_openable(path, &source));
-    let parse =
-        |bytes: Vec<u8>| Properties::parse(&bytes).map_err(|error| not_a_source(path, &error.to_string()));
-    Some(bytes.and_then(parse))
-}
-
-/// The `log.dirs` of a broker's configuration.
-pub(in crate::log) fn data_directories_of(properties: &Properties) -> impl Iterator<Item = PathBuf> {
-    let dirs = properties.get("log.dirs").or_else(|| properties.get("log.dir")).unwrap_or_default();
-    dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from)
-}
-
-/// Adds the paths that `part` stands for: itself, or the `log.dirs` of a configuration.
-pub(in crate::log) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogError> {
-    let path = Path::new(part);
-    if part.starts_with(CLUSTER_SCHEME) {
-        return Err(not_a_source(Path::new(Settings::shown_address(part)), CLUSTER_HAS_NO_FILES));
-    }
-    let Some(properties) = properties_of(part).transpose()? else {
-        paths.push(path.to_owned());
-        return Ok(());
-    };
-    if properties.get("log.dirs").or_else(|| properties.get("log.dir")).is_none() {
-        let is_client = properties.get("bootstrap.servers").is_some();
-        let reason = if is_client { CLUSTER_HAS_NO_FILES } else { "names neither log.dirs nor log.dir" };
-        return Err(not_a_source(path, reason));
-    }
-    paths.extend(data_directories_of(&properties));
-    Ok(())
-}
-
 fn safe_topic(name: &str) -> String {
     let safe: String =
         name.chars().map(|c| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' }).collect();
     if safe.is_empty() || safe == "." || safe == ".." { "segment".to_owned() } else { safe }
-}
-
-pub(in crate::log) fn not_a_source(path: &Path, reason: &str) -> LogError {
-    LogError::NotASource { path: path.to_owned(), reason: reason.to_owned() }
-}
-
-pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
-    if has_credentials(path) && !path.exists() {
-        let reason = format!("no such file or directory; {}", SettingsError::Credentials);
-        return not_a_source(Path::new("...:...@..."), &reason);
-    }
-    let reason = match source.kind() {
-        std::io::ErrorKind::NotFound if is_broker(path) => {
-            format!("no such file or directory; a live cluster is {CLUSTER_SCHEME}{}", path.display())
-        }
-        std::io::ErrorKind::NotFound => "no such file or directory".to_owned(),
-        std::io::ErrorKind::PermissionDenied => {
-            "permission denied: mount as the broker's user or as root, or give this user read access"
-                .to_owned()
-        }
-        _ => source.to_string(),
-    };
-    LogError::NotASource { path: path.to_owned(), reason }
-}
-
-/// Whether the user has given an address like `user:password@host` instead of a path.
-fn has_credentials(path: &Path) -> bool {
-    path.to_string_lossy().rsplit_once('@').is_some_and(|(user, _)| user.contains(':'))
-}
-
-/// Whether the user has given the address of a broker instead of a path.
-fn is_broker(path: &Path) -> bool {
-    let port = path.to_str().and_then(|path| path.rsplit_once(':')).map(|(_, port)| port.parse::<u16>());
-    path.components().count() == 1 && port.is_some_and(|port| port.is_ok())
 }
 
 pub(in crate::log) fn label_of(dir: &PartitionDir) -> String {

@@ -6,21 +6,15 @@
 use std::collections::HashSet;
 use std::fs::Metadata;
 use std::io;
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::format::batch::Limits;
 use crate::format::names::{self, FileState, FileType};
 use crate::log::LogError;
-use crate::log::append::lock::DirectoryLock;
-use crate::log::batches::scan::Tail;
-use crate::log::files::{self, TIME_GRAIN};
-use crate::log::segment::Segment;
-use crate::log::source::SegmentInfo;
+use crate::log::files::{self, FileId, TIME_GRAIN};
 use crate::log::source::local::archived::Archived;
 use crate::log::source::local::swaps::Swaps;
-use crate::log::source::local::{LocalSource, segment_at};
+use crate::log::source::{Cost, SegmentInfo};
 use crate::units::Offset;
 
 /// How long a listing is repeated before it fails.
@@ -29,11 +23,17 @@ const RETRY_PAUSE: Duration = Duration::from_millis(1);
 /// A running cleaner renames its `.swap` file within this time. Readers that opened it before would get `ESTALE`.
 const SWAP_TIME: Duration = Duration::from_millis(100);
 
+/// Returns the offset after the last one of a `.swap` file; `None` if it is damaged.
+type EndOfSwap<'a> = &'a dyn Fn(&SegmentInfo) -> Option<Offset>;
+
 /// Lists the segments in `directory`: a broker's own, and archived ones that take their place.
-pub(super) fn of_directory(directory: &Path, limits: Limits) -> Result<Vec<SegmentInfo>, LogError> {
+pub(super) fn of_directory(
+    directory: &Path,
+    end_of_swap: EndOfSwap<'_>,
+) -> Result<Vec<SegmentInfo>, LogError> {
     let begun = Instant::now();
     loop {
-        if let Some(segments) = list_once(directory, limits)? {
+        if let Some(segments) = list_once(directory, end_of_swap)? {
             return Ok(segments);
         }
         if begun.elapsed() > LISTING_TIMEOUT {
@@ -45,7 +45,7 @@ pub(super) fn of_directory(directory: &Path, limits: Limits) -> Result<Vec<Segme
 }
 
 /// Returns `None` if segments are being renamed or deleted.
-fn list_once(directory: &Path, limits: Limits) -> Result<Option<Vec<SegmentInfo>>, LogError> {
+fn list_once(directory: &Path, end_of_swap: EndOfSwap<'_>) -> Result<Option<Vec<SegmentInfo>>, LogError> {
     // A change just after another one may leave the time as it is.
     let settled = change_time(directory).filter(|time| *time + TIME_GRAIN < SystemTime::now());
     let (mut segments, mut swaps, mut archived) = (Vec::new(), Swaps::default(), Archived::default());
@@ -66,7 +66,7 @@ fn list_once(directory: &Path, limits: Limits) -> Result<Option<Vec<SegmentInfo>
             _ => swaps.note(name, &segment),
         }
     }
-    swaps.resolve(&mut segments, |segment| end_of_swap(segment, limits));
+    swaps.resolve(&mut segments, end_of_swap);
     archived.resolve(&mut segments);
     let is_unchanged = settled.is_some() && settled == change_time(directory);
     Ok((is_unchanged || still_has(directory, &names)?).then_some(segments))
@@ -81,7 +81,7 @@ fn segment_files(
     let mut found = Vec::new();
     for entry in files::read_dir(directory).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let Some(name) = entry.file_name().to_str().and_then(names::SegmentFile::parse) else {
+        let Some(name) = entry.segment_file() else {
             other(&entry.path());
             continue;
         };
@@ -96,7 +96,7 @@ fn segment_files(
 
 fn is_being_swapped(directory: &Path, swap: &Metadata) -> bool {
     let is_young = files::changed(swap).elapsed().is_ok_and(|age| age < SWAP_TIME);
-    is_young && directory.parent().is_some_and(DirectoryLock::is_taken)
+    is_young && directory.parent().is_some_and(files::is_locked)
 }
 
 fn change_time(directory: &Path) -> Option<SystemTime> {
@@ -110,24 +110,14 @@ fn still_has(directory: &Path, names: &HashSet<names::SegmentFile>) -> Result<bo
     Ok(*names == again.filter(|name| last.is_none_or(|last| name.base <= last)).collect())
 }
 
-/// The offset after the last one of a segment; `None` if damage follows its last batch.
-fn end_of_swap(segment: &SegmentInfo, limits: Limits) -> Option<Offset> {
-    let source = LocalSource::of_files(NonZeroUsize::MIN, limits);
-    let end = Segment::listed(segment, None, Offset(i64::MAX), source).end().ok()?;
-    matches!(end.tail, Tail::Clean | Tail::Zero(_)).then_some(end.next_offset)
-}
-
-/// The path of the index or other file that belongs to the log at `path`.
-pub(super) fn beside(log: &Path, file_type: FileType) -> PathBuf {
-    let name = log.file_name().and_then(|name| name.to_str());
-    match name.and_then(|name| names::SegmentFile::beside_log(name, file_type)) {
-        Some(other) => log.with_file_name(other.to_string()),
-        None => log.with_extension(file_type.suffix().trim_start_matches('.')),
+/// The log at `path` as a segment with the offsets from `base` on.
+pub fn segment_at(path: PathBuf, base: Offset, metadata: &Metadata) -> SegmentInfo {
+    SegmentInfo {
+        base,
+        path,
+        id: FileId::of(metadata).into(),
+        len: metadata.len(),
+        changed: Some(files::changed(metadata)),
+        cost: Cost::Local,
     }
-}
-
-/// The base offset in the name of a `.log`; `None` if it is no segment's name.
-pub(in crate::log) fn base_of_name(path: &Path) -> Option<Offset> {
-    let file = names::SegmentFile::parse(path.file_name()?.to_str()?)?;
-    (file.file_type == FileType::Log && file.state == FileState::Live).then_some(file.base)
 }

@@ -34,7 +34,7 @@ pub struct TieredPartition {
 
 /// Returns the partitions that a directory is or contains. `None` if its name is not one of a store's directory.
 pub fn partitions(path: &Path) -> Option<Vec<TieredPartition>> {
-    let topic = TieredTopicDir::parse(name_of(path)?)?;
+    let topic = TieredTopicDir::parse(files::name_of(path))?;
     let mut found: Vec<TieredPartition> = Vec::new();
     for entry in files::read_dir(path).into_iter().flatten().flatten() {
         let is_dir = entry.file_type().is_ok_and(rustix::fs::FileType::is_dir);
@@ -52,12 +52,12 @@ pub fn partitions(path: &Path) -> Option<Vec<TieredPartition>> {
 
 /// Returns the partition that a directory is, by its own name or the name of its parent.
 pub fn of_directory(path: &Path) -> Option<TieredPartition> {
-    let name = name_of(path)?;
+    let name = files::name_of(path);
     let path = path.to_owned();
     if let Some(TieredDir { partition, topic_id }) = TieredDir::parse(name) {
         return Some(TieredPartition { partition, topic_id, path });
     }
-    let topic = TieredTopicDir::parse(name_of(path.parent()?)?)?;
+    let topic = TieredTopicDir::parse(files::name_of(path.parent()?))?;
     Some(TieredPartition { partition: topic.partition(name)?, topic_id: topic.topic_id, path })
 }
 
@@ -79,8 +79,4 @@ pub(in crate::log) fn packing(log: &Path) -> Option<Packing> {
         return Some(Packing::Encrypted);
     }
     heads::packing_of(&files::head_of(log, heads::HEAD_LEN).ok()?)
-}
-
-fn name_of(path: &Path) -> Option<&str> {
-    path.file_name()?.to_str()
 }

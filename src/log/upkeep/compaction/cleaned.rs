@@ -26,7 +26,6 @@ pub(super) struct CleanedSegment {
     /// Length of the log in bytes.
     len: u64,
     indexes: IndexBytes,
-    txn_index: Vec<u8>,
 }
 
 /// A batch of a new segment.
@@ -64,7 +63,6 @@ impl CleanedSegment {
             log: Arc::new(LogFile { path, file }),
             len: 0,
             indexes: IndexBytes::new(base, IndexBuilder::new(interval_bytes)),
-            txn_index: Vec::new(),
         })
     }
 
@@ -82,7 +80,7 @@ impl CleanedSegment {
     pub(super) fn note(&mut self, batch: &CleanedBatch) {
         let CleanedBatch { len, last_offset, max_timestamp, aborted, .. } = *batch;
         self.indexes.append(&Appended { position: Position(self.len), len, last_offset, max_timestamp });
-        self.txn_index.extend(aborted.into_iter().flat_map(AbortedTxn::encode));
+        self.indexes.abort(aborted);
         self.len += len;
     }
 
@@ -93,18 +91,11 @@ impl CleanedSegment {
     pub(super) fn finish(&mut self, disk: &dyn Disk, modified: Timestamp) -> Result<(), LogError> {
         self.indexes.close();
         let path = |file_type| path(&self.directory, self.base, file_type, FileState::Cleaned);
-        let indexes = [
-            (FileType::OffsetIndex, &self.indexes.offsets),
-            (FileType::TimeIndex, &self.indexes.times),
-            (FileType::TxnIndex, &self.txn_index),
-        ];
-        for (file_type, bytes) in indexes {
-            let path = path(file_type);
-            if file_type == FileType::TxnIndex && bytes.is_empty() {
-                disk::remove_if_there(disk, &path)?;
-                continue;
-            }
-            disk::write_whole(disk, &path, bytes)?;
+        for (file_type, bytes) in self.indexes.files() {
+            disk::write_whole(disk, &path(file_type), bytes)?;
+        }
+        if self.indexes.transactions.is_empty() {
+            disk::remove_if_there(disk, &path(FileType::TxnIndex))?;
         }
         let LogFile { path, file } = &*self.log;
         let make_durable = || {

@@ -11,7 +11,7 @@ use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step};
 use crate::log::segment::{LogFile, Segment};
 use crate::log::side_by_side::Crew;
-use crate::log::upkeep::compaction::CompactionError;
+use crate::log::upkeep::compaction::job::CompactionError;
 use crate::log::upkeep::compaction::progress::{TxnProgress, TxnVerdict};
 use crate::units::{Offset, Position};
 

@@ -9,9 +9,9 @@ use crate::log::LogError;
 use crate::log::files::disk;
 use crate::log::upkeep::compaction::aligned::{AlignedWrites, LogFile};
 use crate::log::upkeep::compaction::cleaned::{self, FILE_TYPES};
+use crate::log::upkeep::compaction::job::{Compaction, CompactionError};
 use crate::log::upkeep::compaction::swap;
 use crate::log::upkeep::compaction::writer::Writer;
-use crate::log::upkeep::compaction::{Compaction, CompactionError};
 use crate::log::upkeep::listing::ListedSegment;
 use crate::units::{Offset, Timestamp};
 

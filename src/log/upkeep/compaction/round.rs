@@ -11,6 +11,9 @@ use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::files::disk;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
+use crate::log::upkeep::compaction::job::{
+    Callbacks, Compacted, Compaction, CompactionError, RoundCounts, Settings,
+};
 use crate::log::upkeep::compaction::offset_map::{KeyHash, OffsetMap};
 use crate::log::upkeep::compaction::progress::TxnProgress;
 use crate::log::upkeep::compaction::range::Cleanable;
@@ -18,9 +21,6 @@ use crate::log::upkeep::compaction::reading::{self, FoundBatch, StretchResult};
 use crate::log::upkeep::compaction::replacing::{self, ReplaceQueue};
 use crate::log::upkeep::compaction::survivors::{CandidateBatch, LastBatch, Remains, Scratch, Survivors};
 use crate::log::upkeep::compaction::writer::{Cleaned, Writer};
-use crate::log::upkeep::compaction::{
-    Callbacks, Compacted, Compaction, CompactionError, RoundCounts, Settings,
-};
 use crate::log::upkeep::listing::ListedSegment;
 use crate::units::{Offset, Timestamp};
 

@@ -6,9 +6,9 @@ use crate::format::index::AbortedTxn;
 use crate::log::LogError;
 use crate::log::files::disk::Disk;
 use crate::log::upkeep::compaction::cleaned::{CleanedBatch, CleanedSegment};
+use crate::log::upkeep::compaction::job::{Compaction, CompactionError};
 use crate::log::upkeep::compaction::replacing::ReplaceQueue;
 use crate::log::upkeep::compaction::survivors::Remains;
-use crate::log::upkeep::compaction::{Compaction, CompactionError};
 use crate::units::{Offset, Timestamp};
 
 /// The remains of consecutive batches.

@@ -7,12 +7,12 @@ use crate::format::checkpoint;
 use crate::format::names::{self, FileType};
 use crate::format::snapshot;
 use crate::log::LogError;
-use crate::log::append::active::write_empty;
+use crate::log::append::active::{write_empty, write_indexes};
 use crate::log::append::appender::AppendError;
 use crate::log::append::cut_bytes::{self, CutBytes};
 use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::replay::snapshots;
 use crate::log::append::written_down::Checkpoints;
+use crate::log::derived::saved::snapshots;
 use crate::log::files::disk::{self, Disk};
 use crate::log::segment::beside::live_path as path;
 use crate::units::{Offset, Position};
@@ -133,13 +133,6 @@ impl Truncation {
 impl Cut {
     fn apply(&self, disk: &dyn Disk, directory: &Path) -> Result<(), LogError> {
         disk::cut(disk, &self.segment.path, (self.len < self.old_len).then_some(self.len))?;
-        let base = self.segment.base;
-        if self.txn_index.is_empty() {
-            disk::remove_if_there(disk, &path(directory, base, FileType::TxnIndex))?;
-        } else {
-            disk::replace(disk, &path(directory, base, FileType::TxnIndex), &self.txn_index)?;
-        }
-        disk::replace(disk, &path(directory, base, FileType::OffsetIndex), &self.indexes.offsets)?;
-        disk::replace(disk, &path(directory, base, FileType::TimeIndex), &self.indexes.times)
+        write_indexes(disk, directory, self.segment.base, &self.indexes)
     }
 }

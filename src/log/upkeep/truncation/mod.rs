@@ -25,16 +25,16 @@ use std::sync::Arc;
 
 pub use gone::RemovedBatches;
 
-use crate::format::index::AbortedTxn;
 use crate::log::LogError;
 use crate::log::append::owned::{OpenError, OwnedDirectory};
-use crate::log::append::recovery::files::{read_epochs, segments_of};
+use crate::log::append::recovery::files::segments_of;
 use crate::log::append::recovery::{Plan, RecoveryInput};
 use crate::log::append::replay::{Replay, state_at};
 use crate::log::batches::scan::Step;
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
 use crate::log::derived::producers::Producers;
+use crate::log::derived::saved::read_epochs;
 use crate::log::segment::Segment;
 use crate::units::{Offset, Position, ProducerId, TopicPartition};
 
@@ -91,7 +91,6 @@ struct Cut {
     /// The first offset that is removed.
     first_gone: Option<Offset>,
     indexes: IndexBytes,
-    txn_index: Vec<u8>,
 }
 
 impl Truncation {
@@ -220,33 +219,24 @@ impl Cut {
         input: &RecoveryInput,
         gone: &mut RemovedBatches,
     ) -> Result<(Self, Offset), LogError> {
-        let builder = IndexBuilder::new(input.index_interval_bytes);
+        let indexes = IndexBytes::new(segment.base, IndexBuilder::new(input.index_interval_bytes));
         let (_, old_len) = segment.open()?;
-        let mut cut = Self {
-            segment: segment.clone(),
-            len: 0,
-            old_len,
-            first_gone: None,
-            indexes: IndexBytes::new(segment.base, builder),
-            txn_index: Vec::new(),
-        };
+        let mut cut = Self { segment: segment.clone(), len: 0, old_len, first_gone: None, indexes };
         let mut replay = Replay::new(producers, Epochs::default(), input.limits);
         let mut end = segment.base;
         let mut scanner = segment.scan(segment.start())?;
         loop {
             match scanner.step_within_limit().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
-                    let (len, header) = (batch.bytes.len() as u64, &batch.header);
-                    let (last_offset, max_timestamp) = (header.last_offset, header.max_timestamp);
+                    let last_offset = batch.header.last_offset;
                     if cut.first_gone.is_some() || last_offset >= to {
                         let first = gone.add(position, &batch, &mut replay, input.limits);
                         cut.first_gone.get_or_insert(first.map_err(|error| segment.error(error))?);
                         continue;
                     }
-                    let aborted = replay.append(&batch);
-                    cut.txn_index.extend(aborted.into_iter().flat_map(AbortedTxn::encode));
-                    cut.indexes.append(&Appended { position, len, last_offset, max_timestamp });
-                    (cut.len, end) = (position.0 + len, last_offset.next());
+                    cut.indexes.abort(replay.append(&batch));
+                    cut.indexes.append(&Appended::new(position, &batch));
+                    (cut.len, end) = (position.0 + batch.bytes.len() as u64, last_offset.next());
                 }
                 Step::Damage(_) => {}
                 Step::End(_) => break,

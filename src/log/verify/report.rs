@@ -1,12 +1,71 @@
-//! Collects problems in bounded memory, because a damaged partition may have a million of them.
+//! The results of checks. Problems are collected in bounded memory, because a damaged partition may have a million of them.
 
 use std::path::PathBuf;
 
 use crate::log::problem::{Kind, Problem, Severity};
-use crate::log::verify::Counts;
 
 /// The number of problems kept for one partition. More are only counted.
 const MAX_KEPT: usize = 10_000;
+
+/// Called with the number of bytes that were just read, by any thread.
+pub type Progress<'a> = &'a (dyn Fn(u64) + Sync);
+
+/// How much was checked, and how many problems were found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Counts {
+    /// The number of checked partitions.
+    pub partitions: u64,
+    /// The number of checked segments.
+    pub segments: u64,
+    /// Sound batches.
+    pub batches: u64,
+    /// Records, including control records.
+    pub records: u64,
+    /// Bytes of logs.
+    pub bytes: u64,
+    /// The number of problems, without notes.
+    pub problems: u64,
+    /// The number of notes.
+    pub notes: u64,
+}
+
+impl Counts {
+    /// Adds other counts.
+    pub fn add(&mut self, other: &Self) {
+        self.partitions += other.partitions;
+        self.segments += other.segments;
+        self.batches += other.batches;
+        self.records += other.records;
+        self.bytes += other.bytes;
+        self.problems += other.problems;
+        self.notes += other.notes;
+    }
+
+    /// The count for a severity.
+    pub(crate) const fn of(&mut self, severity: Severity) -> &mut u64 {
+        match severity {
+            Severity::Problem => &mut self.problems,
+            Severity::Note => &mut self.notes,
+        }
+    }
+}
+
+/// The result for a partition, the top of a data directory, or a single file.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// The problems and notes, sorted by file and position.
+    pub problems: Vec<Problem>,
+    /// How much was checked.
+    pub counts: Counts,
+}
+
+impl Report {
+    pub(super) fn of(problems: impl IntoIterator<Item = Problem>) -> Self {
+        let (mut found, mut counts) = (ProblemList::default(), Counts::default());
+        found.extend(problems);
+        Self { problems: found.finish(&mut counts), counts }
+    }
+}
 
 /// The problems and notes of a partition.
 #[derive(Debug, Default)]

@@ -1,0 +1,63 @@
+//! Tells files apart, and the states of one file.
+
+use std::fs::Metadata;
+use std::hash::Hash;
+use std::os::unix::fs::MetadataExt;
+use std::time::{Duration, SystemTime};
+
+use siphasher::sip128::{Hasher128, SipHasher13};
+
+/// Identifies a segment. Only the source knows how it is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SegmentId(pub [u8; 16]);
+
+/// A file's length and times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileState {
+    /// In bytes.
+    pub len: u64,
+    /// Differs after each change of the file, also of its rights.
+    pub changed: SystemTime,
+    /// When bytes were written last.
+    pub modified: SystemTime,
+}
+
+/// Identifies a file, whatever its name is. Inode numbers are used again, so the time of birth belongs to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct FileId {
+    /// The device.
+    pub dev: u64,
+    /// The inode.
+    pub ino: u64,
+    /// When the file was created, if the file system says so.
+    pub born: Option<SystemTime>,
+}
+
+impl FileId {
+    /// Reads the identity from `metadata`.
+    pub fn of(metadata: &Metadata) -> Self {
+        Self { dev: metadata.dev(), ino: metadata.ino(), born: metadata.created().ok() }
+    }
+}
+
+impl From<FileId> for SegmentId {
+    fn from(file: FileId) -> Self {
+        // Must be the same in each run of topicfs, because measurements are saved under it.
+        let mut hasher = SipHasher13::new();
+        file.hash(&mut hasher);
+        Self(hasher.finish128().as_bytes())
+    }
+}
+
+/// Reads length and times from `metadata`.
+pub(in crate::log) fn state_of(metadata: &Metadata) -> FileState {
+    let modified = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
+    FileState { len: metadata.len(), changed: changed(metadata), modified }
+}
+
+/// Returns the time of the last change (ctime). Unlike the time of modification it can't be set, and it also changes with rights.
+pub fn changed(metadata: &Metadata) -> SystemTime {
+    let seconds = Duration::from_secs(u64::try_from(metadata.ctime()).unwrap_or(0));
+    let nanoseconds = Duration::from_nanos(u64::try_from(metadata.ctime_nsec()).unwrap_or(0));
+    SystemTime::UNIX_EPOCH + seconds + nanoseconds
+}

@@ -1,0 +1,107 @@
+//! Splits SOURCE into the paths that it stands for, and explains why one can't be opened.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::client::{Settings, SettingsError};
+use crate::format::batch::Limits;
+use crate::format::properties::Properties;
+use crate::log::{LogError, files};
+
+/// The beginning of a cluster's address: `kafka://HOST:PORT`.
+pub const CLUSTER_SCHEME: &str = "kafka://";
+/// The largest properties file that is read.
+pub(in crate::log) const MAX_PROPERTIES_BYTES: u64 = 1024 * 1024;
+/// The reason why commands such as `clean` refuse a cluster.
+pub const CLUSTER_HAS_NO_FILES: &str =
+    "a live cluster has no files, and this command works on a broker's files";
+
+/// How a source is read.
+#[derive(Debug, Clone, Copy)]
+pub struct SourceOptions {
+    /// How much memory one batch may cost.
+    pub limits: Limits,
+    /// Whether partition directories may be symbolic links.
+    pub follow_symlinks: bool,
+    /// The time limit of a request to a live cluster. With `None`, the client's configuration decides.
+    pub cluster_timeout: Option<Duration>,
+}
+
+/// Splits SOURCE at commas. A path that exists as written is one part.
+pub(in crate::log) fn split_spec(spec: &str) -> Vec<String> {
+    if Path::new(spec).exists() {
+        return vec![spec.to_owned()];
+    }
+    spec.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
+}
+
+/// Reads `part` if it is a broker's configuration.
+pub(in crate::log) fn properties_of(part: &str) -> Option<Result<Properties, LogError>> {
+    let path = Path::new(part);
+    if !(path.extension().is_some_and(|extension| extension == "properties") && path.is_file()) {
+        return None;
+    }
+    let bytes = files::read_small(path, MAX_PROPERTIES_BYTES).map_err(|source| not_openable(path, &source));
+    let parse =
+        |bytes: Vec<u8>| Properties::parse(&bytes).map_err(|error| not_a_source(path, &error.to_string()));
+    Some(bytes.and_then(parse))
+}
+
+/// The `log.dirs` of a broker's configuration.
+pub(in crate::log) fn data_directories_of(properties: &Properties) -> impl Iterator<Item = PathBuf> {
+    let dirs = properties.get("log.dirs").or_else(|| properties.get("log.dir")).unwrap_or_default();
+    dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from)
+}
+
+/// Adds the paths that `part` stands for: itself, or the `log.dirs` of a configuration.
+pub(in crate::log) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogError> {
+    let path = Path::new(part);
+    if part.starts_with(CLUSTER_SCHEME) {
+        return Err(not_a_source(Path::new(Settings::shown_address(part)), CLUSTER_HAS_NO_FILES));
+    }
+    let Some(properties) = properties_of(part).transpose()? else {
+        paths.push(path.to_owned());
+        return Ok(());
+    };
+    if properties.get("log.dirs").or_else(|| properties.get("log.dir")).is_none() {
+        let is_client = properties.get("bootstrap.servers").is_some();
+        let reason = if is_client { CLUSTER_HAS_NO_FILES } else { "names neither log.dirs nor log.dir" };
+        return Err(not_a_source(path, reason));
+    }
+    paths.extend(data_directories_of(&properties));
+    Ok(())
+}
+
+pub(in crate::log) fn not_a_source(path: &Path, reason: &str) -> LogError {
+    LogError::NotASource { path: path.to_owned(), reason: reason.to_owned() }
+}
+
+pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
+    if has_credentials(path) && !path.exists() {
+        let reason = format!("no such file or directory; {}", SettingsError::Credentials);
+        return not_a_source(Path::new("...:...@..."), &reason);
+    }
+    let reason = match source.kind() {
+        std::io::ErrorKind::NotFound if is_broker(path) => {
+            format!("no such file or directory; a live cluster is {CLUSTER_SCHEME}{}", path.display())
+        }
+        std::io::ErrorKind::NotFound => "no such file or directory".to_owned(),
+        std::io::ErrorKind::PermissionDenied => {
+            "permission denied: mount as the broker's user or as root, or give this user read access"
+                .to_owned()
+        }
+        _ => source.to_string(),
+    };
+    LogError::NotASource { path: path.to_owned(), reason }
+}
+
+/// Whether the user has given an address like `user:password@host` instead of a path.
+fn has_credentials(path: &Path) -> bool {
+    path.to_string_lossy().rsplit_once('@').is_some_and(|(user, _)| user.contains(':'))
+}
+
+/// Whether the user has given the address of a broker instead of a path.
+fn is_broker(path: &Path) -> bool {
+    let port = path.to_str().and_then(|path| path.rsplit_once(':')).map(|(_, port)| port.parse::<u16>());
+    path.components().count() == 1 && port.is_some_and(|port| port.is_ok())
+}

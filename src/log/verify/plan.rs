@@ -1,0 +1,134 @@
+//! Lists the checks of a source, and runs them on several threads.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+
+use crate::log::LogError;
+use crate::log::catalog::Catalog;
+use crate::log::files::real;
+use crate::log::problem::Problem;
+use crate::log::side_by_side::Crew;
+use crate::log::verify::data_directory::{self, DataDirectory};
+use crate::log::verify::partition::Job;
+use crate::log::verify::report::{Progress, Report};
+use crate::log::verify::segment::{self, SegmentReport};
+use crate::log::verify::{kraft, sources, topic_ids};
+
+/// How many results may wait for a segment before them that takes longer.
+const WAITING: usize = 1024;
+
+/// The partitions and files of a source that have to be checked.
+pub struct Plan {
+    top: Vec<Problem>,
+    jobs: Vec<Job>,
+    /// Numbers of jobs and their segments. A partition without segments, or of a live cluster, has one item.
+    work: Vec<(usize, Option<usize>)>,
+}
+
+impl Plan {
+    /// Lists a source, and reads its checkpoints. They must be read before the logs: a running broker writes to the log first.
+    pub fn new(source: &Catalog) -> Self {
+        let tree = source.tree();
+        let mut top = tree.notes.clone();
+        let mut directories: HashMap<PathBuf, Arc<DataDirectory>> = HashMap::new();
+        for path in source.data_directories() {
+            let (directory, problems) = DataDirectory::read(path);
+            top.extend(problems);
+            top.extend(bootstrap(path, source));
+            directories.insert(real(path), Arc::new(directory));
+        }
+        let partitions = sources::partitions(&tree);
+        top.extend(topic_ids::check(source, &partitions));
+        let mut jobs = Vec::new();
+        for partition in partitions {
+            let around = sources::data_directory_of(&partition);
+            // A partition that was named as SOURCE may lie in a data directory that was not.
+            let directory = directories.entry(real(&around)).or_insert_with(|| {
+                top.extend(data_directory::unfinished(&around));
+                Arc::new(DataDirectory::read(&around).0)
+            });
+            jobs.push(Job::new(partition, directory.clone(), source.limits()));
+        }
+        let mut work = Vec::new();
+        for (number, job) in jobs.iter().enumerate() {
+            // The segments of a live cluster come about while it is read.
+            match if job.partition.makes_segments() { 0 } else { job.segments.len() } {
+                0 => work.push((number, None)),
+                count => work.extend((0..count).map(|segment| (number, Some(segment)))),
+            }
+        }
+        Self { top, jobs, work }
+    }
+
+    /// Bytes of logs to read.
+    ///
+    /// # Errors
+    /// If a log can't be opened.
+    pub fn bytes(&self) -> Result<u64, LogError> {
+        let segments = self.jobs.iter().flat_map(|job| job.segments.iter());
+        segments.map(|segment| segment.estimated_len()).sum()
+    }
+
+    /// Checks everything with `threads` threads, and calls `emit` with each partition's report in order.
+    pub fn run(self, threads: usize, progress: Progress<'_>, emit: &mut (dyn FnMut(Report) + Send)) {
+        emit(Report::of(self.top.iter().cloned()));
+        let slots: Vec<PendingReports> =
+            self.jobs.iter().map(|job| PendingReports::new(job.segments.len())).collect();
+        let check =
+            |&(job, segment): &(usize, Option<usize>)| self.step(job, segment, slots.get(job)?, progress);
+        let crew = Crew { threads, waiting: WAITING };
+        let Ok(()) = crew.each(&self.work, check, |report| -> Result<(), Infallible> {
+            report.into_iter().for_each(&mut *emit);
+            Ok(())
+        });
+    }
+
+    /// Checks one segment. Returns the partition's report once all of its segments are done.
+    fn step(
+        &self,
+        job: usize,
+        segment: Option<usize>,
+        slot: &PendingReports,
+        progress: Progress<'_>,
+    ) -> Option<Report> {
+        let job = &self.jobs[job];
+        if job.partition.makes_segments() {
+            return Some(job.fetch_and_check(progress));
+        }
+        if let Some(number) = segment {
+            let report = segment::check(&job.segments[number], job.context, progress);
+            let mut reports = slot.reports.lock();
+            reports[number] = report;
+            drop(reports);
+            if slot.left.fetch_sub(1, Ordering::AcqRel) > 1 {
+                return None;
+            }
+        }
+        let reports = std::mem::take(&mut *slot.reports.lock());
+        Some(job.conclude(reports))
+    }
+}
+
+/// Collects the reports of a partition's segments.
+struct PendingReports {
+    reports: Mutex<Vec<SegmentReport>>,
+    left: AtomicUsize,
+}
+
+impl PendingReports {
+    fn new(segments: usize) -> Self {
+        let reports = std::iter::repeat_with(SegmentReport::default).take(segments).collect();
+        Self { reports: Mutex::new(reports), left: AtomicUsize::new(segments) }
+    }
+}
+
+/// Checks the initial metadata of a KRaft cluster.
+fn bootstrap(directory: &Path, source: &Catalog) -> Vec<Problem> {
+    let path = directory.join(crate::format::names::BOOTSTRAP_CHECKPOINT);
+    if path.is_file() { kraft::check(&path, source.limits()) } else { Vec::new() }
+}
