@@ -71,4 +71,4 @@ pub mod watch;
 
 pub use error::LogError;
 #[doc(hidden)]
-pub use metadata as cluster;
+pub use {metadata as cluster, quick_summary as glance};

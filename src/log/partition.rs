@@ -25,6 +25,9 @@ use crate::log::touches::{Touched, Touches};
 use crate::log::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Position};
 
+#[doc(hidden)]
+pub use {crate::log::source::Origin, LocatedBatch as Found};
+
 /// One replica of a partition.
 #[derive(Debug)]
 pub struct Partition {

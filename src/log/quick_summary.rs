@@ -5,6 +5,9 @@ use crate::log::partition::Partition;
 use crate::log::source::TimeQuery;
 use crate::units::{Offset, Timestamp};
 
+#[doc(hidden)]
+pub use QuickSummary as Glance;
+
 /// The most bytes to read after the last index entry. By default, a broker writes an entry every 4 KiB.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The most segments to search for the last batch. New segments are empty.

@@ -31,6 +31,9 @@ use crate::units::{Offset, TopicPartition};
 
 pub use crate::log::append::recovery::OpenError;
 
+#[doc(hidden)]
+pub use {PartitionPlan as Recovered, plan_recovery as survey, recovery_input_in as known_in};
+
 /// A data directory whose lock we hold.
 #[derive(Debug)]
 pub struct OwnedDirectory {

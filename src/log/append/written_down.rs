@@ -12,6 +12,9 @@ use crate::log::source::local::checkpoints;
 use crate::log::{LogError, files};
 use crate::units::{Offset, TopicPartition};
 
+#[doc(hidden)]
+pub use Checkpoints as WrittenDown;
+
 /// The broker epoch in a clean-shutdown mark that has none.
 const UNKNOWN_EPOCH: i64 = -1;
 

@@ -7,6 +7,9 @@ use crate::format::checkpoint::EpochEntry;
 use crate::log::derived::epochs::Epochs;
 use crate::units::{LeaderEpoch, Offset};
 
+#[doc(hidden)]
+pub use {EpochQuery as Asked, PredictedTruncation as OnPaper};
+
 /// The offsets and leader epochs of a broker's replica.
 #[derive(Debug, Clone, Copy)]
 pub struct Replica<'a> {

@@ -17,6 +17,9 @@ use crate::units::{LeaderEpoch, Offset};
 use cursor::{Content, Cursor};
 use exchange::{PredictedTruncation, Replica};
 
+#[doc(hidden)]
+pub use Divergence as Parting;
+
 /// The result of comparing two copies.
 #[derive(Debug)]
 pub struct Comparison {

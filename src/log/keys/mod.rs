@@ -52,6 +52,9 @@ use run::Run;
 pub use run::{KeySpace, Merged};
 use run_set::RunSet;
 
+#[doc(hidden)]
+pub use BuildOptions as Means;
+
 /// A scan of up to this many bytes of log runs on the calling thread.
 const AT_ONCE: u64 = 1024 * 1024;
 /// How often to start again if segments are deleted during a scan.

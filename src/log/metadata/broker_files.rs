@@ -13,6 +13,9 @@ use crate::log::problem::{Kind, Problem};
 use crate::log::source::cluster::CLUSTER_SCHEME;
 use crate::log::source::spec::{MAX_PROPERTIES_BYTES, data_directories_of, properties_of, split_spec};
 
+#[doc(hidden)]
+pub use BrokerFiles as Places;
+
 /// The topic in which brokers store metadata of tiered segments.
 const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 

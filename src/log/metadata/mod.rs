@@ -18,7 +18,7 @@ mod reported;
 pub mod synonyms;
 
 #[doc(hidden)]
-pub use image as metadata;
+pub use {broker_files as places, image as metadata};
 
 pub use crate::log::source::services::{Layer, TopicInCluster};
 

@@ -19,6 +19,8 @@ pub mod times;
 
 #[doc(hidden)]
 pub use crate::log::batches::{entries, index_check, scan, start, suspects};
+#[doc(hidden)]
+pub use {beside::base_of_name, file_state as seen};
 
 use std::io;
 use std::ops::Deref;

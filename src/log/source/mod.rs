@@ -27,7 +27,7 @@ pub use spec::{CLUSTER_HAS_NO_FILES, SourceOptions};
 
 pub use crate::log::files::{FileState, OpenFile, SegmentId};
 #[doc(hidden)]
-pub use crate::log::listed::SharedSource;
+pub use crate::log::{catalog::Tree, listed::SharedSource};
 
 use std::fmt::Debug;
 use std::path::Path;

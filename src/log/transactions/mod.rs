@@ -29,6 +29,9 @@ use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::log::transactions::scanned::Scanned;
 
+#[doc(hidden)]
+pub use {TransactionOutcomes as Decided, outcomes as decided};
+
 /// The transactions of one partition. They are updated as the log grows.
 #[derive(Debug, Default)]
 pub struct Transactions {

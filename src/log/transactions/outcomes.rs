@@ -5,6 +5,9 @@ use std::collections::HashMap;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, Timestamp};
 
+#[doc(hidden)]
+pub use TransactionOutcomes as Decided;
+
 /// An aborted transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Aborted {

@@ -14,6 +14,9 @@ use crate::log::segment::beside::{MAX_INDEX_BYTES, live_path};
 use crate::log::segment::time_hint::entry;
 use crate::units::{Offset, Position, Timestamp};
 
+#[doc(hidden)]
+pub use LargestTimestamp as Largest;
+
 /// A segment, as seen in its directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedSegment {

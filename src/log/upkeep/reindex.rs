@@ -32,6 +32,9 @@ use crate::log::segment::Segment;
 use crate::log::segment::beside::{MAX_INDEX_BYTES, live_path};
 use crate::units::{Offset, Position, TopicPartition};
 
+#[doc(hidden)]
+pub use {Output as To, RebuiltFile as Made};
+
 /// Topic configurations that affect indexes.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {

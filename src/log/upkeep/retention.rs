@@ -9,6 +9,9 @@ use crate::log::upkeep::listing::{LargestTimestamp, ListedSegment};
 use crate::log::upkeep::policy::Policy;
 use crate::units::{Offset, Timestamp};
 
+#[doc(hidden)]
+pub use StayReason as Stay;
+
 /// The state of a log that retention looks at.
 #[derive(Debug, Clone, Copy)]
 pub struct Log<'a> {

@@ -16,6 +16,9 @@ use crate::log::upkeep::removal;
 use crate::log::upkeep::survey::Survey;
 use crate::units::{Timestamp, TopicPartition};
 
+#[doc(hidden)]
+pub use RetentionResult as Retained;
+
 /// A partition, and how it is to be maintained.
 #[derive(Debug, Clone, Copy)]
 pub struct Job<'a> {

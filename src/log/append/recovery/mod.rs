@@ -48,6 +48,9 @@ use crate::log::segment::beside::live_path as path;
 use crate::units::{Offset, Position, TopicPartition};
 use files::Files;
 
+#[doc(hidden)]
+pub use {LostBatches as Lost, RecoveryInput as Known};
+
 /// The offsets and settings that the recovery of a partition needs.
 #[derive(Debug, Clone, Copy)]
 pub struct RecoveryInput {

@@ -46,6 +46,9 @@ use offset_map::OffsetMap;
 use range::Cleanable;
 use round::Round;
 
+#[doc(hidden)]
+pub use Callbacks as Watcher;
+
 /// `log.cleaner.dedupe.buffer.size`
 pub const DEFAULT_MAP_BYTES: usize = 128 * 1024 * 1024;
 

@@ -38,6 +38,9 @@ use crate::log::derived::saved::read_epochs;
 use crate::log::segment::Segment;
 use crate::units::{Offset, Position, ProducerId, TopicPartition};
 
+#[doc(hidden)]
+pub use RemovedBatches as Gone;
+
 /// A plan to cut a partition's log.
 #[derive(Debug)]
 pub struct Truncation {
