@@ -11,6 +11,7 @@ use std::process::{Command, Output, Stdio};
 use super::mount::AppendMount;
 use crate::common::fixtures;
 use crate::common::mounted::{self, Mounted, is_root, topicfs, wait_until};
+use crate::common::process::Run;
 use topicfs::format::batch::Codec;
 use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
 use topicfs::format::compression::encoder::Compression;
@@ -19,12 +20,7 @@ use topicfs::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Runs `topicfs append` with these lines as input.
 fn append(data: &Path, words: &[&str], lines: &str) -> Output {
-    let mut command = topicfs();
-    command.arg("append").args(words).arg(data).arg("t/0").stdin(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    // The process may exit before it reads its input.
-    let _ = child.stdin.take().unwrap().write_all(lines.as_bytes());
-    child.wait_with_output().unwrap()
+    topicfs().arg("append").args(words).arg(data).arg("t/0").feed(lines)
 }
 
 pub fn assert_appended(data: &Path, words: &[&str], lines: &str) {

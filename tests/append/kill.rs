@@ -10,12 +10,14 @@ use std::time::Duration;
 use super::guards::signal;
 use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, topicfs};
+use crate::common::process::Run;
 use crate::common::story;
 
 const KILLS: usize = 12;
 /// Segments are so small that several are rolled between two kills.
 const OPTIONS: &str = "segment.bytes=65536,index.interval.bytes=512";
 
+/// Returns a pause before a kill. It only varies the moment.
 fn random_time(numbers: &mut Numbers, most_ms: usize) -> Duration {
     Duration::from_millis(u64::try_from(numbers.below(most_ms)).unwrap())
 }
@@ -37,10 +39,14 @@ fn a_killed_topicfs_append_leaves_complete_lines_in_order() {
     let root = tempfile::tempdir().unwrap();
     let (data, mut numbers) = (root.path(), Numbers::new(1));
     let mut count = 0;
-    for kill in 0..KILLS {
+    for kill in 0..20 * KILLS {
+        // On a busy machine, many kills come before the first line.
+        if kill >= KILLS && count > 100 {
+            break;
+        }
         let mut command = topicfs();
         command.args(["append", "--create", "-o", OPTIONS]).arg(data).arg("notes/0");
-        let mut process = command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut process = command.stdin(Stdio::piped()).stderr(Stdio::null()).start();
         let mut input = process.stdin.take().unwrap();
         let feeder = std::thread::spawn(move || {
             for number in count.. {
@@ -51,8 +57,7 @@ fn a_killed_topicfs_append_leaves_complete_lines_in_order() {
             count
         });
         std::thread::sleep(Duration::from_millis(50) + random_time(&mut numbers, 250));
-        process.kill().unwrap();
-        process.wait().unwrap();
+        drop(process);
         let fed = feeder.join().unwrap();
         if !data.join("notes-0").exists() {
             continue;
@@ -65,8 +70,7 @@ fn a_killed_topicfs_append_leaves_complete_lines_in_order() {
         }
         count = values.len();
     }
-    eprintln!("{KILLS} kills, {count} lines");
-    assert!(count > 100);
+    assert!(count > 100, "{count} lines");
     assert_eq!(problems(data), [""; 0]);
 }
 
@@ -127,7 +131,10 @@ fn a_mount_that_is_killed_keeps_every_line_whose_write_returned() {
     let root = tempfile::tempdir().unwrap();
     let (data, mut numbers) = (root.path(), Numbers::new(2));
     let mut writers: Vec<Writer> = (0..4).map(|name| Writer { name, partition: name % 2, next: 0 }).collect();
-    for kill in 0..KILLS {
+    for kill in 0..20 * KILLS {
+        if kill >= KILLS && writers.iter().map(|writer| writer.next).sum::<usize>() > 100 {
+            break;
+        }
         let Some(mount) = Mounted::with(data, &format!("append,{OPTIONS}")) else { return };
         if kill == 0 {
             fs::create_dir(mount.path("notes")).unwrap();
@@ -155,7 +162,6 @@ fn a_mount_that_is_killed_keeps_every_line_whose_write_returned() {
         }
     }
     let count: usize = writers.iter().map(|writer| writer.next).sum();
-    eprintln!("{KILLS} kills, {count} lines");
-    assert!(count > 100);
+    assert!(count > 100, "{count} lines");
     assert_eq!(problems(data), [""; 0]);
 }

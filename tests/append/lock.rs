@@ -5,13 +5,14 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::common::model::Numbers;
 use crate::common::mounted::has;
+use crate::common::process::{Process, Run};
 use topicfs::log::append::lock::{DirectoryLock, LockError};
 
 /// How long the race lasts, at least.
@@ -57,14 +58,14 @@ while True:
     time.sleep(chance.random() * 0.004)
 "#;
 
-struct Broker(Child);
+struct Broker(Process);
 
 impl Broker {
     fn start(directory: &Path, how: &str, turns: &Path) -> Self {
         fs::write(turns, 0_u64.to_be_bytes()).unwrap();
         let mut command = Command::new("python3");
         command.args(["-c", BROKER, how]).arg(directory.join(".lock")).arg(turns).arg("1");
-        Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
+        Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).start())
     }
 
     /// The first line of its output.
@@ -77,14 +78,7 @@ impl Broker {
     /// Stops it cleanly, which deletes `.lock`.
     fn stop(mut self) {
         drop(self.0.stdin.take());
-        assert!(self.0.wait().unwrap().success());
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        assert!(self.0.end().success());
     }
 }
 
@@ -133,6 +127,7 @@ impl LockThreads {
                     "both topicfs and the broker hold the lock"
                 );
             }
+            // The pause only varies the interleaving.
             std::thread::sleep(Duration::from_micros(u64::try_from(numbers.below(3000)).unwrap()));
             if !lock.is_held() {
                 self.lost.fetch_add(1, Ordering::Relaxed);

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use super::guards::{assert_appended, numbers, signal, stderr_of, umount, values};
 use super::mount::AppendMount;
 use crate::common::mounted::{Mounted, Volume, can_mount, has, is_root, topicfs, wait_until};
+use crate::common::process::Run;
 
 /// A program that writes, whether it fails, and the cause that `topicfs umount` names. Only the value `one` is stored.
 const LOSING_WRITERS: &[(&str, bool, &str)] = &[
@@ -72,21 +73,15 @@ fn the_unmount_names_a_refusal_that_the_writer_was_told_of_and_succeeds() {
 fn the_unmount_waits_for_a_writer_and_reports_what_it_loses_meanwhile() {
     for (input, status, stored) in [("k\tone\n", 0, "one\n"), ("no tab", 2, "")] {
         let Some(own) = AppendMount::new("") else { return };
-        let syncs = || {
-            let metrics = fs::read_to_string(own.mount.path(".topicfs/metrics")).unwrap();
-            let count =
-                |line: &str| line.strip_prefix("topicfs_requests_total{operation=\"fsync\"} ")?.parse().ok();
-            metrics.lines().find_map(count).unwrap_or(0_u64)
-        };
+        let syncs = || own.mount.metric("topicfs_requests_total{operation=\"fsync\"}");
         let mut file = own.append(".tsv");
-        let unmounting =
-            topicfs().arg("umount").arg(own.mount.point()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut unmounting = topicfs().arg("umount").arg(own.mount.point()).stderr(Stdio::piped()).start();
         wait_until("the first attempt has failed", || syncs() > 1);
         file.write_all(input.as_bytes()).unwrap();
         let before = syncs();
         wait_until("an attempt has begun after the write", || syncs() > before);
         drop(file);
-        let output = unmounting.wait_with_output().unwrap();
+        let output = unmounting.output();
         assert_eq!(output.status.code(), Some(status), "{output:?}");
         assert!(!own.mount.path("t").exists(), "{output:?}");
         wait_until("the mount's process has ended", || !own.mount.is_running());
@@ -160,13 +155,13 @@ fn a_mount_that_a_signal_ends_fails_if_it_drops_an_unfinished_record() {
     assert_appended(data.path(), &["--create"], "");
     let mut command = topicfs();
     command.args(["mount", "--rw", "--foreground"]).arg(data.path()).arg(point.path());
-    let mount = command.stderr(Stdio::piped()).spawn().unwrap();
+    let mut mount = command.stderr(Stdio::piped()).start();
     let path = point.path().join("t/0/append");
     wait_until("it is mounted", || path.exists());
     let mut file = File::options().append(true).open(path).unwrap();
     file.write_all(b"one\ntw").unwrap();
-    assert!(crate::common::mounted::signal(&mount.id().to_string(), "TERM"));
-    let output = mount.wait_with_output().unwrap();
+    mount.signal("TERM");
+    let output = mount.output();
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     assert!(stderr_of(&output).contains("an open file had an unfinished record"), "{output:?}");
     assert_eq!(values(data.path()), "one\n");

@@ -8,6 +8,7 @@ use std::process::{Command, Output};
 
 use crate::common::exposition::Metrics;
 use crate::common::mounted::{Mounted, has, is_root, topicfs, wait_until};
+use crate::common::process::Run;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -265,13 +266,13 @@ fn lines_of_concurrent_writers_stay_complete_and_in_order() {
         .map(|writer| {
             let mut python = Command::new("python3");
             python.args(["-c", WRITER, &writer.to_string(), &seconds.to_string()]);
-            python.current_dir(own.mount.path("t/0")).stdout(std::process::Stdio::piped()).spawn().unwrap()
+            python.current_dir(own.mount.path("t/0")).stdout(std::process::Stdio::piped()).start()
         })
         .collect();
     let counts: Vec<usize> = begun
         .into_iter()
-        .map(|writer| {
-            let output = writer.wait_with_output().unwrap();
+        .map(|mut writer| {
+            let output = writer.output();
             assert!(output.status.success());
             String::from_utf8(output.stdout).unwrap().trim().parse().unwrap()
         })
@@ -517,14 +518,8 @@ fn appending_after_an_open_transaction_needs_an_option() {
     });
     let name =
         open.map(|partition| format!("{}/{}", partition.topic, partition.number)).expect("one is open");
-    let append = |options: &[&str]| {
-        let mut command = topicfs();
-        command.arg("append").args(options).arg(data.path()).arg(&name);
-        let mut child =
-            command.stdin(std::process::Stdio::piped()).stderr(std::process::Stdio::piped()).spawn().unwrap();
-        child.stdin.take().unwrap().write_all(b"behind\n").unwrap();
-        child.wait_with_output().unwrap()
-    };
+    let append =
+        |options: &[&str]| topicfs().arg("append").args(options).arg(data.path()).arg(&name).feed("behind\n");
     let refused = append(&[]);
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(2), "{said}");

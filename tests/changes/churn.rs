@@ -17,6 +17,7 @@ use topicfs::log::problem::Kind;
 use topicfs::log::verify;
 
 use crate::common::batches::{self, Plan};
+use crate::common::clock::{outlast, wait_for_new_file_times};
 use crate::common::shown::{self, ShownRecord};
 
 /// The offsets of the records that are appended during a race. Each gets its own segment.
@@ -47,6 +48,7 @@ impl Log {
 
     fn rename(&self, base: i64, from: &str, to: &str) {
         fs::rename(self.path(base, from), self.path(base, to)).unwrap();
+        // This pause and those in `race` only vary the interleaving.
         thread::sleep(Duration::from_micros(50));
     }
 
@@ -85,7 +87,7 @@ impl Log {
                 thread::sleep(Duration::from_millis(3));
             }
             // With coarse file times, a listing stays in use for a moment after the last change.
-            thread::sleep(Duration::from_millis(50));
+            outlast(Duration::from_millis(20));
             is_done.store(true, Ordering::Release);
             readers.into_iter().filter_map(|reader| reader.join().unwrap()).collect()
         })
@@ -154,9 +156,9 @@ fn an_open_tail_fails_if_retention_deleted_segments_that_it_never_saw() {
     let tail = fs.content(0, &fs.resolve("t/0/tail").unwrap()).unwrap();
     let mut read = Vec::new();
     fs.read_content(&tail, 0, 100, &mut read).unwrap();
+    wait_for_new_file_times();
     (3..5).for_each(|offset| log.roll(offset));
     (0..4).for_each(|offset| log.delete(offset));
-    thread::sleep(Duration::from_millis(50));
     let result = fs.read_content(&tail, read.len() as u64, 100, &mut read);
     assert_eq!((numbers(&read), result.map_err(|error| error.errno())), (vec![0, 1, 2], Err(libc::ESTALE)));
 }
@@ -173,8 +175,8 @@ fn open_ranges_fail_if_their_unread_records_are_deleted() {
                 let fs = log.open();
                 let range = fs.content(0, &fs.resolve(path).unwrap()).unwrap();
                 fs.read_content(&range, 0, read_before, &mut Vec::new()).unwrap();
+                wait_for_new_file_times();
                 clean(&log);
-                thread::sleep(Duration::from_millis(50));
                 let result = fs.read_content(&range, read_before as u64, 100, &mut Vec::new());
                 assert_eq!(
                     result.map_err(|error| error.errno()),

@@ -9,11 +9,11 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::process::Command;
 
 use crate::common::events::{Log, OpenFile, assert_descriptors_given_back, assert_shown, inode, now};
 use crate::common::mounted::{self, Mounted, Volume, has, is_root, wait_until};
+use crate::common::reader::Reader;
 use crate::common::salvaged::scratch_for;
 use crate::common::shown;
 use tempfile::TempDir;
@@ -57,56 +57,6 @@ impl Case {
 
 fn offsets(jsonl: &str) -> Vec<i64> {
     crate::common::shown::records(jsonl.as_bytes()).iter().map(|record| record.offset).collect()
-}
-
-/// A program such as `tail -f`, with its output and its errors.
-struct Follower {
-    child: Child,
-    printed: Arc<Mutex<Vec<u8>>>,
-    said: Arc<Mutex<Vec<u8>>>,
-}
-
-impl Follower {
-    fn start(words: &[&str], file: &Path) -> Self {
-        let mut command = Command::new(words[0]);
-        command
-            .args(&words[1..])
-            .arg(file)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let mut child = command.spawn().expect("tail can be started");
-        let printed = collected(child.stdout.take().expect("a pipe"));
-        let said = collected(child.stderr.take().expect("a pipe"));
-        Self { child, printed, said }
-    }
-
-    fn printed(&self) -> String {
-        String::from_utf8_lossy(&self.printed.lock().expect("no panic")).into_owned()
-    }
-
-    fn said(&self) -> String {
-        String::from_utf8_lossy(&self.said.lock().expect("no panic")).into_owned()
-    }
-}
-
-fn collected(mut from: impl Read + Send + 'static) -> Arc<Mutex<Vec<u8>>> {
-    let all = Arc::new(Mutex::new(Vec::new()));
-    let to = all.clone();
-    std::thread::spawn(move || {
-        let mut piece = [0; 4096];
-        while let Ok(count @ 1..) = from.read(&mut piece) {
-            to.lock().expect("no panic").extend_from_slice(&piece[..count]);
-        }
-    });
-    all
-}
-
-impl Drop for Follower {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 #[test]
@@ -226,31 +176,28 @@ fn tail_capital_f_repeats_nothing_however_many_segments_retention_deletes() {
         "all/tail.jsonl",
     ];
     let mut followers: Vec<_> =
-        names.iter().map(|name| Follower::start(&gnu, &mounted.path("t").join(name))).collect();
+        names.iter().map(|name| Reader::start(&gnu, &mounted.path("t").join(name))).collect();
     followers
-        .push(Follower::start(&["busybox", "tail", "-s", "0", "-n", "+1", "-F"], &mounted.path("t/0/tail")));
+        .push(Reader::start(&["busybox", "tail", "-s", "0", "-n", "+1", "-F"], &mounted.path("t/0/tail")));
     // The later deletions take segments that didn't exist when the tails were opened.
     for deleted in [1, 2, 5, 2, 0] {
         let last = format!("record {}", case.log.end() - 1);
         for follower in &followers {
             wait_until("the last record is printed", || {
-                follower.printed().contains(&last) || !follower.said().is_empty()
+                follower.text().contains(&last) || !follower.stderr().is_empty()
             });
-            assert_eq!(follower.said(), "");
-            assert_eq!(follower.printed().matches("record ").count() as i64, case.log.end());
+            assert_eq!(follower.stderr(), "");
+            assert_eq!(follower.text().matches("record ").count() as i64, case.log.end());
         }
         // The new segment is seen first. Deleting one that the mount takes for the active one may count as a replacement.
         case.log.roll();
         case.log.fill(1, "record");
         assert!(now(&mounted.path("t/0/log")).ends_with(&case.log.text(case.log.base())));
         // So may a deletion while several requests list the partition, and these followers make requests all the time.
-        let send = |signal| followers.iter().all(|one| mounted::signal(&one.child.id().to_string(), signal));
-        let is_stopped = |one: &Follower| {
-            fs::read_to_string(format!("/proc/{}/stat", one.child.id())).expect("its state").contains(") T ")
-        };
-        wait_until("they are stopped", || send("STOP") && followers.iter().all(is_stopped));
+        followers.iter().for_each(|one| one.signal("STOP"));
+        wait_until("they are stopped", || followers.iter().all(|one| one.proc_file("stat").contains(") T ")));
         case.log.retire(deleted);
-        assert!(send("CONT"));
+        followers.iter().for_each(|one| one.signal("CONT"));
         // Other programs can read the tail from its start.
         let kept = case.log.text(case.log.bases()[0]);
         for name in ["t/0/tail", "t/all/tail"] {
@@ -304,10 +251,11 @@ fn a_truncation_never_mixes_old_and_new() {
         }
         // After the truncation nobody had the file open. As soon as the kernel asks for the name again, it
         // has at most twice the configured number of records.
-        std::thread::sleep(topicfs::fs::attributes::caching::NAME_TTL);
-        let (end, tail) = (case.log.end(), offsets(&now(&case.path("tail.jsonl"))));
-        assert!((4..=8).contains(&tail.len()), "cut to {cut_to}: {tail:?}");
-        assert_eq!(tail.last(), Some(&(end - 1)), "cut to {cut_to}");
+        wait_until("the tail is short again", || {
+            let tail = offsets(&now(&case.path("tail.jsonl")));
+            assert_eq!(tail.last(), Some(&(case.log.end() - 1)), "cut to {cut_to}");
+            (4..=8).contains(&tail.len())
+        });
         for (held, name) in held.iter().zip(names) {
             let path = case.path(name);
             assert!(!path.exists() || held.inode() != inode(&path), "{name}");
@@ -389,7 +337,7 @@ fn removing_a_torn_or_zero_tail_does_not_affect_readers() {
         (case.open("log"), case.open("tail"), case.open("by-segment/00000000000000000003"));
     let numbers = ["log", "tail"].map(|name| inode(&case.path(name)));
     let follower =
-        has("tail").then(|| Follower::start(&["tail", "-s", "0.1", "-n", "+1", "-f"], &case.path("log")));
+        has("tail").then(|| Reader::start(&["tail", "-s", "0.1", "-n", "+1", "-f"], &case.path("log")));
     // A broker is killed in the middle of a write, and truncates the log at its next start.
     for torn in [1, 30, 70] {
         let len = case.log.len();
@@ -428,33 +376,40 @@ fn removing_a_torn_or_zero_tail_does_not_affect_readers() {
         "no byte that was shown has changed"
     );
     if let Some(follower) = follower {
-        wait_until("followed", || follower.printed() == case.log.text(0));
-        assert_eq!(follower.said(), "");
+        wait_until("followed", || follower.text() == case.log.text(0));
+        assert_eq!(follower.stderr(), "");
     }
 }
 
 #[test]
 fn after_a_truncation_tail_f_reports_an_error_and_tail_capital_f_continues() {
-    let Some(mut case) = Case::new(&[8]) else { return };
     if !has("tail") {
         return;
     }
-    let path = case.path("tail");
-    let by_descriptor = Follower::start(&["tail", "-s", "0.1", "-n", "+1", "-f"], &path);
-    let by_name = Follower::start(&["tail", "-s", "0.1", "-n", "+1", "-F"], &path);
-    let old = case.log.text(4);
-    wait_until("the old", || [&by_descriptor, &by_name].iter().all(|follower| follower.printed() == old));
-    case.log.truncate(5);
-    case.log.epoch += 1;
-    case.log.fill(6, "other");
-    let end = case.log.end();
-    wait_until("the new", || by_name.printed().ends_with(&case.log.text(end - 1)));
-    // The new tail may be opened right after the truncation. Then it begins with the four records before offset 5.
-    let printed = by_name.printed();
-    let may_begin_at = |start| printed == format!("{old}{}", case.log.text(start));
-    assert!((1..=end - 4).any(may_begin_at), "{printed}\n{}", by_name.said());
-    wait_until("an error", || by_descriptor.said().contains("tale"));
-    assert_eq!(by_descriptor.printed(), old);
+    // The new tail begins four records before the end that the mount sees first. So the mount must see either the
+    // truncation alone, or the truncation together with all new records.
+    for (sees_truncation_alone, new_start) in [(true, 1), (false, 7)] {
+        let Some(mut case) = Case::new(&[8]) else { return };
+        let [by_descriptor, by_name] = ["-f", "-F"]
+            .map(|how| Reader::start(&["tail", "-s", "0.1", "-n", "+1", how], &case.path("tail")));
+        let old = case.log.text(4);
+        wait_until("the old records", || by_descriptor.text() == old && by_name.text() == old);
+        let paused = case.mounted.pause();
+        case.log.truncate(5);
+        case.log.epoch += 1;
+        if sees_truncation_alone {
+            drop(paused);
+            wait_until("the truncated tail", || by_name.text() == format!("{old}{}", case.log.text(1)));
+            case.log.fill(6, "other");
+        } else {
+            case.log.fill(6, "other");
+            drop(paused);
+        }
+        wait_until("the new records", || by_name.text().ends_with(&case.log.text(10)));
+        assert_eq!(by_name.text(), format!("{old}{}", case.log.text(new_start)), "{}", by_name.stderr());
+        wait_until("an error", || by_descriptor.stderr().contains("tale"));
+        assert_eq!(by_descriptor.text(), old);
+    }
 }
 
 #[test]

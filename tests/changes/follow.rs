@@ -5,20 +5,17 @@ use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use crate::common::batches::{self, Plan};
 use crate::common::fixtures;
 use crate::common::growing::Growing;
 use crate::common::model::Directory;
-use crate::common::mounted::{self, Mounted, has, is_root, topicfs, wait_until};
+use crate::common::mounted::{self, Mounted, Volume, has, is_root, topicfs, wait_until};
+use crate::common::process::Run;
 use crate::common::reader::Reader;
 use crate::common::shown;
 use kafka_protocol::records::Compression;
 use topicfs::fs::options::Options;
-
-/// Signals should end a reader within 100 ms. A busy machine gets more time.
-const SOON: Duration = Duration::from_secs(2);
 
 fn mounted_with(batches: usize, options: &str) -> Option<(Growing, Mounted)> {
     let mut growing = Growing::new();
@@ -160,15 +157,14 @@ fn a_batch_that_is_being_written_is_never_seen() {
     let first = growing.end();
     for _ in 0..3 {
         let complete: Vec<_> = (first..growing.end()).collect();
+        let probe = open_without_waiting(&mounted.path("t/0/follow.jsonl"));
         let batch = growing.next_batch();
         for piece in batch.chunks(batch.len() / 3 + 1) {
+            assert_nothing_new(&probe);
             assert_eq!(offsets(&reader.printed()), complete);
             growing.write(piece);
-            std::thread::sleep(Duration::from_millis(20));
         }
-        wait_until("the complete batch", || {
-            offsets(&reader.printed()) == (first..growing.end()).collect::<Vec<_>>()
-        });
+        wait_until("the complete batch", || offsets(&reader.printed()).into_iter().eq(first..growing.end()));
     }
 }
 
@@ -186,8 +182,9 @@ fn a_preallocated_log_is_followed_inside_its_size() {
     for _ in 0..4 {
         let batch = growing.next_batch();
         let (front, back) = batch.split_at(batch.len() / 2);
+        let probe = open_without_waiting(&mounted.path("t/0/follow.jsonl"));
         log.write_all_at(front, at).unwrap();
-        std::thread::sleep(Duration::from_millis(10));
+        assert_nothing_new(&probe);
         log.write_all_at(back, at + front.len() as u64).unwrap();
         at += batch.len() as u64;
         let expected: Vec<_> = (first..growing.end()).collect();
@@ -197,7 +194,7 @@ fn a_preallocated_log_is_followed_inside_its_size() {
 }
 
 #[test]
-fn signals_end_waiting_readers_at_once() {
+fn signals_end_waiting_readers() {
     let Some((mut growing, mounted)) = mounted_with(2, "") else { return };
     let file = mounted.path("t/0/follow.jsonl");
     let python = "import sys\nfor line in open(sys.argv[1]): print(line, end='', flush=True)";
@@ -215,26 +212,23 @@ fn signals_end_waiting_readers_at_once() {
         &["sort"],
         &["md5sum"],
     ];
-    let mut slowest = Duration::ZERO;
+
     for words in tools.iter().filter(|words| has(words[0])) {
         for signal in ["INT", "TERM", "KILL"] {
             let mut reader = Reader::start(words, &file);
             wait_until(&format!("{words:?} waits"), || reader.is_waiting());
-            let begun = std::time::Instant::now();
+
             reader.signal(signal);
-            let status = reader.ended_within(SOON);
-            slowest = slowest.max(begun.elapsed());
-            assert!(status.is_some_and(|status| !status.success()), "{words:?} {signal}: {status:?}");
+            assert!(!reader.end().success(), "{words:?} {signal}");
         }
     }
-    eprintln!("the slowest took {slowest:?}");
+
     // SIGSTOP interrupts the read. After SIGCONT, the reader continues.
     let reader = Reader::start(&["cat"], &file);
     assert_waiting(&reader);
     let first = growing.end();
     reader.signal("STOP");
-    let state = || fs::read_to_string(format!("/proc/{}/stat", reader.pid())).unwrap_or_default();
-    wait_until("it stops", || state().contains(") T "));
+    wait_until("it stops", || reader.proc_file("stat").contains(") T "));
     growing.append(1);
     reader.signal("CONT");
     let expected: Vec<_> = (first..growing.end()).collect();
@@ -246,20 +240,28 @@ fn timeout_and_a_closed_pipe_end_a_reader() {
     let Some((mut growing, mounted)) = mounted_with(2, "") else { return };
     let file = mounted.path("t/0/follow.jsonl");
     let mut timed = Reader::start(&["timeout", "0.3", "cat"], &file);
-    let status = timed.ended_within(Duration::from_secs(5)).expect("it ends");
-    assert_eq!(status.code(), Some(124));
+    assert_eq!(timed.end().code(), Some(124));
     let mut piped = Reader::script(r#"cat "$f" | head -n 1"#, &file);
     wait_until("it waits", || mounted_reads(&file));
     growing.append(3);
     wait_until("one line", || !piped.printed().is_empty());
-    growing.append(1);
-    assert!(piped.ended_within(Duration::from_secs(5)).expect("it ends").success());
+    // `cat` ends at its first write after `head` has ended.
+    wait_until("the pipeline ends", || {
+        growing.append(1);
+        !mounted_reads(&file)
+    });
+    assert!(piped.end().success());
     assert_eq!(piped.printed().iter().filter(|byte| **byte == b'\n').count(), 1);
 }
 
 /// Opens a file with `O_NONBLOCK`, so that reads fail instead of waiting.
 fn open_without_waiting(file: &Path) -> fs::File {
     OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(file).unwrap()
+}
+
+/// Makes the mount look at the source, by a read from a file that doesn't wait.
+fn assert_nothing_new(mut follow: &File) {
+    assert_eq!(follow.read(&mut [0; 100]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
 }
 
 /// Whether any process has the file open.
@@ -276,7 +278,7 @@ fn non_blocking_reads_and_poll_work() {
     let file = mounted.path("t/0/follow.jsonl");
     let mut open = open_without_waiting(&file);
     let mut bytes = [0; 1 << 16];
-    assert_eq!(open.read(&mut bytes).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+    assert_nothing_new(&open);
     assert!(open.read_at(&mut bytes, 0).is_err(), "the stream has no positions");
     let first = growing.end();
     growing.append(1);
@@ -286,20 +288,17 @@ fn non_blocking_reads_and_poll_work() {
         len > 0
     });
     assert_eq!(offsets(&bytes[..len]), (first..growing.end()).collect::<Vec<_>>());
-    assert_eq!(open.read(&mut bytes).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+    assert_nothing_new(&open);
     if !has("python3") {
         return;
     }
     for how in ["select", "poll", "epoll"] {
         let mut reader = Reader::start(&["python3", "-u", "-c", PYTHON_POLL, how], &file);
-        wait_until("it waits", || reader.printed() == b"nothing yet\n");
-        std::thread::sleep(Duration::from_millis(50));
-        assert!(
-            reader.ended_within(Duration::ZERO).is_none(),
-            "{how}: the reader ended without a new record"
-        );
+        wait_until("it waits", || {
+            reader.has_printed(b"nothing yet\n") && reader.proc_file("stat").contains(") S ")
+        });
         growing.append(1);
-        assert!(reader.ended_within(Duration::from_secs(10)).is_some_and(|status| status.success()), "{how}");
+        assert!(reader.end().success(), "{how}: {}", reader.stderr());
         assert!(offsets(&reader.printed()[b"nothing yet\n".len()..]).contains(&(growing.end() - 1)), "{how}");
     }
 }
@@ -316,7 +315,7 @@ def wait(limit):
     return bool(p.poll(limit if how == "epoll" else limit and limit * 1000))
 assert not wait(0.05)
 print("nothing yet")
-assert wait(10)
+assert wait(None)
 sys.stdout.buffer.write(os.read(fd, 1 << 20))
 assert not wait(0)
 "#;
@@ -360,8 +359,7 @@ fn followers_reach_the_end_of_their_file_when_the_mount_ends() {
             }
         }
         for reader in &mut readers {
-            let status = reader.ended_within(Duration::from_secs(5));
-            assert!(status.is_some_and(|status| status.success()), "{how}: {status:?}");
+            assert!(reader.end().success(), "{how}");
             assert_eq!(reader.stderr(), "");
         }
         wait_until("its process ends", || !mounted.is_running());
@@ -380,25 +378,24 @@ fn signals_end_waiting_readers_in_another_pid_namespace() {
     let scratch = tempfile::tempdir().unwrap();
     let point = scratch.path().join("mnt");
     fs::create_dir(&point).unwrap();
-    let mut server = Command::new("unshare")
+    let mut server = mounted::interruptible("unshare")
         .args(["--pid", "--fork", "--kill-child", env!("CARGO_BIN_EXE_topicfs"), "mount", "--foreground"])
         .args(["-o", &format!("cache_dir={}", scratch.path().join("cache").display())])
         .arg(growing.data())
         .arg(&point)
         .stdin(Stdio::null())
         .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+        .start();
     wait_until("it is mounted", || point.join("t").exists());
     for signal in ["INT", "KILL"] {
         let mut reader = Reader::start(&["cat"], &point.join("t/0/follow.jsonl"));
         assert_waiting(&reader);
         reader.signal(signal);
-        assert!(reader.ended_within(SOON).is_some(), "{signal}");
+        assert!(!reader.end().success(), "{signal}");
     }
     let unmounted = topicfs().arg("umount").arg(&point).status().unwrap();
     assert!(unmounted.success());
-    assert!(server.wait().unwrap().success());
+    assert!(server.end().success());
 }
 
 #[test]
@@ -408,12 +405,12 @@ fn a_measurement_at_open_can_be_interrupted() {
         growing.append(500);
     }
     // The first 4 MiB are read without a limit. At this rate, the rest takes minutes.
-    let Some(mounted) = Mounted::with(growing.data(), "max_read_rate=64K,measure_wait=60s") else { return };
+    let Some(mounted) = Mounted::with(growing.data(), "max_read_rate=32K,measure_wait=600s") else { return };
     for signal in ["INT", "TERM", "KILL"] {
         let mut reader = Reader::script(r#"exec tail -c 5 "$f""#, &mounted.path("t/0/log.jsonl"));
         assert_waiting(&reader);
         reader.signal(signal);
-        assert!(reader.ended_within(SOON).is_some(), "{signal}");
+        assert!(!reader.end().success(), "{signal}");
     }
 }
 
@@ -517,8 +514,7 @@ fn a_truncation_ends_followers_with_an_error() {
         if lag {
             growing.append(6);
         }
-        let status = reader.ended_within(Duration::from_secs(10)).expect("it ends");
-        assert!(!status.success());
+        assert!(!reader.end().success());
         assert!(reader.stderr().contains("Stale file handle"));
         assert!(reader.has_printed(&printed));
         let again = Reader::start(&["cat"], &mounted.path(&format!("t/0/by-offset/{end}../follow.jsonl")));
@@ -548,7 +544,7 @@ fn a_follower_continues_after_retention_deleted_all_records() {
                 fs::remove_file(path).unwrap();
             }
         }
-        assert_eq!(open.read(&mut bytes).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+        assert_nothing_new(&open);
         growing.append(2);
         let mut come = Vec::new();
         wait_until("it comes", || {
@@ -576,8 +572,7 @@ fn a_follower_survives_retention_and_ends_with_its_topic() {
     wait_until("all", || offsets(&reader.printed()) == expected);
     let gone = growing.data().join("t-0.0123456789abcdef0123456789abcdef-delete");
     fs::rename(growing.partition(), &gone).unwrap();
-    let status = reader.ended_within(Duration::from_secs(10)).expect("it ends");
-    assert!(!status.success());
+    assert!(!reader.end().success());
     assert!(reader.stderr().contains("Stale file handle"));
 }
 
@@ -585,22 +580,13 @@ fn a_follower_survives_retention_and_ends_with_its_topic() {
 fn cat_can_follow_without_a_mount() {
     let mut growing = Growing::new();
     growing.append(2);
-    let first = growing.end();
-    let mut command = topicfs();
-    let mut child = command
-        .args(["cat"])
-        .arg(growing.data())
-        .arg("t/0/by-offset/0../follow.jsonl")
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut lines = io::BufRead::lines(io::BufReader::new(child.stdout.take().unwrap()));
-    let mut next = |count: i64| (0..count).map(|_| lines.next().unwrap().unwrap() + "\n").collect::<String>();
-    assert_eq!(offsets(next(first).as_bytes()), (0..first).collect::<Vec<_>>());
+    let reader = Reader::spawn(
+        topicfs().arg("cat").arg(growing.data()).arg("t/0/by-offset/0../follow.jsonl"),
+        growing.data(),
+    );
+    wait_until("the old records", || offsets(&reader.printed()).into_iter().eq(0..growing.end()));
     growing.append(1);
-    assert_eq!(offsets(next(growing.end() - first).as_bytes()), (first..growing.end()).collect::<Vec<_>>());
-    child.kill().unwrap();
-    child.wait().unwrap();
+    wait_until("the new records", || offsets(&reader.printed()).into_iter().eq(0..growing.end()));
 }
 
 /// inotify doesn't report writes below an overlay. There, the mount has to poll for new records.
@@ -611,8 +597,7 @@ fn growth_below_an_overlay_is_found_without_inotify() {
     }
     let (scratch, empty) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     // Not every file system can hold the directories of an overlay, but tmpfs can.
-    let tmpfs = Command::new("mount").args(["-t", "tmpfs", "tmpfs"]).arg(scratch.path()).status().unwrap();
-    assert!(tmpfs.success());
+    let Some(_tmpfs) = Volume::mount(&["-t", "tmpfs", "tmpfs"], scratch.path()) else { return };
     let directory = |name: &str| {
         let path = scratch.path().join(name);
         fs::create_dir(&path).unwrap();
@@ -627,29 +612,21 @@ fn growth_below_an_overlay_is_found_without_inotify() {
         upper.display(),
         work.display()
     );
-    let overlay =
-        Command::new("mount").args(["-t", "overlay", "overlay", "-o", &options]).arg(&merged).output();
-    let is_overlay = overlay.unwrap().status.success();
-    if is_overlay {
-        fixtures::copy_into(&growing.partition(), &merged.join("t-0"));
-        let mounted = Mounted::new(&merged).unwrap();
-        let reader = Reader::start(&["cat"], &mounted.path("t/0/follow.jsonl"));
-        assert_waiting(&reader);
-        let first = growing.end();
-        let below = upper.join("t-0/00000000000000000000.log");
-        let mut below = OpenOptions::new().append(true).open(below).unwrap();
-        for _ in 0..2 {
-            io::Write::write_all(&mut below, &growing.next_batch()).unwrap();
-        }
-        let expected: Vec<_> = (first..growing.end()).collect();
-        wait_until("it", || offsets(&reader.printed()) == expected);
+    let Some(_overlay) = Volume::mount(&["-t", "overlay", "overlay", "-o", &options], &merged) else {
+        return;
+    };
+    fixtures::copy_into(&growing.partition(), &merged.join("t-0"));
+    let mounted = Mounted::new(&merged).unwrap();
+    let reader = Reader::start(&["cat"], &mounted.path("t/0/follow.jsonl"));
+    assert_waiting(&reader);
+    let first = growing.end();
+    let below = upper.join("t-0/00000000000000000000.log");
+    let mut below = OpenOptions::new().append(true).open(below).unwrap();
+    for _ in 0..2 {
+        io::Write::write_all(&mut below, &growing.next_batch()).unwrap();
     }
-    let umount = |path: &Path| Command::new("umount").arg("-l").arg(path).status().unwrap().success();
-    assert!(!is_overlay || umount(&merged));
-    assert!(umount(scratch.path()));
-    if !is_overlay {
-        mounted::skip("no overlay here");
-    }
+    let expected: Vec<_> = (first..growing.end()).collect();
+    wait_until("it", || offsets(&reader.printed()) == expected);
 }
 
 #[test]

@@ -101,6 +101,7 @@ fn concurrent_readers_of_a_growing_log_get_all_records() {
                     growing.roll();
                 }
                 growing.append(1);
+                // The pause only varies the interleaving.
                 thread::sleep(Duration::from_millis(1));
             }
         })
@@ -146,6 +147,7 @@ fn concurrent_readers_get_all_committed_records() {
                 directory.write_segment(base, &[]);
             }
             directory.append(base, &bytes);
+            // The pause only varies the interleaving.
             thread::sleep(Duration::from_millis(1));
         }
     });
@@ -230,6 +232,7 @@ fn time_ranges_of_a_growing_log_have_each_record_once() {
                 growing.roll();
             }
             growing.append(1);
+            // The pause only varies the interleaving.
             thread::sleep(Duration::from_millis(3));
         }
         written.store(true, Ordering::Release);

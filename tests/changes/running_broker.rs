@@ -2,11 +2,11 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::events::Log;
+use crate::common::events::{Log, assert_descriptors_given_back, inode};
 use crate::common::growing::Growing;
 use crate::common::mounted::{self, Mounted, has, wait_until};
 use crate::common::reader::Reader;
@@ -36,10 +36,6 @@ fn afresh(growing: &Growing, path: &str) -> Vec<u8> {
 
 fn offsets(jsonl: &[u8]) -> Vec<i64> {
     shown::records(jsonl).iter().map(|record| record.offset).collect()
-}
-
-fn inode(path: &Path) -> u64 {
-    fs::metadata(path).unwrap_or_else(|error| panic!("{}: {error}", path.display())).ino()
 }
 
 fn read_at(file: &File, at: usize, len: usize) -> Vec<u8> {
@@ -436,86 +432,49 @@ fn a_scan_takes_its_share_of_the_page_cache_and_leaves_what_was_there() {
     }
 }
 
-/// A program that never ends by itself.
-struct Follower(std::process::Child);
-
-impl Drop for Follower {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Retention of a quiet partition: `tail -F` neither prints records again nor ends.
 #[test]
 fn tail_by_name_prints_each_record_once_through_retention() {
-    const RECORDS: usize = 200;
-    let data = tempfile::tempdir().expect("a directory");
-    let append = |lines: std::ops::Range<usize>| {
-        let text: String = lines.map(|number| format!("line {number:04}\n")).collect();
-        let mut child = mounted::topicfs()
-            .args(["append", "--create", "-o", "segment.bytes=1500"])
-            .arg(data.path())
-            .arg("notes/0")
-            .stdin(std::process::Stdio::piped())
-            .spawn()
-            .expect("topicfs runs");
-        std::io::Write::write_all(child.stdin.as_mut().expect("its input"), text.as_bytes()).expect("lines");
-        assert!(child.wait().expect("it ends").success());
-    };
-    (0..4).for_each(|round| append(round * RECORDS / 4..(round + 1) * RECORDS / 4));
-    let mut start = 0;
-    for tail in [&["tail"][..], &["busybox", "tail"]] {
-        let expected = RECORDS - start;
-        if !has(tail[0]) {
-            continue;
+    for tail in [&["tail", "-s", "0.02", "--max-unchanged-stats=0"][..], &["busybox", "tail"]] {
+        let data = tempfile::tempdir().expect("a directory");
+        let (mut log, mut other) = (Log::new(data.path(), "notes-0"), Log::new(data.path(), "other-0"));
+        other.fill(1, "other");
+        log.fill(50, "line");
+        for _ in 0..3 {
+            log.roll();
+            log.fill(50, "line");
         }
-        let Some(mounted) = Mounted::new(data.path()) else { return };
-        let printed = data.path().join("printed");
-        let follower = Command::new(tail[0])
-            .args(&tail[1..])
-            .args(["-F", "-n", "+1"])
-            .arg(mounted.path("notes/0/tail"))
-            .stdout(File::create(&printed).expect("a file"))
-            .spawn()
-            .expect("tail runs");
-        let mut follower = Follower(follower);
-        let lines = || fs::read_to_string(&printed).expect("its output").lines().count();
-        wait_until("all is printed", || lines() >= expected);
-        // As a broker does it: another name first, then the new log start.
-        let partition = data.path().join("notes-0");
-        let mut logs: Vec<_> =
-            fs::read_dir(&partition).expect("a partition").flatten().map(|entry| entry.path()).collect();
-        logs.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
-        logs.sort();
-        fs::remove_file(&logs[0]).expect("retention");
-        start = logs[1].file_stem().and_then(|stem| stem.to_str()?.parse::<usize>().ok()).expect("an offset");
-        let checkpoint = format!("0\n1\nnotes 0 {start}\n");
-        fs::write(data.path().join("log-start-offset-checkpoint"), checkpoint).expect("a checkpoint");
-        // GNU tail looks at the name again after five quiet seconds.
-        std::thread::sleep(std::time::Duration::from_secs(7));
-        assert_eq!(lines(), expected, "{tail:?}");
-        assert_eq!(follower.0.try_wait().expect("its state"), None, "{tail:?} has ended");
+        let Some(mounted) = Mounted::new(data.path()).filter(|_| has(tail[0])) else { continue };
+        let follower = Reader::start(&[tail, &["-F", "-n", "+1"]].concat(), &mounted.path("notes/0/tail"));
+        wait_until("all is printed", || follower.text() == log.text(0));
+        fs::remove_file(log.segment(0)).expect("retention");
+        fs::write(data.path().join("log-start-offset-checkpoint"), "0\n1\nnotes 0 50\n")
+            .expect("a checkpoint");
+        // When the mount has closed its idle files, the kernel's cached names have long expired too.
+        mounted::read(&mounted.path("other/0/log"));
+        assert_descriptors_given_back(&mounted, other.directory());
+        // Between two records, tail looks at the name again.
+        for _ in 0..2 {
+            log.fill(1, "line");
+            wait_until("the new record is printed", || follower.text().ends_with(&log.text(log.end() - 1)));
+        }
+        assert_eq!((follower.text(), follower.stderr()), (log.text(0), String::new()), "{tail:?}");
     }
 }
 
 #[test]
 fn names_of_records_that_nobody_uses_are_forgotten() {
     /// More than the kernel is left to know.
-    const NAMES: i64 = 20_000;
+    const NAMES: u64 = 20_000;
     let data = tempfile::tempdir().expect("a directory");
     Log::new(data.path(), "t-0").fill(1, "record");
     let Some(mounted) = Mounted::new(data.path()) else { return };
-    let known = || {
-        let metrics = fs::read_to_string(mounted.path(".topicfs/metrics")).expect("metrics");
-        let line = metrics.lines().find_map(|line| line.strip_prefix("topicfs_known_inodes "));
-        line.and_then(|count| count.parse::<i64>().ok()).expect("a number")
-    };
+
     // Each range is a file with a name of its own.
     for end in 1..=NAMES {
         fs::metadata(mounted.path(&format!("t/0/by-offset/0..{end}.txt"))).expect("a range");
     }
-    wait_until("the oldest are forgotten", || known() < NAMES * 9 / 10);
+    wait_until("the oldest are forgotten", || mounted.metric("topicfs_known_inodes") < NAMES * 9 / 10);
     assert!(fs::metadata(mounted.path("t/0/by-offset/0..1.txt")).is_ok(), "it is there when somebody asks");
 }
 

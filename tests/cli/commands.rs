@@ -4,17 +4,16 @@
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
 
-use crate::common::mounted;
+use crate::common::mounted::{self, PATIENCE, wait_until};
+use crate::common::process::{Process, Run};
 use tempfile::TempDir;
 
-/// Runs the binary without environment variables that would change its behaviour.
 fn topicfs(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_topicfs"));
-    command.args(args).env_remove("RUST_LOG").env_remove("NOTIFY_SOCKET").stdin(Stdio::null());
+    let mut command = mounted::topicfs();
+    command.args(args);
     command
 }
 
@@ -116,9 +115,9 @@ fn mistakes_in_a_configuration_are_reported_with_line_and_column() {
 #[test]
 fn a_closed_pipe_is_not_reported_as_an_error() {
     let mut command = topicfs(&["completions", "bash"]);
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).start();
     drop(child.stdout.take());
-    let output = child.wait_with_output().unwrap();
+    let output = child.output();
     assert_eq!(text(&output.stderr), "");
     // Either SIGPIPE ended the process, as with `cat`, or it had written everything before the pipe was
     // closed.
@@ -148,15 +147,11 @@ struct MountSetup {
 impl MountSetup {
     /// Returns `None` where nothing can be mounted.
     fn new() -> Option<Self> {
-        if fs::OpenOptions::new().read(true).write(true).open("/dev/fuse").is_err() {
-            eprintln!("no /dev/fuse: not tested");
+        if !mounted::can_mount() {
             return None;
         }
-        let directory = tempfile::tempdir().unwrap();
+        let directory = crate::common::sample::data();
         let root = directory.path().canonicalize().unwrap();
-        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/data.tar.zst");
-        let archive = zstd::Decoder::new(fs::File::open(archive).unwrap()).unwrap();
-        tar::Archive::new(archive).unpack(&root).unwrap();
         let (data, mountpoint) = (root.join("data"), root.join("mnt"));
         fs::create_dir(&mountpoint).unwrap();
         Some(Self { directory, data, mountpoint })
@@ -174,9 +169,9 @@ impl MountSetup {
     }
 
     /// Starts a mount that is a child process of the test.
-    fn mount_in_foreground(&self) -> Child {
+    fn mount_in_foreground(&self) -> Process {
         let served = self.ready_count();
-        let child = self.mount(&["--foreground"]).spawn().unwrap();
+        let child = self.mount(&["--foreground"]).start();
         wait_until("mounted", || self.ready_count() > served);
         child
     }
@@ -208,26 +203,9 @@ impl Drop for MountSetup {
     }
 }
 
-fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(20), "not {what} within 20 s");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-fn signal(child: &Child, signal: i32) {
-    assert!(mounted::signal(&child.id().to_string(), &signal.to_string()));
-}
-
 /// Starts a process whose working directory is in the mount, which keeps it busy.
-fn user_of(setup: &MountSetup) -> Child {
-    Command::new("sleep").arg("60").current_dir(&setup.mountpoint).spawn().unwrap()
-}
-
-fn end(mut user: Child) {
-    user.kill().unwrap();
-    user.wait().unwrap();
+fn user_of(setup: &MountSetup) -> Process {
+    Command::new("sleep").arg("600").current_dir(&setup.mountpoint).start()
 }
 
 #[test]
@@ -285,27 +263,14 @@ fn source_and_mountpoint_must_not_contain_each_other() {
     assert!(line.contains("lies in the topicfs mount on"), "{line}");
 }
 
-/// Whether this process ignores a signal. Child processes inherit that, and a mount respects it.
-fn is_ignored(number: libc::c_int) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap().trim();
-    u64::from_str_radix(ignored, 16).unwrap() & 1 << (number - 1) != 0
-}
-
 #[test]
 fn signals_unmount() {
     let Some(setup) = MountSetup::new() else { return };
-    for number in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
-        if number != libc::SIGTERM && is_ignored(number) {
-            println!(
-                "signal {number} is ignored here, as under nohup or behind `&`, and by what is started from here: not tried"
-            );
-            continue;
-        }
+    for name in ["INT", "TERM", "HUP"] {
         let mut child = setup.mount_in_foreground();
-        signal(&child, number);
-        assert_eq!(child.wait().unwrap().code(), Some(0), "{number}");
-        assert_eq!(setup.mounts(), 0, "{number}");
+        child.signal(name);
+        assert_eq!(child.end().code(), Some(0), "{name}");
+        assert_eq!(setup.mounts(), 0, "{name}");
     }
 }
 
@@ -322,8 +287,8 @@ fn a_busy_mount_can_be_unmounted_lazily() {
 
     assert!(setup.umount(&["--lazy"]).status.success());
     assert_eq!(setup.mounts(), 0);
-    end(user);
-    assert_eq!(child.wait().unwrap().code(), Some(0), "the mount ends when nobody uses it any more");
+    drop(user);
+    assert_eq!(child.end().code(), Some(0), "the mount ends when nobody uses it any more");
 }
 
 #[test]
@@ -331,18 +296,18 @@ fn a_second_signal_ends_a_busy_mount_at_once() {
     let Some(setup) = MountSetup::new() else { return };
     let mut child = setup.mount_in_foreground();
     let user = user_of(&setup);
-    signal(&child, libc::SIGTERM);
+    child.signal("TERM");
     wait_until("detached", || setup.mounts() == 0 && setup.log().contains(" is busy"));
-    signal(&child, libc::SIGTERM);
-    assert_eq!(child.wait().unwrap().code(), Some(128 + libc::SIGTERM));
-    end(user);
+    child.signal("TERM");
+    assert_eq!(child.end().code(), Some(128 + libc::SIGTERM));
+    drop(user);
 }
 
 #[test]
 fn dead_mounts_are_removed_by_umount_and_by_the_next_mount() {
     let Some(setup) = MountSetup::new() else { return };
     let die = || {
-        end(setup.mount_in_foreground());
+        drop(setup.mount_in_foreground());
         let error = fs::read_dir(&setup.mountpoint).unwrap_err();
         assert_eq!(error.raw_os_error(), Some(libc::ENOTCONN));
     };
@@ -365,10 +330,10 @@ fn a_mount_that_ends_does_not_unmount_its_successor() {
     let mut first = setup.mount_in_foreground();
     assert!(setup.umount(&[]).status.success());
     let mut second = setup.mount_in_foreground();
-    assert_eq!(first.wait().unwrap().code(), Some(0));
+    assert_eq!(first.end().code(), Some(0));
     fs::read_dir(&setup.mountpoint).unwrap();
-    signal(&second, libc::SIGTERM);
-    assert_eq!(second.wait().unwrap().code(), Some(0));
+    second.signal("TERM");
+    assert_eq!(second.end().code(), Some(0));
 }
 
 #[test]
@@ -400,12 +365,12 @@ fn readiness_is_reported_to_systemd() {
     let Some(setup) = MountSetup::new() else { return };
     let path = setup.directory.path().join("notify");
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-    let mut child = setup.mount(&["--foreground"]).env("NOTIFY_SOCKET", &path).spawn().unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut child = setup.mount(&["--foreground"]).env("NOTIFY_SOCKET", &path).start();
     let mut buffer = [0; 256];
     let len = socket.recv(&mut buffer).unwrap();
     assert!(text(&buffer[..len]).starts_with("READY=1\n"));
     fs::read_dir(&setup.mountpoint).unwrap();
-    signal(&child, libc::SIGTERM);
-    assert!(child.wait().unwrap().success());
+    child.signal("TERM");
+    assert!(child.end().success());
 }

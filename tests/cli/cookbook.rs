@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::common::console::examples;
-use crate::common::mounted::{self, Mounted, skip};
+use crate::common::mounted::{self, Mounted, skip, wait_until};
+use crate::common::reader::Reader;
 use crate::common::sample;
 
 /// How the fence of a block of commands begins that need Python's packages.
@@ -57,7 +58,7 @@ pub fn copy_command() -> String {
 
 #[test]
 fn commands_without_output_run_too() {
-    if !["jq", "timeout"].iter().all(|tool| mounted::has(tool)) {
+    if !mounted::has("jq") {
         return;
     }
     let data = sample::data();
@@ -71,11 +72,15 @@ fn commands_without_output_run_too() {
     let commands: Vec<_> = scripts.filter(|script| !script.contains("kcat")).flat_map(str::lines).collect();
     assert!(commands.len() >= 6, "{commands:?}");
     for command in commands {
-        let mut shell = sample::shell("exec timeout 1 sh -c \"$COMMAND\"", data.path());
-        let output = shell.env("COMMAND", command).output().expect("sh runs");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(said, "", "$ {command}");
-        assert!(matches!(output.status.code(), Some(0 | 124)), "$ {command}: {}", output.status);
+        let mut reader = Reader::spawn(&mut sample::shell(command, data.path()), data.path());
+        if command.contains("tail -f") {
+            wait_until(command, || !reader.printed().is_empty() || !reader.stderr().is_empty());
+        } else if command.contains("follow") {
+            wait_until(command, || mount.metric("topicfs_requests_waiting{for=\"records\"}") > 0);
+        } else {
+            assert!(reader.end().success(), "$ {command}: {}", reader.stderr());
+        }
+        assert_eq!(reader.stderr(), "", "$ {command}");
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::common::mounted::{self, topicfs};
+use crate::common::process::Run;
 
 /// Texts in the output of the tour, one for each command.
 const SHOWN: [&str; 6] =
@@ -54,9 +55,8 @@ fn the_demo_ends_by_an_interrupt_and_removes_its_files() {
         return;
     }
     let directory = tempfile::tempdir().expect("a directory");
-    let mut demo = mounted::interruptible(env!("CARGO_BIN_EXE_topicfs"));
     let mut demo =
-        demo.arg("demo").env("TMPDIR", directory.path()).stdout(Stdio::piped()).spawn().expect("runs");
+        mounted::topicfs().arg("demo").env("TMPDIR", directory.path()).stdout(Stdio::piped()).start();
     let lines = BufReader::new(demo.stdout.take().expect("its output")).lines().map_while(Result::ok);
     let mut mountpoint = None;
     for line in lines {
@@ -67,7 +67,7 @@ fn the_demo_ends_by_an_interrupt_and_removes_its_files() {
     }
     let mountpoint = mountpoint.expect("a directory to go to");
     assert!(Path::new(&mountpoint).join("orders/0/log").is_file());
-    assert!(mounted::signal(&demo.id().to_string(), "INT"));
-    assert!(demo.wait().expect("it ends").success());
+    demo.signal("INT");
+    assert!(demo.end().success());
     assert_eq!(std::fs::read_dir(directory.path()).expect("listed").count(), 0);
 }

@@ -14,6 +14,7 @@ use topicfs::view::template::Template;
 use crate::common::events::Log;
 use crate::common::model::Numbers;
 use crate::common::mounted::{self, Mounted, topicfs};
+use crate::common::process::Run;
 use crate::common::{sample, shown};
 
 fn text(bytes: &[u8]) -> String {
@@ -302,11 +303,11 @@ fn a_mount_with_f_stays_in_the_foreground() {
     let mut mount = topicfs();
     mount.args(["mount", "-f", "-o"]).arg(format!("cache_dir={}", data.path().join("cache").display()));
     mount.arg(data.path().join("data")).arg(&point).stderr(std::process::Stdio::piped());
-    let mut mount = mount.spawn().expect("topicfs runs");
+    let mut mount = mount.start();
     mounted::wait_until("the mount is there", || point.join("orders").is_dir());
-    assert!(mount.try_wait().expect("its state").is_none(), "it has gone to the background");
+    assert!(!mount.has_ended(), "it has gone to the background");
     assert!(topicfs().arg("umount").arg(&point).status().expect("topicfs runs").success());
-    assert!(mount.wait().expect("its end").success());
+    assert!(mount.end().success());
 }
 
 /// A topic with the name of one of our files wins. `@topicfs`, which no topic can be called, leads to ours all the same.

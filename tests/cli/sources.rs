@@ -2,9 +2,9 @@
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use crate::common::batches::{self, Plan};
+use crate::common::clock::wait_for_new_file_times;
 use crate::common::mounted::{bash, made_by};
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
@@ -296,13 +296,12 @@ fn ten_thousand_partitions_are_listed_in_bounded_time() {
         std::fs::create_dir(&directory).unwrap();
         std::fs::write(directory.join("00000000000000000000.log"), b"").unwrap();
     }
-    let begun = Instant::now();
-    let fs = open(dir.path());
-    assert_eq!(shown::labels(&fs, "big").len(), 10_000);
-    assert_eq!(shown::read(&fs, "big/9999/log"), b"");
-    // It takes half a second on an idle machine. The limit only has to notice a scan of the whole list for
-    // each partition.
-    assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", begun.elapsed());
+    // The limit is on processor time, which a busy machine doesn't add to. It takes half a second, unless the whole
+    // list is scanned for each partition.
+    let (code, listed, said) =
+        bash(dir.path(), "ulimit -t 20; topicfs ls . big && topicfs cat . big/9999/log");
+    assert_eq!((code, said.as_str()), (0, ""));
+    assert_eq!(listed.lines().filter(|name| name.parse::<u32>().is_ok()).count(), 10_000);
 }
 
 #[test]
@@ -340,16 +339,16 @@ fn new_and_deleted_partitions_are_noticed() {
     let dir = data(&["a-0"]);
     let fs = open(dir.path());
     assert_eq!(topics(&fs), ["a"]);
+    wait_for_new_file_times();
     partition(dir.path(), "b-0");
     std::fs::rename(dir.path().join("a-0"), dir.path().join("a-0.1a2b3c4d5e6f708192a3b4c5d6e7f809-delete"))
         .unwrap();
-    std::thread::sleep(Duration::from_millis(50));
     assert_eq!(
         (topics(&fs), shown::labels(&fs, "a")),
         (vec!["a".to_owned(), "b".to_owned()], vec!["0.delete".to_owned()])
     );
+    wait_for_new_file_times();
     std::fs::remove_dir_all(dir.path().join("b-0")).unwrap();
-    std::thread::sleep(Duration::from_millis(50));
     assert_eq!(topics(&fs), ["a"]);
 }
 

@@ -10,6 +10,7 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 
 use crate::common::batches::{self, Plan};
+use crate::common::clock::outlast;
 use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SILENT_BROKER, TOPIC_ID};
 use crate::common::model::{Model, Segment};
 use crate::common::mounted::{Mounted, Volume, has, is_root, run, topicfs, wait_until};
@@ -369,7 +370,7 @@ fn a_recreated_topic_without_an_id_does_not_show_the_old_records() {
     assert_eq!(text(&fs, "t/0/log"), lines((14..50).step_by(7)));
     cluster.serve(&log(0..100));
     // A pause of two seconds makes topicfs compare its cache with the cluster.
-    std::thread::sleep(Duration::from_millis(2100));
+    outlast(Duration::from_secs(2));
     wait_until("the new offsets are known", || text(&fs, "t/0/offsets/latest") == lines([100]));
     assert_eq!(text(&fs, "t/0/log"), lines(0..100));
 }
@@ -402,13 +403,14 @@ fn a_new_reader_waits_for_a_leader_until_the_time_limit() {
         // An overview gives the partition up after five seconds, but the reader doesn't.
         let overview = text(&open(&cluster, None), "topics.tsv");
         assert!(overview.starts_with("t\t0\t0\t10\t") && overview.ends_with("\t-\t-\t-\t-\n"), "{overview}");
-        std::thread::sleep(Duration::from_secs(1));
+        let asked = cluster.metadata_requests();
+        wait_until("the reader asks again", || cluster.metadata_requests() >= asked + 2);
         cluster.lead_last_by(1);
         assert_eq!(reader.join().unwrap(), lines(0..10));
     });
     // The long wait doesn't make the offsets last longer than a second.
     cluster.serve(&log(0..12));
-    std::thread::sleep(Duration::from_millis(1100));
+    outlast(Duration::from_secs(1));
     assert_eq!(text(&fs, &path), lines(0..12));
 }
 

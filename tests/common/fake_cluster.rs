@@ -95,6 +95,10 @@ impl FakeCluster {
         self.served.shared_requests.load(Ordering::SeqCst)
     }
 
+    pub fn metadata_requests(&self) -> usize {
+        self.broker.count(ApiKey::Metadata)
+    }
+
     /// Returns the number of connections that were made to the silent broker.
     pub fn silent_connections(&self) -> usize {
         self.silent.count(ApiKey::ApiVersions)

@@ -3,6 +3,7 @@
 pub mod alike;
 pub mod batch_lines;
 pub mod batches;
+pub mod clock;
 pub mod compacting;
 pub mod console;
 pub mod crash;
@@ -25,6 +26,7 @@ pub mod memory;
 pub mod metadata;
 pub mod model;
 pub mod mounted;
+pub mod process;
 pub mod reader;
 pub mod readers;
 pub mod recovered;

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// An operation that takes longer than this counts as hanging.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// An operation that takes longer than this counts as hanging. The limit stays below a minute, after which several
+/// caches of topicfs expire and could hide a fault.
+pub const PATIENCE: Duration = Duration::from_secs(50);
 
 /// Prints why a test is skipped. Panics if `CI=true`, because CI must run all tests.
 pub fn skip(reason: &str) {
@@ -48,9 +49,9 @@ pub fn has(program: &str) -> bool {
     found
 }
 
-/// Runs the binary without environment variables that would change its behaviour.
+/// Runs the binary without environment variables and ignored signals that would change its behaviour.
 pub fn topicfs() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_topicfs"));
+    let mut command = interruptible(env!("CARGO_BIN_EXE_topicfs"));
     command.env_remove("RUST_LOG").env_remove("NOTIFY_SOCKET").stdin(Stdio::null());
     command
 }
@@ -64,15 +65,14 @@ pub fn run(words: &[&str]) -> (i32, String) {
     (output.status.code().expect("no signal"), text)
 }
 
-/// Runs a program that SIGINT can end, even if this process ignores SIGINT, as background jobs of a shell do.
+/// Runs a program that signals can end, even if this process ignores them, as under `nohup` or behind `&`.
 pub fn interruptible(program: &str) -> Command {
     let mut command = Command::new("env");
-    command.args(["--default-signal=INT", program]);
+    command.args(["--default-signal", program]);
     command
 }
 
-/// Sends a signal, by name or number, to a process. A `-` in front of the process id means its whole group.
-/// Returns whether the process exists.
+/// Sends a signal, by name or number, to a process. Returns whether the process exists.
 pub fn signal(process: &str, signal: &str) -> bool {
     // Every shell has `kill` built in. Small systems don't have it as a program.
     let mut sh = Command::new("sh");
@@ -81,11 +81,12 @@ pub fn signal(process: &str, signal: &str) -> bool {
 }
 
 /// Polls until the condition is true. Panics after [`PATIENCE`].
+#[track_caller]
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !condition() {
         assert!(begun.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
-        std::thread::sleep(Duration::from_millis(10));
+        std::thread::sleep(begun.elapsed().clamp(Duration::from_millis(1), Duration::from_millis(10)));
     }
 }
 
@@ -142,6 +143,13 @@ impl Mounted {
         fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
     }
 
+    /// Reads a sample of `.topicfs/metrics`. `name` includes its labels.
+    pub fn metric(&self, name: &str) -> u64 {
+        let metrics = fs::read_to_string(self.path(".topicfs/metrics")).expect("metrics");
+        let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+        value.unwrap_or_else(|| panic!("no metric {name}"))
+    }
+
     /// The largest resident memory of the mount's process so far (`VmHWM`).
     pub fn peak_memory_kib(&self) -> u64 {
         self.memory_kib("VmHWM:")
@@ -157,6 +165,20 @@ impl Mounted {
     pub fn pid(&self) -> u32 {
         let process = self.process();
         process.file_name().and_then(|name| name.to_str()).expect("a name").parse().expect("a number")
+    }
+
+    /// Stops the mount's process until the result is dropped, so that it sees several changes as one.
+    pub fn pause(&self) -> Paused {
+        let paused = Paused(self.pid().to_string());
+        assert!(signal(&paused.0, "STOP"));
+        let is_stopped = |thread: fs::DirEntry| {
+            fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") T "))
+        };
+        let threads = self.process().join("task");
+        wait_until("all threads stop", || {
+            fs::read_dir(&threads).expect("its threads").flatten().all(is_stopped)
+        });
+        paused
     }
 
     /// Whether the mount's process still runs.
@@ -217,6 +239,15 @@ impl Drop for Mounted {
             self.umount(true);
             assert!(failed, "{}", String::from_utf8_lossy(&why.stderr));
         }
+    }
+}
+
+/// The id of a stopped process, which continues when this is dropped.
+pub struct Paused(String);
+
+impl Drop for Paused {
+    fn drop(&mut self) {
+        signal(&self.0, "CONT");
     }
 }
 

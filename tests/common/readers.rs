@@ -4,9 +4,10 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::{ExitStatus, Stdio};
 
-use super::mounted::{self, interruptible, wait_until};
+use super::mounted::interruptible;
+use super::process::{Process, Run};
 
 /// Reads in a loop and sleeps when there is nothing new, like a script that waits for more data.
 const LOOP: &str = "
@@ -67,7 +68,7 @@ impl Program {
 /// A running program.
 #[derive(Debug)]
 pub struct Reader {
-    child: Child,
+    child: Process,
     out: PathBuf,
     err: PathBuf,
     /// Program and file, for assertion messages.
@@ -87,8 +88,7 @@ impl Reader {
             .stdin(Stdio::null())
             .stdout(to_out)
             .stderr(to_err)
-            .spawn()
-            .expect("it can be started");
+            .start();
         Self { child, out, err, name: format!("{by:?} {}", file.display()) }
     }
 
@@ -111,8 +111,7 @@ impl Reader {
     }
 
     pub fn has_open(&self, file: &Path) -> bool {
-        let Ok(open) = fs::read_dir(format!("/proc/{}/fd", self.child.id())) else { return false };
-        open.flatten().any(|entry| fs::read_link(entry.path()).is_ok_and(|path| path == file))
+        self.child.has_open(file)
     }
 
     /// The program's standard error.
@@ -130,17 +129,9 @@ impl Reader {
         if self.ended().is_some() {
             return None;
         }
-        assert!(mounted::signal(&self.child.id().to_string(), &signal.to_string()), "{}", self.name);
-        wait_until(&format!("{} ends by signal {signal}", self.name), || self.ended().is_some());
-        let status = self.ended().expect("it has ended");
+        self.child.signal(&signal.to_string());
+        let status = self.child.end();
         assert!(status.signal() == Some(signal) || status.code().is_some(), "{}: {status}", self.name);
         Some(status)
-    }
-}
-
-impl Drop for Reader {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use tempfile::TempDir;
 
 use super::mounted::{has, skip};
+use super::process::Run;
 
 /// The user `nobody`, who owns no files and is only in a group of their own.
 pub const NOBODY: u32 = 65534;
@@ -54,7 +55,8 @@ fn binary() -> &'static Path {
     let (_, path) = COPY.get_or_init(|| {
         let directory = open_directory();
         let path = directory.path().join("topicfs");
-        fs::copy(env!("CARGO_BIN_EXE_topicfs"), &path).expect("the binary can be copied");
+        // If this process wrote the copy, a child of another test could inherit the descriptor ("text file busy").
+        Command::new("cp").arg(env!("CARGO_BIN_EXE_topicfs")).arg(&path).succeed();
         (directory, path)
     });
     path

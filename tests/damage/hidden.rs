@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
 
 use crate::common::batches::{self, Plan};
 use crate::common::fixtures;
 use crate::common::model::Directory;
 use crate::common::mounted::{has, is_root, topicfs};
+use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::users::{NOBODY, topicfs_as};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
 use topicfs::fs::mounted::Fs;
@@ -64,12 +65,7 @@ fn offsets(fs: &Fs, path: &str) -> Vec<i64> {
 /// Returns exit code, standard output and standard error.
 fn run(words: &[&str], source: &Path) -> (i32, String, String) {
     let (command, rest) = words.split_first().unwrap();
-    output_of(&topicfs().arg(command).arg(source).args(rest).output().unwrap())
-}
-
-fn output_of(output: &Output) -> (i32, String, String) {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code().unwrap(), text(&output.stdout), text(&output.stderr))
+    topicfs().arg(command).arg(source).args(rest).outcome()
 }
 
 /// The problems of this kind that `verify` reports, without the path of the source.
@@ -388,17 +384,13 @@ fn all_fails_if_one_partition_is_unreadable() {
     let second = directory.path().join("t-1");
     fs::create_dir(&second).unwrap();
     fs::write(second.join("00000000000000000000.log"), plain(0..4)).unwrap();
-    let binary = directory.path().with_extension("topicfs");
-    // `cp` copies the binary, because a child process of another test could inherit an open descriptor. Then
-    // the copy could not be executed ("text file busy").
-    let copied = Command::new("cp").arg(env!("CARGO_BIN_EXE_topicfs")).arg(&binary).status().unwrap();
-    assert!(copied.success());
     let cat = |path: &str| {
-        let mut command = Command::new("setpriv");
-        command.args(["--clear-groups", "--reuid=12345", "--regid=12345"]).arg(&binary).arg("cat");
-        output_of(
-            &command.arg(directory.path()).arg(path).env("XDG_CACHE_HOME", "/nowhere").output().unwrap(),
-        )
+        topicfs_as(NOBODY)
+            .arg("cat")
+            .arg(directory.path())
+            .arg(path)
+            .env("XDG_CACHE_HOME", "/nowhere")
+            .outcome()
     };
     let change = |path: &Path, mode: u32| {
         fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode)).unwrap();
@@ -415,5 +407,4 @@ fn all_fails_if_one_partition_is_unreadable() {
         assert_eq!(cat("t/0/log").1.lines().count(), 3);
         change(&closed, 0o755);
     }
-    fs::remove_file(binary).unwrap();
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::common::batches::{self, Entry, Plan};
 use crate::common::fixtures::{self, DamageCase};
 use crate::common::model::{Directory, Numbers};
+use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
@@ -692,18 +693,9 @@ fn a_dump_continues_after_a_damaged_and_swapped_batch() {
     batches::seal(&mut second);
     let directory = Directory::default();
     directory.write_segment(0, &[second.clone(), first].concat());
-    let output = std::process::Command::new("timeout")
-        .args([
-            "20",
-            env!("CARGO_BIN_EXE_topicfs"),
-            "cat",
-            directory.spec(),
-            "t/0/dump/00000000000000000000.log",
-        ])
-        .output()
-        .unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", text.len());
+    let mut cat = std::process::Command::new("timeout");
+    cat.args(["50", env!("CARGO_BIN_EXE_topicfs"), "cat", directory.spec()]);
+    let text = cat.arg("t/0/dump/00000000000000000000.log").succeed();
     assert!(text.contains("position 0: "), "{text}");
     assert!(text.contains(&format!("this goes on {0} bytes later, at position {0}", second.len())), "{text}");
     assert!(text.contains("baseOffset: 0 lastOffset: 1 count: 2"), "{text}");

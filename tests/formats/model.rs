@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::common::batches::{self, Plan};
+use crate::common::clock::wait_for_new_file_times;
 use crate::common::fake_cluster::FakeCluster;
 use crate::common::logs::{BatchPlan, batch, config, data, large_log, small_log};
 use crate::common::model::{self, Directory, Isolation, Model, Numbers, Segment};
@@ -391,6 +392,7 @@ struct Growing<'a> {
 
 impl Growing<'_> {
     fn happen(&mut self, event: &Event) {
+        wait_for_new_file_times();
         let base = self.model.segments.last().unwrap().base;
         match event {
             Event::Append(batches) => {
@@ -430,9 +432,6 @@ impl Growing<'_> {
             }
             Event::Retain => {}
         }
-        // Directory timestamps have a limited resolution. Directories that changed very recently are
-        // therefore listed again.
-        std::thread::sleep(std::time::Duration::from_millis(25));
     }
 
     fn check(&self) {

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write;
 use std::path::Path;
-use std::process::Stdio;
 
 use crate::common::crashes;
 use crate::common::fixtures;
 use crate::common::model::Numbers;
 use crate::common::mounted::topicfs;
+use crate::common::process::Run;
 use crate::common::recovering::{hashes, logs};
 use crate::common::salvaged::{batches, scratch};
 use crate::common::truncating::{data_of, truncate};
@@ -133,9 +132,7 @@ fn a_divergence_within_one_epoch_is_reported() {
 fn append(partition: &Path, lines: &str) {
     let mut append = topicfs();
     append.args(["append", "-o", "append_to_open_transactions=true"]).arg(partition.parent().unwrap());
-    let mut child = append.arg("t/0").stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
-    assert!(child.wait().unwrap().success());
+    assert!(append.arg("t/0").feed(lines).status.success());
 }
 
 /// Randomly truncates a copy and appends to it, removes batches, merges two segments, or does nothing.

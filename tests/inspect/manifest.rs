@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 use crate::common::fixtures::{self, Dump, DumpKind, Reading};
 use crate::common::mounted::{self, Mounted, has, topicfs};
+use crate::common::process::Run;
+use crate::common::users::{NOBODY, topicfs_as};
 use serde_json::Value;
 
 fn manifest(words: &[&str]) -> Output {
@@ -252,11 +254,9 @@ fn unusual_file_names_do_not_break_lines() {
     assert_eq!(json.len(), names.len() + 2);
     assert!(json.iter().any(|line| line["path"]["base64"].is_string()));
 
-    let mut check =
-        Command::new("sha256sum").args(["-c", "--strict", "--quiet"]).stdin(Stdio::piped()).spawn().unwrap();
     let sums = manifest(&["--format", "sha256sum", path]).stdout;
-    std::io::Write::write_all(&mut check.stdin.take().unwrap(), &sums).unwrap();
-    assert!(check.wait().unwrap().success());
+    let check = Command::new("sha256sum").args(["-c", "--strict", "--quiet"]).feed(sums);
+    assert!(check.status.success(), "{check:?}");
 }
 
 #[test]
@@ -303,19 +303,9 @@ fn unreadable_files_are_reported() {
         (data.path().join("seg-size-0/00000000000000000000.log"), data.path().join("seg-gzip-0"));
     mode(&hidden, 0);
     mode(&closed, 0);
-    let binary = tempfile::tempdir().unwrap();
-    mode(binary.path(), 0o755);
-    let copy = binary.path().join("topicfs");
-    fs::copy(env!("CARGO_BIN_EXE_topicfs"), &copy).unwrap();
-    let output = Command::new("setpriv")
-        .args(["--clear-groups", "--reuid", "65534", "--regid", "65534"])
-        .arg(&copy)
-        .args(["manifest", "-o", "cache_dir=/nowhere"])
-        .arg(data.path())
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    let (text, said) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (code, text, said) =
+        topicfs_as(NOBODY).args(["manifest", "-o", "cache_dir=/nowhere"]).arg(data.path()).outcome();
+    assert_eq!(code, 1);
     for path in [&hidden, &closed] {
         let line = text.lines().find(|line| line.ends_with(path.to_str().unwrap())).expect("a line for it");
         assert!(line.starts_with("-\t") && line.contains("unreadable: Permission denied"), "{line}");

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use crate::common::metadata::{MetadataDirectory, config, marker, topic};
+use crate::common::process::Run;
 use crate::common::{fixtures, mounted, shown};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -323,8 +323,9 @@ fn a_mount_sees_configs_change() {
     };
     assert_eq!(lines(), [""; 0]);
     made.append(&[config(2, "a", NAME, SET)]);
-    std::thread::sleep(std::time::Duration::from_millis(1_100));
-    assert_eq!(lines(), ["config                  retention.ms=1 (__cluster_metadata: topic)"]);
+    mounted::wait_until("the change is shown", || {
+        lines() == ["config                  retention.ms=1 (__cluster_metadata: topic)"]
+    });
 }
 
 #[test]
@@ -368,15 +369,18 @@ fn only_new_metadata_is_read_after_the_first_time() {
         made.append(&records.collect::<Vec<_>>());
     }
     let cluster = Cluster::new(made.path().to_str().unwrap(), OPTIONS);
-    let began = std::time::Instant::now();
+    let bytes_read = || -> u64 {
+        let counters = fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("rchar: ")?.parse().ok()).unwrap()
+    };
+    let at_start = bytes_read();
     assert_eq!(cluster.now().of_topic("topic-99-99").configs.len(), 1);
-    let whole = began.elapsed();
+    let whole = bytes_read() - at_start;
     made.append(&[config(2, "topic-99-99", "segment.ms", SET)]);
-    std::thread::sleep(std::time::Duration::from_millis(1_100));
-    let began = std::time::Instant::now();
-    assert_eq!(cluster.now().of_topic("topic-99-99").configs.len(), 2);
-    let grown = began.elapsed();
-    assert!(grown < std::time::Duration::from_millis(500), "{grown:?}, and {whole:?} for all");
+    let before = bytes_read();
+    mounted::wait_until("the change is seen", || cluster.now().of_topic("topic-99-99").configs.len() == 2);
+    let again = bytes_read() - before;
+    assert!(whole > 500_000 && again < whole / 10, "{again} bytes, and {whole} for all");
 }
 
 #[test]
@@ -387,9 +391,7 @@ fn appending_uses_the_clusters_topic_configs() {
         let mut append = mounted::topicfs();
         append.args(["append", "--create", "-o", &format!("allow_cluster_topics,{options}")]);
         append.arg(made.path()).arg(format!("a/{number}"));
-        let mut child = append.stdin(Stdio::piped()).spawn().unwrap();
-        std::io::Write::write_all(&mut child.stdin.take().unwrap(), b"one\ntwo\n").unwrap();
-        assert!(child.wait().unwrap().success());
+        assert!(append.feed("one\ntwo\n").status.success());
         let log = fs::read(made.path().join(format!("a-{number}/00000000000000000000.log"))).unwrap();
         assert_eq!(log[22] & 7, codec, "{options}");
     }

@@ -4,14 +4,15 @@ use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
 use crate::common::batches::{self, Plan};
 use crate::common::model;
-use crate::common::mounted::{Mounted, can_mount, is_root, skip, topicfs};
+use crate::common::mounted::{Mounted, can_mount, is_root, skip, topicfs, wait_until};
+use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
@@ -24,29 +25,15 @@ fn partition(codec: &str) -> (TempDir, Vec<u8>) {
         .collect();
     let directory = tempfile::tempdir().expect("temporary directory");
     let options = format!("compression.type={codec},segment.bytes=1500000");
-    let mut append = topicfs()
-        .args(["append", "--create", "-o", &options])
-        .arg(directory.path())
-        .arg("t/0")
-        .stdin(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("topicfs can be started");
-    append.stdin.take().expect("its input").write_all(&lines).expect("it reads");
-    assert!(append.wait().expect("it ends").success());
+    let output =
+        topicfs().args(["append", "--create", "-o", &options]).arg(directory.path()).arg("t/0").feed(&lines);
+    assert!(output.status.success(), "{output:?}");
     (directory, lines)
-}
-
-/// A counter in `.topicfs/metrics`.
-fn figure(mounted: &Mounted, name: &str) -> u64 {
-    let text = fs::read_to_string(mounted.path(".topicfs/metrics")).expect("metrics");
-    let line = text.lines().find_map(|line| line.strip_prefix(name)).expect("a figure");
-    line.trim().parse().expect("a number")
 }
 
 /// The number of read requests so far.
 fn reads(mounted: &Mounted) -> u64 {
-    figure(mounted, "topicfs_requests_total{operation=\"read\"}")
+    mounted.metric("topicfs_requests_total{operation=\"read\"}")
 }
 
 #[test]
@@ -91,18 +78,20 @@ fn sequential_reads_find_blocks_in_the_cache() {
     let file = File::open(mounted.path("t/0/log")).expect("a log");
     let mut buffer = vec![0; 128 * 1024];
     let mut at = 0;
-    let mut go_on = |times: usize, pause: Duration| {
+    let mut go_on = |times: usize| {
         for _ in 0..times {
             file.read_exact_at(&mut buffer, at as u64).expect("a read");
             assert!(buffer == lines[at..at + buffer.len()], "at {at}");
             at += buffer.len();
-            thread::sleep(pause);
         }
     };
-    go_on(3, Duration::from_millis(200));
-    let hits = figure(&mounted, "topicfs_rendered_block_hits_total");
-    go_on(3, Duration::ZERO);
-    let more = figure(&mounted, "topicfs_rendered_block_hits_total") - hits;
+    go_on(3);
+    wait_until("the next blocks are rendered", || {
+        mounted.metric("topicfs_rendered_bytes_total") >= 6 * 128 * 1024
+    });
+    let hits = mounted.metric("topicfs_rendered_block_hits_total");
+    go_on(3);
+    let more = mounted.metric("topicfs_rendered_block_hits_total") - hits;
     assert!(more >= 2, "only {more} blocks were found in the cache");
     // Jump to another position and back.
     at = 4_000_000;
@@ -155,7 +144,7 @@ fn many_readers_decode_each_large_batch_only_once() {
         let file = File::open(log(number)).expect("a log");
         assert_eq!(file.metadata().expect("its size").len(), 2 * lines.len() as u64);
     }
-    let decoded = || figure(&mounted, "topicfs_decoded_batches_total");
+    let decoded = || mounted.metric("topicfs_decoded_batches_total");
     let before = decoded();
     // A reader that stops in the middle of a batch must not hold its memory forever.
     let stopped = File::open(log(0)).expect("a log");
@@ -180,7 +169,7 @@ fn many_readers_decode_each_large_batch_only_once() {
     let decoded = decoded() - before;
     // If rendered blocks were forgotten, each batch would be decoded up to 128 times.
     assert!(decoded <= 3 * READERS as u64, "{decoded} batches were decoded");
-    assert_eq!(figure(&mounted, "topicfs_request_waits_total{for=\"room\"}"), 0);
+    assert_eq!(mounted.metric("topicfs_request_waits_total{for=\"room\"}"), 0);
 }
 
 /// Returns a batch with the offsets from `10 * number` on, and its ten lines.

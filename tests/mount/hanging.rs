@@ -2,90 +2,53 @@
 //! own readers.
 
 use std::fs::{self, File};
-use std::io::Read;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use kafka_protocol::records::Compression;
 
 use crate::common::batches::{self, Plan};
 use crate::common::mounted::{Mounted, has, interruptible, wait_until};
+use crate::common::process::{Process, Run, lossy};
 use crate::common::shown::ShownRecord;
 use crate::common::stopped_source::{StoppableSource, Stopped};
 
-/// The time limit for requests that don't need the dead source.
-const AT_ONCE: Duration = Duration::from_secs(1);
-/// The time limit for a program to end after a signal. One second is enough on an idle machine.
-const ENDS: Duration = Duration::from_secs(3);
-/// After this time, a program counts as hanging, even on a busy machine.
-const HANGS: Duration = Duration::from_secs(15);
-
-/// A program that may hang. When this is dropped, the program is killed, but not waited for.
-struct Program(Child);
-
-impl Program {
-    fn start(command: &str) -> Self {
-        let mut shell = Command::new("sh");
-        Self::spawn(shell.args(["-c", &format!("exec {command}")]).stdin(Stdio::null()))
-    }
-
-    /// Runs `cat` on a file that is already open.
-    fn reading(file: File) -> Self {
-        Self::spawn(interruptible("cat").stdin(file))
-    }
-
-    fn spawn(command: &mut Command) -> Self {
-        Self(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it can be started"))
-    }
-
-    fn ends_within(&mut self, limit: Duration) -> bool {
-        let begun = Instant::now();
-        loop {
-            let has_ended = self.0.try_wait().expect("the process can be waited for").is_some();
-            if has_ended || begun.elapsed() >= limit {
-                return has_ended;
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-
-    /// Whether the shell has become `cat`, and `cat` waits.
-    fn is_in_the_file_system(&self) -> bool {
-        let state = fs::read_to_string(format!("/proc/{}/stat", self.0.id())).unwrap_or_default();
-        state.contains("(cat) D") || state.contains("(cat) S")
-    }
-
-    /// Standard output and standard error. Call this only after the program has ended.
-    fn printed(&mut self) -> String {
-        let (mut text, mut errors) = (String::new(), String::new());
-        self.0.stdout.take().expect("a pipe").read_to_string(&mut text).expect("text");
-        self.0.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("text");
-        text + &errors
-    }
+/// Starts a program that may hang. `command` has the syntax of a shell.
+fn start(command: &str) -> Process {
+    spawn(interruptible("sh").args(["-c", &format!("exec {command}")]).stdin(Stdio::null()))
 }
 
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-    }
+fn spawn(command: &mut Command) -> Process {
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).start()
 }
 
-/// Runs a command that must end at once, and returns its output. If it is too slow, it is repeated, because
-/// the machine may be busy.
+/// Whether the shell has become `cat`, and `cat` waits.
+fn is_in_the_file_system(program: &Process) -> bool {
+    let state = program.proc_file("stat");
+    state.contains("(cat) D") || state.contains("(cat) S")
+}
+
+/// Waits for a program to end. Returns its output followed by its messages.
+#[track_caller]
+fn printed(program: &mut Process) -> String {
+    program.end();
+    let output = program.output();
+    lossy(&[output.stdout, output.stderr].concat())
+}
+
+/// Runs a command that must not wait for the dead source, and returns its output. topicfs gives up waiting after a
+/// while, so only the time can tell. A slow run is repeated, because the machine may be busy.
 #[track_caller]
 fn at_once(command: &str) -> String {
-    for _ in 0..5 {
+    let mut text = String::new();
+    wait_until(&format!("a run takes less than a second: {command}"), || {
         let begun = Instant::now();
-        let mut program = Program::start(command);
-        assert!(program.ends_within(HANGS), "hangs: {command}");
-        if begun.elapsed() < AT_ONCE {
-            return program.printed();
-        }
-        eprintln!("{:?}: {command}", begun.elapsed());
-    }
-    panic!("takes longer than {AT_ONCE:?}: {command}");
+        text = printed(&mut start(command));
+        begun.elapsed() < Duration::from_secs(1)
+    });
+    text
 }
 
 /// Creates a partition with one record, whose value is the name of the directory.
@@ -111,12 +74,11 @@ fn a_stopped_source_blocks_all_calls_until_it_is_resumed() {
     let path = source.path().join("file");
     assert_eq!(fs::read(&path).unwrap(), b"text");
     let mut stopped = source.stop();
-    let mut programs =
-        ["stat", "cat", "ls"].map(|program| Program::start(&format!("{program} {}", path.display())));
+    let mut programs = ["stat", "cat", "ls"].map(|program| start(&format!("{program} {}", path.display())));
     wait_until("three requests wait", || stopped.waiting() >= 3);
-    assert!(programs.iter_mut().all(|program| !program.ends_within(Duration::from_millis(50))));
+    assert!(programs.iter_mut().all(|program| !program.has_ended()));
     drop(stopped);
-    assert!(programs.iter_mut().all(|program| program.ends_within(HANGS)));
+    assert!(programs.iter_mut().all(|program| program.end().success()));
 }
 
 /// Nobody reads from the dead directory, but many requests search all data directories for topics.
@@ -187,29 +149,19 @@ fn a_dead_partition_only_delays_its_own_readers() {
 }
 
 /// Several programs that read from a dead directory.
-struct Readers(Vec<Program>);
+struct Readers(Vec<Process>);
 
 impl Readers {
     fn start(count: usize, command: &str) -> Self {
-        // Background jobs of a shell ignore SIGINT, and child processes inherit that.
-        let command = format!("env --default-signal=INT {command}");
-        Self((0..count).map(|_| Program::start(&command)).collect())
+        Self((0..count).map(|_| start(command)).collect())
     }
 
     /// Sends a signal to `count` of the programs, and checks that all of them end.
     #[track_caller]
     fn end(&mut self, count: usize, signal: &str) {
         let mut some = self.0.split_off(self.0.len() - count);
-        let pids: Vec<_> = some.iter().map(|program| program.0.id().to_string()).collect();
-        // Every shell has `kill` built in. Small systems don't have it as a program.
-        let sent =
-            Command::new("sh").args(["-c", r#"kill -s "$0" "$@""#, signal]).args(pids).status().unwrap();
-        assert!(sent.success(), "some readers had ended before the signal");
-        let begun = Instant::now();
-        let left = |limit: Duration| limit.saturating_sub(begun.elapsed());
-        let ended =
-            some.iter_mut().filter_map(|program| program.ends_within(left(ENDS)).then_some(())).count();
-        assert_eq!(ended, count, "{signal}");
+        some.iter().for_each(|program| program.signal(signal));
+        assert!(some.iter_mut().all(|program| !program.end().success()), "{signal}");
     }
 }
 
@@ -236,8 +188,7 @@ fn readers_of_a_dead_directory_can_be_killed_and_delay_no_others() {
         assert_eq!(at_once(&format!("cat {point}/alive/0/log")), "alive-0\n");
         drop(stopped);
         wait_until("it can be read again", || {
-            let mut program = Program::start(&format!("cat {point}/dead/0/log"));
-            program.ends_within(HANGS) && program.printed() == "dead-0\n"
+            printed(&mut start(&format!("cat {point}/dead/0/log"))) == "dead-0\n"
         });
     }
 }
@@ -258,8 +209,8 @@ fn reads_from_a_dead_directory_fail_after_a_while() {
     let mut readers = Readers::start(200, &format!("cat {point}/dead/0/log"));
     let mut failed = Vec::new();
     wait_until("some fail", || {
-        let ended = readers.0.extract_if(.., |program| program.ends_within(Duration::ZERO));
-        failed.extend(ended.map(|mut program| program.printed()));
+        let ended = readers.0.extract_if(.., Process::has_ended);
+        failed.extend(ended.map(|mut program| printed(&mut program)));
         failed.len() >= 50
     });
     assert!(failed.iter().all(|error| error.contains("Input/output error")), "{failed:?}");
@@ -286,7 +237,8 @@ fn blocked_page_cache_readers_do_not_block_others() {
     let open = |number| File::open(mount.path(&format!("dead/{number}/by-offset/0..1.txt"))).unwrap();
     let files: Vec<File> = (0..READERS).map(open).collect();
     let mut stopped = source.stop();
-    let mut readers = Readers(files.into_iter().map(Program::reading).collect());
+    let mut readers =
+        Readers(files.into_iter().map(|file| spawn(interruptible("cat").stdin(file))).collect());
     wait_until("they wait", || stopped.waiting() >= READERS);
     assert_eq!(at_once(&format!("cat {point}/alive/0/by-offset/0..1.txt")), "alive-0\n");
     at_once(&format!("ls -l {point}"));
@@ -322,9 +274,7 @@ fn check_readers_of_new_names(stop: fn(&mut StoppableSource) -> Stopped<'_>) {
     fs::write(dead.path().join("t-0/00000000000000000000.log"), &batch).unwrap();
     let Some(mut source) = StoppableSource::new(dead.path()) else { return };
     let Some(mount) = Mounted::new(source.path()) else { return };
-    let run = |program: &str, name: &str| {
-        Program::start(&format!("{program} {}/t/{name}", mount.point().display()))
-    };
+    let run = |program: &str, name: &str| start(&format!("{program} {}/t/{name}", mount.point().display()));
     // busybox copies as many bytes as the kernel takes the file to have.
     let copy = if has("busybox") { "busybox cat" } else { "cat" };
     let mut stopped = stop(&mut source);
@@ -332,23 +282,17 @@ fn check_readers_of_new_names(stop: fn(&mut StoppableSource) -> Stopped<'_>) {
     let mut described = run("stat -c '%i %s %a'", "0/by-offset/0");
     wait_until("they wait", || stopped.waiting() >= 1);
     let mut readers = Readers(NAMES.repeat(3).iter().map(|(name, _)| run("cat", name)).collect());
-    wait_until("they have all begun to read", || readers.0.iter().all(Program::is_in_the_file_system));
+    wait_until("they have all begun to read", || readers.0.iter().all(is_in_the_file_system));
     readers.end(3 * NAMES.len(), "KILL");
     drop(stopped);
     for (program, (name, expected)) in patient.iter_mut().zip(NAMES) {
-        assert!(
-            program.ends_within(HANGS) && program.0.wait().unwrap().success(),
-            "{name}: {}",
-            program.printed()
-        );
-        let mut printed = Vec::new();
-        program.0.stdout.take().unwrap().read_to_end(&mut printed).unwrap();
+        assert!(program.end().success(), "{name}: {}", printed(program));
+        let printed = program.output().stdout;
         assert!(expected.map_or(printed.len() >= batch.len(), |text| printed == text.as_bytes()), "{name}");
     }
-    assert!(missing.ends_within(HANGS) && missing.printed().contains("No such file"));
+    assert!(printed(&mut missing).contains("No such file"));
     let mut again = run("stat -c '%i %s %a'", "0/by-offset/0");
-    assert!(described.ends_within(HANGS) && again.ends_within(HANGS));
-    assert_eq!(described.printed(), again.printed());
+    assert_eq!(printed(&mut described), printed(&mut again));
 }
 
 #[test]

@@ -3,8 +3,6 @@
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, AtomicUsize, Ordering::SeqCst};
 
@@ -23,6 +21,7 @@ use crate::common::fake_broker::{FakeBroker, Received, Reply, metadata, versions
 use crate::common::fake_cluster::{FakeCluster, PARTITIONS};
 use crate::common::model::{Directory, Model, Segment};
 use crate::common::mounted::{Mounted, bash, has, run, wait_until};
+use crate::common::reader::Reader;
 use crate::common::shown::ShownRecord;
 
 /// Commands that print the file `$f`, which they have copied by way of `$w`.
@@ -253,6 +252,7 @@ impl Refusing {
             return data.with_error_code(error);
         }
         if from == end {
+            // A broker holds back its answer while it has no new records.
             std::thread::sleep(std::time::Duration::from_millis(20));
         }
         let records: Vec<u8> =
@@ -281,22 +281,14 @@ fn a_denied_read_fails_at_once() {
     assert!(shown.len() > 0 && shown.blocks() > 0, "the number of offsets gives an estimate");
 }
 
-/// Starts `tail -f` on a file. Its output and its messages go to `out`.
-fn follow(file: &Path, out: &Path) -> std::process::Child {
-    let out = File::create(out).unwrap();
-    let mut tail = Command::new("tail");
-    tail.args(["-n", "2", "-s", "0.02", "-f", "--pid", &std::process::id().to_string()]).arg(file);
-    tail.stdin(Stdio::null()).stderr(out.try_clone().unwrap()).stdout(out).spawn().unwrap()
-}
-
 #[test]
 fn tail_neither_ends_nor_repeats_while_new_records_cannot_be_fetched() {
     const NOT_LEADER_OR_FOLLOWER: i16 = 6;
-    let ((broker, state), out) = (Refusing::start(30), tempfile::NamedTempFile::new().unwrap());
+    let (broker, state) = Refusing::start(30);
     let options = "cluster_timeout=300ms,measure_wait=100ms";
     let Some(mounted) = Mounted::with(format!("kafka://{}", broker.address), options) else { return };
-    let mut tail = follow(&mounted.path("t/0/log"), out.path());
-    let printed = || fs::read_to_string(out.path()).unwrap();
+    let tail = Reader::start(&["tail", "-n", "2", "-s", "0.02", "-f"], &mounted.path("t/0/log"));
+    let printed = || tail.text() + &tail.stderr();
     wait_until("tail prints", || printed() == "28\n29\n");
     let mut open = File::open(mounted.path("t/0/log")).unwrap();
     let before = open.metadata().unwrap().len();
@@ -313,8 +305,6 @@ fn tail_neither_ends_nor_repeats_while_new_records_cannot_be_fetched() {
     let mut all = String::new();
     open.read_to_string(&mut all).unwrap();
     assert_eq!(all, lines(0..33, 1));
-    tail.kill().unwrap();
-    tail.wait().unwrap();
 }
 
 #[test]

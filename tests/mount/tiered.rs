@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::common::clock::outlast;
 use crate::common::fixtures::{self, ExpectedRecord};
 use crate::common::shown::{self, ShownRecord};
 use topicfs::fs::mounted::Fs;
@@ -226,11 +227,11 @@ fn recreated_topics_and_new_partitions_of_a_remote_store_are_shown() {
     let copy = fixtures::copy(&aiven);
     let fs = open(copy.path());
     assert_eq!(shown::labels(&fs, "tier"), ["0"]);
-    std::thread::sleep(Duration::from_millis(50));
+    // Only the listing of a directory that is older than 20 ms is kept.
+    outlast(Duration::from_millis(20));
     assert_eq!(shown::labels(&fs, "tier"), ["0"]);
     let topic = copy.path().join("tier-cvoAGWZORPu0OBAxRN_ePg");
     fixtures::copy_into(&topic.join("0"), &topic.join("1"));
-    std::thread::sleep(Duration::from_millis(50));
     assert_eq!(shown::labels(&fs, "tier"), ["0", "1"]);
 }
 

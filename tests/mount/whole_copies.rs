@@ -110,6 +110,7 @@ fn a_copy_is_whole_while_the_log_grows() {
             while !copying.is_finished() {
                 let batch = Log::single_batch(offsets.next().expect("an offset"), "new");
                 segment.write_all(&batch).expect("it can be written");
+                // The pause only varies the interleaving.
                 std::thread::sleep(std::time::Duration::from_millis(2));
             }
             let (is_done, copied) = copying.join().expect("it ends");

@@ -9,7 +9,8 @@ use std::process::{Command, Stdio};
 
 use crate::common::disk::{Fault, RecordingDisk};
 use crate::common::fixtures::copy_into;
-use crate::common::mounted::{Mounted, Volume, can_mount, is_root, signal, wait_until};
+use crate::common::mounted::{Mounted, Volume, can_mount, is_root, wait_until};
+use crate::common::process::Run;
 use crate::common::salvaged::scratch;
 use crate::common::script::Scripts;
 use crate::common::story;
@@ -128,13 +129,13 @@ fn a_signal_closes_the_logs_before_it_ends_a_command() {
     let log = data.join("t-0/00000000000000000150.log");
     for number in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP, libc::SIGQUIT, libc::SIGUSR1, libc::SIGALRM] {
         let len = fs::metadata(&log).unwrap().len();
-        let mut child = killable(&scripts, "append data t/0").spawn().unwrap();
+        let mut child = killable(&scripts, "append data t/0").start();
         let mut input = child.stdin.take().unwrap();
         input.write_all(b"one\n").unwrap();
         wait_until("the line is appended", || fs::metadata(&log).unwrap().len() > len);
         assert_eq!(mark(&data), "", "a crash must not leave the mark");
-        signal(&child.id().to_string(), &number.to_string());
-        assert_eq!((child.wait().unwrap().signal(), &*mark(&data)), (Some(number), MARK));
+        child.signal(&number.to_string());
+        assert_eq!((child.end().signal(), &*mark(&data)), (Some(number), MARK));
     }
     assert_eq!(scripts.succeed("topicfs verify -q data && topicfs cat data t/0/log | grep -c one"), "6\n");
 }
@@ -150,13 +151,13 @@ fn a_mount_keeps_the_epoch_when_signals_end_it() {
     let (data, append) = (scripts.path("data"), scripts.path("m/t/0/append"));
     // An open file keeps the mount busy, so that the second signal ends the process.
     for signals in [&["QUIT"][..], &["HUP"], &["INT", "TERM"]] {
-        let mut child = killable(&scripts, "mount --rw --foreground data m").spawn().unwrap();
+        let mut child = killable(&scripts, "mount --rw --foreground data m").start();
         wait_until("it is mounted", || append.exists());
         let mut file = File::options().append(true).open(&append).unwrap();
         file.write_all(b"one\n").unwrap();
         let _busy = (signals.len() > 1).then_some(file);
-        signals.iter().for_each(|name| assert!(signal(&child.id().to_string(), name)));
-        child.wait().unwrap();
+        signals.iter().for_each(|name| child.signal(name));
+        child.end();
         assert_eq!(mark(&data), MARK, "{signals:?}");
     }
     assert_eq!(scripts.succeed("topicfs verify -q data && topicfs cat data t/0/log | grep -c one"), "3\n");

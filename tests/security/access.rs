@@ -4,10 +4,11 @@
 //! `mount.topicfs` in `/sbin`. All mounts disappear with the namespace.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use crate::common::fixtures;
 use crate::common::mounted::{can_mount, has, is_root};
+use crate::common::process::{Process, Run};
 use tempfile::TempDir;
 
 pub const ROOT: u32 = 0;
@@ -45,7 +46,7 @@ exec cat
 
 /// A mount namespace. It exists as long as the process `keeper`.
 pub struct Namespace {
-    keeper: Child,
+    keeper: Process,
     directory: TempDir,
 }
 
@@ -64,8 +65,7 @@ impl Namespace {
             .env("CASE", fixtures::case("4.4.0", "codecs").data())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .spawn()
-            .expect("unshare can be started");
+            .start();
         let mut line = String::new();
         let said = BufReader::new(keeper.stdout.take().expect("a pipe")).read_line(&mut line);
         let namespace = Self { keeper, directory };
@@ -83,7 +83,7 @@ impl Namespace {
         "#;
         Command::new("nsenter")
             .args(["--mount", "--target", &self.keeper.id().to_string(), "setpriv", "--clear-groups"])
-            .args(["--reuid", &user, "--regid", &user, "timeout", "20", "sh", "-c"])
+            .args(["--reuid", &user, "--regid", &user, "timeout", "-s", "KILL", "50", "sh", "-c"])
             .arg(format!("{helper}\n{script}"))
             .env_clear()
             .env("W", namespace)
@@ -118,8 +118,6 @@ impl Drop for Namespace {
             ROOT,
             r#"grep " $W/mnt " /proc/self/mountinfo | while read -r line; do umount -l "$W/mnt"; done"#,
         );
-        let _ = self.keeper.kill();
-        let _ = self.keeper.wait();
     }
 }
 
@@ -376,7 +374,8 @@ fn reading_as_owner_or_root_keeps_access_times() {
         ),
     );
     let read = r#"at() { stat -c %x "$W"/own/data/codec-none-0/*.log; }
-        at; sleep 0.05; topicfs cat "$W/own/data" codec-none/0/log.jsonl | wc -l; at"#;
+        at; topicfs cat "$W/own/data" codec-none/0/log.jsonl | wc -l; at"#;
+    namespace.ok(ROOT, r#"touch -a -d 2001-01-01 "$W"/own/data/codec-none-0/*.log"#);
     for user in [ROOT, OWNER] {
         let printed = namespace.ok(user, read);
         let lines: Vec<&str> = printed.lines().collect();

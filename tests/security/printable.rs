@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common::batches::{Plan, encode};
-use crate::common::mounted::{Mounted, bash, topicfs};
+use crate::common::mounted::{Mounted, bash};
 use crate::common::shown::ShownRecord;
 use crate::common::users::{open_directory, topicfs_as, users};
 use kafka_protocol::records::Compression;
@@ -137,7 +137,7 @@ fn a_closed_pipe_does_not_stop_commands_that_change_files() {
     let script = r#"for t in a b c; do echo x | "$0" append --create "$1" "$t/0" 2>/dev/null; done
         rm "$1"/?-0/*.index
         set -o pipefail; "$0" reindex "$1" 2>&1 | true; echo ${PIPESTATUS[0]}; ls "$1"/?-0/*.index | wc -l"#;
-    let binary = topicfs().get_program().to_owned();
+    let binary = env!("CARGO_BIN_EXE_topicfs");
     let output = Command::new("bash").args(["-c", script]).arg(binary).arg(&data).output().expect("bash");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "0\n3\n", "{output:?}");
 }

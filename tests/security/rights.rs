@@ -296,7 +296,7 @@ fn no_file_has_configs_from_more_closed_metadata_or_properties() {
 }
 
 #[test]
-fn changed_permissions_take_effect_soon() {
+fn changed_permissions_take_effect_in_a_running_mount() {
     let Some(namespace) = Namespace::new() else { return };
     namespace.ok(ROOT, r#"mkdir -m 755 "$W/above"; cp -a "$W/data" "$W/above/data""#);
     let mount = r#"topicfs mount --log-file "$W/logs/log" -o allow_other "$W/above/data" "$W/mnt""#;
@@ -305,7 +305,7 @@ fn changed_permissions_take_effect_soon() {
     assert!(said.contains("everybody can read in") && said.lines().count() == 1, "{said}");
     let becomes = |change: &str, expected: &str| {
         let script = format!(
-            r#"{HELPERS} {change}; for try in $(seq 50); do sleep 0.1; now=$(reads {STRANGER} "$W/mnt/codec-none/0/log"); [ $now = {expected} ] && exit; done; exit 1"#
+            r#"{HELPERS} {change}; until [ $(reads {STRANGER} "$W/mnt/codec-none/0/log") = {expected} ]; do sleep 0.1; done"#
         );
         namespace.ok(ROOT, &script);
     };

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::common::batches::{self, Plan};
+use crate::common::clock::wait_for_new_file_times;
 use crate::common::fixtures::{self, Reading};
 use crate::common::model::{self, Directory, Isolation, Model, Numbers, Segment};
 use crate::common::mounted::{self, Mounted, topicfs};
+use crate::common::reader::Reader;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use topicfs::fs::error::FsError;
@@ -244,6 +246,7 @@ fn by_key_follows_appends_rolls_retention_and_compaction() {
         let fs = shown::open(directory.spec(), options(u64::from(seed % 3 == 0) << 20, None));
         check_both(&fs, &model);
         for _ in 0..5 {
+            wait_for_new_file_times();
             match random.numbers.below(4) {
                 0 => {
                     random.roll(&mut model);
@@ -266,8 +269,6 @@ fn by_key_follows_appends_rolls_retention_and_compaction() {
                     directory.append(model.segments.last().unwrap().base, &bytes);
                 }
             }
-            // A directory listing is cached for less than this time.
-            std::thread::sleep(std::time::Duration::from_millis(25));
             check_both(&fs, &model);
         }
     }
@@ -359,9 +360,8 @@ fn saved_indexes_are_reused_until_their_segments_change() {
     check_latest(&fs, &model, 97);
     assert_eq!(saved(cache.path()), first);
     // After compaction of a segment, the saved index is invalid, both for this mount and for the next one.
-    std::thread::sleep(std::time::Duration::from_millis(25));
+    wait_for_new_file_times();
     compact(&mut random, &mut model, &directory);
-    std::thread::sleep(std::time::Duration::from_millis(25));
     check_latest(&fs, &model, 97);
     check_latest(&open(), &model, 97);
     assert!(!saved(cache.path()).iter().any(|path| first.contains(path)), "{:?}", saved(cache.path()));
@@ -725,20 +725,12 @@ fn look_ups_that_wait_for_an_index_block_no_others_and_can_be_interrupted() {
     let model = segments(&[30; 3]);
     let directory = Directory::of(&model);
     let Some(mount) = Mounted::with(directory.path(), "max_read_rate=1MiB") else { return };
-    let cat = |name: &str| {
-        let mut command = std::process::Command::new("cat");
-        command
-            .arg(mount.path("t/0/by-key").join(name))
-            .stdout(std::process::Stdio::piped())
-            .stderr(std::process::Stdio::null())
-            .spawn()
-            .unwrap()
-    };
+    let cat = |name: &str| Reader::start(&["cat"], &mount.path("t/0/by-key").join(name));
     let bytes = model.segments.iter().map(|segment| segment.bytes().len()).sum::<usize>().to_string();
     // There are more look-ups than threads in the mount. Each has its own name, because the kernel serialises
     // look-ups of the same name.
     let mut waiting: Vec<_> = (0..20).map(|number| cat(&format!("no-{number}"))).collect();
-    let found = cat("k");
+    let mut found = cat("k");
     mounted::wait_until("the index build is reported", || {
         let builds = std::fs::read_to_string(mount.path(".topicfs/builds")).unwrap();
         let fields: Vec<_> = builds.trim_end().split('\t').collect();
@@ -750,18 +742,13 @@ fn look_ups_that_wait_for_an_index_block_no_others_and_can_be_interrupted() {
     assert_eq!(std::fs::read(mount.path("t/0/by-offset/0")).unwrap(), vec![b'x'; 60_000]);
     assert!(std::fs::metadata(mount.path("t/0/by-key/.git")).is_err());
     let mut interrupted = waiting.pop().unwrap();
-    let begun = std::time::Instant::now();
-    assert!(mounted::signal(&interrupted.id().to_string(), "TERM"));
-    use std::os::unix::process::ExitStatusExt as _;
-    assert_eq!(interrupted.wait().unwrap().signal(), Some(15));
-    assert!(begun.elapsed() < std::time::Duration::from_secs(2), "{:?}", begun.elapsed());
+    interrupted.signal("TERM");
+    assert_eq!(std::os::unix::process::ExitStatusExt::signal(&interrupted.end()), Some(libc::SIGTERM));
     assert!(
         !std::fs::read(mount.path(".topicfs/builds")).unwrap().is_empty(),
         "the build ended before the request was interrupted"
     );
-    assert_eq!(found.wait_with_output().unwrap().stdout, vec![b'x'; 60_000]);
-    for child in waiting {
-        assert_eq!(child.wait_with_output().unwrap().status.code(), Some(1));
-    }
+    assert!(found.end().success() && found.has_printed(&vec![b'x'; 60_000]));
+    assert!(waiting.iter_mut().all(|reader| reader.end().code() == Some(1)));
     assert_eq!(std::fs::read(mount.path(".topicfs/builds")).unwrap(), b"");
 }

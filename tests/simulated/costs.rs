@@ -1,7 +1,7 @@
 //! What readers cost a cluster: requests, bytes and connections.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::{open, text};
 use crate::common::mounted::{Mounted, bash, wait_until};
@@ -107,7 +107,6 @@ fn a_walk_takes_few_requests_and_no_records() {
 
 #[test]
 fn followers_share_their_connections_and_requests() {
-    const IDLE_SECONDS: usize = 2;
     let cluster = wide_cluster();
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     // This connects the mount to each broker.
@@ -124,10 +123,15 @@ fn followers_share_their_connections_and_requests() {
     assert!(traffic.new_connections <= 2 * BROKERS, "{traffic:?}");
 
     let begun = Instant::now();
-    std::thread::sleep(Duration::from_secs(IDLE_SECONDS as u64));
-    let (idle, seconds) = (cluster.take_traffic(), begun.elapsed().as_secs() as usize);
-    assert!(idle.requests <= seconds * REQUESTS_PER_SECOND, "{idle:?} in {seconds} s");
-    assert_eq!((idle.new_connections, idle.batch_bytes), (0, 0));
+    let mut requests = 0;
+    wait_until("the idle follower has asked each broker several times", || {
+        let idle = cluster.take_traffic();
+        assert_eq!((idle.new_connections, idle.batch_bytes), (0, 0));
+        requests += idle.requests;
+        requests >= 4 * BROKERS
+    });
+    let seconds = begun.elapsed().as_secs_f64();
+    assert!(requests as f64 <= seconds * REQUESTS_PER_SECOND as f64, "{requests} requests in {seconds} s");
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! Single faults of a cluster, each with the result that a reader must get.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use topicfs::fs::options::Options;
 
 use super::{open, text};
+use crate::common::clock::outlast;
 use crate::common::shown::{self, ReadError};
 use crate::common::simulated::{Damage, Fault, SimulatedCluster};
 
@@ -68,7 +69,7 @@ fn empty_answers_skip_no_records_while_a_producer_writes() {
 
 #[test]
 fn a_reader_of_all_partitions_waits_for_silent_brokers_only_once() {
-    const PARTITIONS: usize = 12;
+    const PARTITIONS: usize = 30;
     const LIMIT: Duration = Duration::from_secs(1);
     let cluster = SimulatedCluster::start(PARTITIONS, 0);
     for partition in 0..PARTITIONS {
@@ -79,12 +80,14 @@ fn a_reader_of_all_partitions_waits_for_silent_brokers_only_once() {
     assert_eq!(text(&fs, "t/all/tail-1.txt").lines().count(), 1);
     cluster.with(|state| state.is_silent = true);
     // A partition's end is kept for up to a second.
-    std::thread::sleep(Duration::from_millis(1100));
-    let begun = Instant::now();
+    outlast(Duration::from_secs(1));
+    cluster.take_traffic();
     match shown::try_read(&fs, "t/all/tail-1.txt") {
         Err(ReadError::Fs(error)) => assert_eq!(error.errno(), libc::ETIMEDOUT, "{error}"),
         other => panic!("{other:?}"),
     }
-    // Finding the name and reading the file are two requests. The rest is room for a busy machine.
-    assert!(begun.elapsed() < 5 * LIMIT, "{:?}", begun.elapsed());
+    // A reader that waits for each partition sends at least one request for each.
+    let traffic = cluster.take_traffic();
+    eprintln!("DEBUG {traffic:?}");
+    assert!(traffic.requests < PARTITIONS, "{traffic:?}");
 }

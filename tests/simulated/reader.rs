@@ -9,9 +9,7 @@ use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
 
 use super::history::{History, Line, Selection, Step, Times};
-
-/// A read that takes longer hangs. It is more than the time limit of topicfs, whose error says more.
-const PATIENCE: Duration = Duration::from_secs(40);
+use crate::common::mounted::PATIENCE;
 
 /// A file in the format `.tsv`.
 #[derive(Debug, Clone)]

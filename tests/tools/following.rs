@@ -1,17 +1,15 @@
 //! Programs that follow a growing file.
 
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::document::TableResults;
 use super::matrix::{self, Column, Group, Tool};
 use super::script;
 use crate::common::growing::Growing;
-use crate::common::mounted::{Mounted, interruptible, is_root};
+use crate::common::mounted::{Mounted, PATIENCE, interruptible, is_root};
+use crate::common::process::{Process, Run};
 use crate::common::reader::Reader;
-
-/// How long all programs together may take to show new records. GNU `tail` polls once a second.
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A program of the matrix that runs during the test.
 struct Running {
@@ -28,7 +26,7 @@ struct Environment<'a> {
     mounted: &'a Mounted,
     /// The log end offset of partition 1.
     end: i64,
-    process: Child,
+    process: Process,
 }
 
 impl Running {
@@ -42,8 +40,7 @@ impl Running {
 
     /// Whether the program has shown all records of partitions 0 and 1 up to these log end offsets.
     fn has_shown(&self, ends: [i64; 2]) -> bool {
-        let printed = self.reader.printed();
-        let text = String::from_utf8_lossy(&printed);
+        let text = self.reader.text();
         match self.tool.0 {
             "inotifywait -m" => self.reader.watches() && (ends[1] == self.begun || text.contains("MODIFY")),
             // `less` redraws its screen, and only the last records fit on it.
@@ -54,14 +51,13 @@ impl Running {
     }
 
     /// Returns an error if the program has not shown all records.
-    fn result(&mut self, ends: [i64; 2]) -> Result<(), String> {
+    fn result(&self, ends: [i64; 2]) -> Result<(), String> {
         if self.has_shown(ends) {
             return Ok(());
         }
         let printed = self.reader.printed();
         let end = String::from_utf8_lossy(&printed[printed.len().saturating_sub(300)..]).into_owned();
-        let status = self.reader.ended_within(Duration::from_millis(5));
-        Err(format!("{}: {status:?}, {} bytes, at last: {end}", self.file, printed.len()))
+        Err(format!("{}: {:?}, {} bytes, at last: {end}", self.file, self.reader.stderr(), printed.len()))
     }
 }
 
@@ -89,7 +85,7 @@ fn follow(groups: &'static [Group], column: Column, files: &[&'static str]) {
     let can = |tool: &Tool| column != Column::Live || !matrix::NEEDS_INOTIFY.contains(&tool.0) || is_root();
     let tools =
         groups.iter().flat_map(|group| group.1).filter(|tool| script::is_installed(tool.1) && can(tool));
-    let process = Command::new("sleep").arg("600").spawn().expect("sleep can be started");
+    let process = Command::new("sleep").arg("600").start();
     let mut beside = Environment { mounted: &mounted, end: second.end(), process };
     let mut running: Vec<_> =
         tools.flat_map(|tool| files.iter().map(|file| Running::start(tool, file, column, &beside))).collect();
@@ -103,7 +99,7 @@ fn follow(groups: &'static [Group], column: Column, files: &[&'static str]) {
         second.append(1);
         wait(&running, [growing.end(), second.end()]);
     }
-    for tool in &mut running {
+    for tool in &running {
         seen.add(tool.tool.0, column, tool.result([growing.end(), second.end()]));
     }
     ends_with_its_process(&mut running, &mut beside.process);
@@ -120,10 +116,10 @@ fn wait(running: &[Running], ends: [i64; 2]) {
 }
 
 /// `tail --pid` must end when the given process ends.
-fn ends_with_its_process(running: &mut [Running], process: &mut Child) {
+fn ends_with_its_process(running: &mut [Running], process: &mut Process) {
     process.kill().and_then(|()| process.wait()).expect("it is ours");
     for tool in running.iter_mut().filter(|tool| tool.tool.0 == "tail -f --pid") {
-        let status = tool.reader.ended_within(PATIENCE).expect("tail ends with the process");
+        let status = tool.reader.end();
         assert!(status.success(), "{status:?}");
     }
 }

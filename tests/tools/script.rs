@@ -43,7 +43,7 @@ pub fn path() -> OsString {
 pub fn run(script: &str, directory: &Path, file: &str, plain: &Path) -> Output {
     let scratch = tempfile::tempdir().expect("temporary directory");
     Command::new("timeout")
-        .args(["600", "sh", "-c", script])
+        .args(["-s", "KILL", "600", "sh", "-c", script])
         .current_dir(directory)
         .env("f", file)
         .env("p", plain.join(file))

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::common::metadata::{MetadataDirectory, broker, config, topic};
 use crate::common::mounted::topicfs;
+use crate::common::process::Run;
 use crate::common::{fixtures, users};
 use topicfs::format::batch::Limits;
 use topicfs::format::batch_builder::NewRecord;
@@ -407,10 +408,9 @@ fn output_directories_inside_a_data_directory_are_refused() {
 /// Runs a command whose standard output is closed before it prints anything.
 fn run_unread(words: &[&str], source: &Path) {
     let mut command = topicfs();
-    let mut child =
-        command.args(words).arg(source).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = command.args(words).arg(source).stdout(Stdio::piped()).stderr(Stdio::null()).start();
     drop(child.stdout.take());
-    let status = child.wait().unwrap();
+    let status = child.end();
     assert_eq!(status.code(), Some(0), "{words:?}: {status}");
 }
 
@@ -451,7 +451,8 @@ fn commands_finish_their_work_when_their_output_is_closed() {
 fn run_limited(words: &[&str]) -> (i32, String) {
     let script = "ulimit -f 20; exec \"$0\" \"$@\"";
     let mut command = Command::new("bash");
-    let output = command.arg("-c").arg(script).arg(topicfs().get_program()).args(words).output().unwrap();
+    let output =
+        command.arg("-c").arg(script).arg(env!("CARGO_BIN_EXE_topicfs")).args(words).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap() + &String::from_utf8(output.stderr).unwrap();
     (output.status.code().expect("the command was not ended by a signal"), text)
 }
@@ -465,9 +466,7 @@ fn fill_large(data: &Path, partition: &str) {
         .args(["append", "--create", "-o", "segment.bytes=100KiB"])
         .arg(data)
         .arg(format!("{partition}.tsv"));
-    let mut child = append.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    std::io::Write::write_all(&mut child.stdin.take().unwrap(), lines.as_bytes()).unwrap();
-    assert!(child.wait().unwrap().success());
+    assert!(append.feed(lines).status.success());
 }
 
 #[test]
