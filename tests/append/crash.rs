@@ -64,7 +64,7 @@ fn is_log(path: &Path) -> bool {
 }
 
 /// The files at the beginning of a history.
-fn initial_files() -> Tree {
+pub fn initial_files() -> Tree {
     Tree([("data".into(), None), ("quarantine".into(), None)].into())
 }
 

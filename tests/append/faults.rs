@@ -5,8 +5,9 @@ use std::panic::catch_unwind;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use super::crash::initial_files;
 use crate::common::crash::{Machine, after_each};
-use crate::common::disk::{Fault, RecordingDisk, Tree};
+use crate::common::disk::{Fault, RecordingDisk};
 use crate::common::model::Numbers;
 use crate::common::recovered::{Case, Crash, check};
 use crate::common::salvaged::scratch;
@@ -26,11 +27,6 @@ const SHAPE: Shape =
 
 /// The power fails after at most this many further disk operations.
 const POWER_FAILS_WITHIN: usize = 16;
-
-/// The files at the beginning of a history.
-fn initial_files() -> Tree {
-    Tree([("data".into(), None), ("quarantine".into(), None)].into())
-}
 
 /// Runs the history once for each disk call, and lets that call fail. Returns how often an error was
 /// reported, and how often topicfs recovered by itself.

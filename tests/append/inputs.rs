@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
+use super::guards::stderr_of;
 use super::mount::AppendMount;
 use crate::common::mounted::topicfs;
 
@@ -29,10 +30,6 @@ fn records_of(source: &Path) -> String {
     let output = topicfs().arg("cat").arg(source).arg("t/0/log.tsv").output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     text.lines().map(|line| line.splitn(3, '\t').nth(2).unwrap().to_owned() + "\n").collect()
-}
-
-fn stderr_of(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, topicfs};
 use crate::common::process::Run;
 use crate::common::story;
+use crate::common::story::problems;
 
 const KILLS: usize = 12;
 /// Segments are so small that several are rolled between two kills.
@@ -30,8 +31,7 @@ fn line(number: usize) -> String {
 
 /// Recovers the directory by opening it for appending.
 fn recover(data: &Path) {
-    let output = topicfs().args(["append", "-o", OPTIONS]).arg(data).arg("notes/0").output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    topicfs().args(["append", "-o", OPTIONS]).arg(data).arg("notes/0").succeed();
 }
 
 #[test]
@@ -72,13 +72,6 @@ fn a_killed_topicfs_append_leaves_complete_lines_in_order() {
     }
     assert!(count > 100, "{count} lines");
     assert_eq!(problems(data), [""; 0]);
-}
-
-/// The problems that `topicfs verify` reports, except for `meta.properties`, which only a broker writes.
-fn problems(data: &Path) -> Vec<String> {
-    let mut problems = story::verify(data);
-    problems.retain(|line| !line.contains("meta.properties"));
-    problems
 }
 
 /// A program that writes numbered lines to one partition.

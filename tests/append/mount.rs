@@ -326,8 +326,7 @@ fn appending_continues_when_a_full_disk_has_space_again() {
     assert!(fs::read_to_string(mount.path("t/0/log")).unwrap() == expected);
     drop(file);
     assert!(topicfs().arg("umount").arg(mount.point()).status().unwrap().success());
-    let verified = topicfs().arg("verify").arg(&source).output().unwrap();
-    assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stdout));
+    topicfs().arg("verify").arg(&source).succeed();
     assert!(source.join(".kafka_cleanshutdown").exists());
     drop(mount);
     assert!(run("umount", &[disk.to_str().unwrap()]));
@@ -464,13 +463,6 @@ fn the_documents_examples_print_what_it_shows() {
     }
 }
 
-/// Runs a command that must succeed, and returns its standard output.
-fn printed(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
 #[test]
 fn lines_are_appended_without_a_mount() {
     let data = tempfile::tempdir().unwrap();
@@ -493,7 +485,7 @@ fn lines_are_appended_without_a_mount() {
     assert!(said(&refused).contains("line 2: "), "{}", said(&refused));
     let codec = append(&["notes/0.tsv", "-o", "compression.type=zstd"], b"k\tfive\n");
     assert!(codec.status.success(), "{}", said(&codec));
-    let cat = printed(topicfs().arg("cat").arg(data.path()).arg("notes/0/log"));
+    let cat = topicfs().arg("cat").arg(data.path()).arg("notes/0/log").succeed();
     assert_eq!(cat, "one\ntwo\nthree\nfour\nfive\n");
     assert!(data.path().join(".kafka_cleanshutdown").exists());
     for wrong in ["notes", "notes/0.xml", "__consumer_offsets/0", "notes/2"] {
@@ -508,12 +500,11 @@ fn appending_after_an_open_transaction_needs_an_option() {
     let case = crate::common::fixtures::case("4.4.0", "txn");
     crate::common::fixtures::copy_into(&case.data(), data.path());
     let open = case.partitions().into_iter().find(|partition| {
-        let info = printed(
-            topicfs()
-                .arg("cat")
-                .arg(data.path())
-                .arg(format!("{}/{}/info", partition.topic, partition.number)),
-        );
+        let info = topicfs()
+            .arg("cat")
+            .arg(data.path())
+            .arg(format!("{}/{}/info", partition.topic, partition.number))
+            .succeed();
         info.lines().any(|line| line.starts_with("open transaction "))
     });
     let name =
@@ -526,8 +517,8 @@ fn appending_after_an_open_transaction_needs_an_option() {
     assert!(said.contains("has a transaction open since offset"), "{said}");
     assert!(data.path().join(".kafka_cleanshutdown").exists(), "nothing was changed");
     assert!(append(&["-o", "append_to_open_transactions"]).status.success());
-    let log = printed(topicfs().arg("cat").arg(data.path()).arg(format!("{name}/log")));
+    let log = topicfs().arg("cat").arg(data.path()).arg(format!("{name}/log")).succeed();
     assert!(log.ends_with("behind\n"), "{log}");
-    let committed = printed(topicfs().arg("cat").arg(data.path()).arg(format!("{name}@committed/log")));
+    let committed = topicfs().arg("cat").arg(data.path()).arg(format!("{name}@committed/log")).succeed();
     assert!(!committed.contains("behind\n"), "{committed}");
 }

@@ -11,7 +11,6 @@ use tempfile::TempDir;
 use topicfs::format::batch::{Codec, Limits};
 use topicfs::format::batch_builder::NewRecord;
 use topicfs::format::compression::encoder::Compression;
-use topicfs::fs::options::Options;
 use topicfs::log::append::appender::Appender;
 use topicfs::log::append::config::LogConfig;
 use topicfs::log::append::owned::OwnedDirectory;
@@ -80,7 +79,7 @@ fn values(range: std::ops::Range<usize>) -> Vec<String> {
 
 /// The lines of a partition's file `log`.
 fn lines(path: &Path, topic: &str) -> Vec<String> {
-    let fs = shown::open(path.to_str().unwrap(), Options::default());
+    let fs = shown::open_default(&path);
     let shown = shown::read(&fs, &format!("{topic}/0/log"));
     String::from_utf8(shown).unwrap().lines().map(str::to_owned).collect()
 }

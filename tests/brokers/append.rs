@@ -10,7 +10,7 @@ use crate::common::fixtures;
 use crate::common::kafka::{Broker, Kafka, dump, reported_damage};
 use crate::common::mounted::{Mounted, has, topicfs};
 use crate::common::salvaged::files;
-use crate::common::sample;
+use crate::common::script::sh;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
@@ -97,7 +97,7 @@ fn copies_with_kcat(kafka: &mut Kafka, broker: &Broker) {
     fs::write(directory.path().join("lines"), lines).unwrap();
     let copy = crate::cli::cookbook::copy_command().replace("localhost:9092", &broker.boot);
     let script = format!("set -e\ntopicfs append --create data orders/0.jsonl < lines\n{copy}");
-    let output = sample::shell(&script, directory.path()).output().unwrap();
+    let output = sh(directory.path(), &script).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text =
         |value: &Value| value.as_str().map(|text| String::from_utf8(BASE64.decode(text).unwrap()).unwrap());

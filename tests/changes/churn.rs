@@ -7,16 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use kafka_protocol::records::Compression;
 use tempfile::TempDir;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::names::walk::ReadError;
-use topicfs::fs::options::Options;
 use topicfs::log::append::lock::DirectoryLock;
 use topicfs::log::problem::Kind;
 use topicfs::log::verify;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::plain_batch;
 use crate::common::clock::{outlast, wait_for_new_file_times};
 use crate::common::shown::{self, ShownRecord};
 
@@ -35,7 +33,7 @@ impl Log {
     }
 
     fn open(&self) -> Fs {
-        shown::open(self.0.path().to_str().unwrap(), Options::default())
+        shown::open_default(self.0.path())
     }
 
     fn path(&self, base: i64, suffix: &str) -> PathBuf {
@@ -101,7 +99,7 @@ fn batch(offset: i64) -> Vec<u8> {
     let key = Some(if offset == 0 { "cold" } else { "hot" }.into());
     let (timestamp, value) = (1_700_000_000_000 + offset, Some(offset.to_string().into()));
     let record = ShownRecord { offset, timestamp, key, value, headers: Vec::new() };
-    batches::encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes
+    plain_batch([record])
 }
 
 fn numbers(bytes: &[u8]) -> Vec<i64> {

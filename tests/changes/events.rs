@@ -16,9 +16,9 @@ use crate::common::mounted::{self, Mounted, Volume, has, is_root, wait_until};
 use crate::common::reader::Reader;
 use crate::common::salvaged::scratch_for;
 use crate::common::shown;
+use crate::common::shown::offsets;
 use tempfile::TempDir;
 use topicfs::fs::error::FsError;
-use topicfs::fs::options::Options;
 
 /// A data directory with one partition, and its mount.
 struct Case {
@@ -53,10 +53,6 @@ impl Case {
     fn assert_shown(&self, start: i64) {
         assert_shown(&self.mounted, &self.log, start);
     }
-}
-
-fn offsets(jsonl: &str) -> Vec<i64> {
-    crate::common::shown::records(jsonl.as_bytes()).iter().map(|record| record.offset).collect()
 }
 
 #[test]
@@ -130,7 +126,7 @@ fn after_retention_readers_get_an_error_instead_of_a_gap() {
     by_segment.assert_same();
     source.assert_same();
     let jsonl = OpenFile::open_again(&by_segment_unread);
-    assert_eq!(offsets(&String::from_utf8_lossy(jsonl.bytes())), [3, 4, 5]);
+    assert_eq!(offsets(jsonl.bytes()), [3, 4, 5]);
     whole.assert_same_or_stale();
     case.assert_shown(6);
     drop((whole, tail, range, unread, by_segment, by_segment_unread, jsonl, source, slow));
@@ -278,11 +274,7 @@ fn a_tail_opened_before_a_truncation_is_another_file() {
         let path = case.mounted.path(file);
         let old = OpenFile::open(&path);
         let end = case.log.end();
-        assert_eq!(
-            offsets(&String::from_utf8_lossy(old.bytes())),
-            (end - 4..end).collect::<Vec<_>>(),
-            "{file}"
-        );
+        assert_eq!(offsets(old.bytes()), (end - 4..end).collect::<Vec<_>>(), "{file}");
         case.log.truncate(end - 7);
         case.log.fill(1, "other");
         let end = case.log.end();
@@ -290,7 +282,7 @@ fn a_tail_opened_before_a_truncation_is_another_file() {
         // is open.
         let mut new = OpenFile::open(&path);
         assert_ne!(new.inode(), old.inode());
-        let shown = offsets(&String::from_utf8_lossy(new.bytes()));
+        let shown = offsets(new.bytes());
         // The mount's own thread may have looked up the name after the truncation and before the append. Then
         // the file has one more record.
         let first = shown[0];
@@ -450,7 +442,7 @@ fn each_step_of_a_compaction_shows_all_old_or_all_new_records() {
     sealed.assert_same();
     source.assert_same();
     let unread = OpenFile::open_again(&sealed_unread);
-    assert_eq!(offsets(&String::from_utf8_lossy(unread.bytes())), [4, 5, 6, 7]);
+    assert_eq!(offsets(unread.bytes()), [4, 5, 6, 7]);
     log.assert_stale_at(0);
     jsonl.assert_stale_at(0);
     case.log.fill(2, "grown");
@@ -488,8 +480,8 @@ fn a_recreated_topic_has_new_files() {
             .map(|name| case.open(name))
             .into();
         let unread = OpenFile::unread(&case.path("log.tsv"));
-        let source = shown::open(case.data.path().to_str().expect("UTF-8"), Options::default());
-        let old = String::from_utf8(shown::read(&source, "t/0/log.tsv")).expect("text");
+        let source = shown::open_default(case.data.path());
+        let old = shown::text(&source, "t/0/log.tsv");
 
         let deleted = case.log.delete();
         if looks_between {
@@ -535,7 +527,7 @@ fn a_tail_that_is_held_open_does_not_replace_the_tail_of_a_new_topic() {
     let data = tempfile::tempdir().expect("temporary directory");
     let mut log = Log::new(data.path(), "t-0");
     log.fill(6, "old");
-    let fs = shown::open(data.path().to_str().expect("UTF-8"), Options::default());
+    let fs = shown::open_default(data.path());
     let tail = ["t", "0", "tail"].into_iter().fold(1, |parent, name| {
         let (attributes, _) = fs.lookup(parent, name.as_ref()).expect("it is there");
         attributes.ino

@@ -15,7 +15,6 @@ use crate::common::process::Run;
 use crate::common::reader::Reader;
 use crate::common::shown;
 use kafka_protocol::records::Compression;
-use topicfs::fs::options::Options;
 
 fn mounted_with(batches: usize, options: &str) -> Option<(Growing, Mounted)> {
     let mut growing = Growing::new();
@@ -26,7 +25,7 @@ fn mounted_with(batches: usize, options: &str) -> Option<(Growing, Mounted)> {
 
 /// Reads a file through a new instance of the library, without the mount.
 fn read_without_mount(growing: &Growing, path: &str) -> Vec<u8> {
-    shown::read(&shown::open(growing.data().to_str().unwrap(), Options::default()), path)
+    shown::read(&shown::open_default(growing.data()), path)
 }
 
 fn assert_waiting(reader: &Reader) {
@@ -36,7 +35,7 @@ fn assert_waiting(reader: &Reader) {
 /// The offsets in a program's output. An incomplete last line is ignored.
 fn offsets(jsonl: &[u8]) -> Vec<i64> {
     let whole = jsonl.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    shown::records(&jsonl[..whole]).iter().map(|record| record.offset).collect()
+    shown::offsets(&jsonl[..whole])
 }
 
 #[test]
@@ -354,8 +353,7 @@ fn followers_reach_the_end_of_their_file_when_the_mount_ends() {
                 assert!(mounted::signal(&mounted.pid().to_string(), "TERM"));
             }
             _ => {
-                let output = topicfs().args(how.split(' ')).arg(mounted.point()).output().unwrap();
-                assert!(output.status.success(), "{how}: {}", String::from_utf8_lossy(&output.stderr));
+                topicfs().args(how.split(' ')).arg(mounted.point()).succeed();
             }
         }
         for reader in &mut readers {
@@ -439,10 +437,8 @@ fn committed_followers_get_records_after_the_transaction_ends() {
     // marker arrives.
     let last = logs.last().unwrap();
     let bytes = fs::read(last).unwrap();
-    let whole = shown::read(
-        &shown::open(copy.path().to_str().unwrap(), Options::default()),
-        &format!("{topic}/{number}@committed/log.jsonl"),
-    );
+    let whole =
+        shown::read(&shown::open_default(copy.path()), &format!("{topic}/{number}@committed/log.jsonl"));
     fs::write(last, b"").unwrap();
     let Some(mounted) = Mounted::new(copy.path()) else { return };
     let reader = Reader::start(
@@ -464,13 +460,8 @@ fn committed_followers_get_records_after_the_transaction_ends() {
 #[test]
 fn held_back_records_are_delivered_after_a_roll() {
     let data = |first: i64, producer: i64| {
-        let record = |offset| shown::ShownRecord {
-            offset,
-            timestamp: 1_700_000_000_000 + offset,
-            key: None,
-            value: Some(format!("value {offset}").into_bytes()),
-            headers: Vec::new(),
-        };
+        let record =
+            |offset| shown::ShownRecord::new(offset, 1_700_000_000_000 + offset, format!("value {offset}"));
         let mut plan = Plan::of((first..first + 2).map(record).collect(), Compression::None);
         (plan.producer, plan.is_transactional) = (producer, true);
         batches::encode(&plan).remove(0).bytes
@@ -683,7 +674,7 @@ fn reads_beyond_the_measured_part_return_the_right_bytes() {
     while fs::metadata(growing.segment(0)).unwrap().len() < 24 << 20 {
         growing.append(1000);
     }
-    let source = shown::open(growing.data().to_str().unwrap(), Options::default());
+    let source = shown::open_default(growing.data());
     let Some(mounted) = Mounted::new(growing.data()) else { return };
     for name in ["log", "by-time/2000..2100.txt", "by-offset/1..2000000.txt", "log.jsonl"] {
         let whole = shown::read(&source, &format!("t/0/{name}"));

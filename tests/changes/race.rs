@@ -12,13 +12,13 @@ use crate::common::batches::{self, Plan};
 use crate::common::growing::Growing;
 use crate::common::model::Directory;
 use crate::common::mounted::{Mounted, wait_until};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, offsets};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::open_files::follow::FollowRead;
 use topicfs::fs::open_files::handles::Content;
+use topicfs::fs::options::OnDamage;
 use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{OnDamage, Options};
 use topicfs::log::append::lock::DirectoryLock;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
@@ -76,7 +76,7 @@ fn read_during<'a>(fs: &Fs, paths: &[&'a str], write: impl FnOnce()) -> Vec<(&'a
 
 /// Compares the results with what a new instance reads.
 fn check_all(spec: &str, all: Vec<(&str, Vec<u8>)>) {
-    let afresh = shown::open(spec, Options::default());
+    let afresh = shown::open_default(spec);
     for (path, read) in all {
         let from = if path.contains("tail") { "t/0/log.jsonl" } else { path };
         let expected = shown::read(&afresh, from);
@@ -92,7 +92,7 @@ fn concurrent_readers_of_a_growing_log_get_all_records() {
     let mut growing = Growing::new();
     growing.append(1);
     let spec = growing.data().to_str().expect("UTF-8").to_owned();
-    let fs = shown::open(&spec, Options::default());
+    let fs = shown::open_default(&spec);
     let all = thread::scope(|scope| {
         scope.spawn(|| read_newest_records(&fs));
         read_during(&fs, &PATHS, || {
@@ -112,13 +112,7 @@ fn concurrent_readers_of_a_growing_log_get_all_records() {
 /// Transactions of three producers that overlap, with their markers. Every fourth one is aborted. Returns
 /// offset and bytes of each batch.
 fn transactions(count: i64) -> Vec<(i64, Vec<u8>)> {
-    let record = |offset: i64| ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: None,
-        value: Some(vec![b'v'; 100]),
-        headers: Vec::new(),
-    };
+    let record = |offset: i64| ShownRecord::new(offset, 1_700_000_000_000 + offset, vec![b'v'; 100]);
     let plan = |offset: i64| {
         let number = offset / 2;
         if offset % 2 == 1 {
@@ -138,7 +132,7 @@ fn concurrent_readers_get_all_committed_records() {
     let batches = transactions(1500);
     directory.write_segment(0, &[]);
     let paths = ["t/0@committed/log", "t/0@committed/log.jsonl", "t/0@committed/log.tsv", "t/0/log"];
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let all = read_during(&fs, &paths, || {
         let mut base = 0;
         for (offset, bytes) in batches {
@@ -210,7 +204,7 @@ fn time_ranges_of_a_growing_log_have_each_record_once() {
     let mut growing = Growing::new();
     growing.append(1);
     let spec = growing.data().to_str().expect("UTF-8").to_owned();
-    let fs = shown::open(&spec, Options::default());
+    let fs = shown::open_default(&spec);
     let written = AtomicBool::new(false);
     thread::scope(|scope| {
         let readers: Vec<_> = (0..4)
@@ -351,11 +345,7 @@ fn prepare_sealing(
 /// The content of a file in a new instance.
 fn read_in_new_instance(growing: &Mutex<Growing>, path: &str) -> Vec<u8> {
     let spec = growing.lock().expect("no panic").data().to_str().expect("UTF-8").to_owned();
-    shown::read(&shown::open(&spec, Options::default()), path)
-}
-
-fn offsets(lines: &[u8]) -> Vec<i64> {
-    shown::records(lines).iter().map(|record| record.offset).collect()
+    shown::read(&shown::open_default(&spec), path)
 }
 
 /// Regression test: the reader first read the segment up to its old end, and only then checked whether the
@@ -394,7 +384,7 @@ fn a_batch_completed_during_a_read_is_not_reported_as_damage() {
         });
         assert!(read == read_in_new_instance(&growing, "t/0/log.jsonl"), "{path}");
         assert_eq!(warnings, 1, "{path}: only the damaged batch is reported");
-        let problems = String::from_utf8(shown::read(&fs, "t/0/problems")).expect("text");
+        let problems = shown::text(&fs, "t/0/problems");
         assert_eq!(problems.lines().count(), 1, "{path}: {problems}");
     }
 }

@@ -11,9 +11,9 @@ use crate::common::growing::Growing;
 use crate::common::mounted::{self, Mounted, has, wait_until};
 use crate::common::reader::Reader;
 use crate::common::shown;
+use crate::common::shown::offsets;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{ReadWriteFlags, preadv2};
-use topicfs::fs::options::Options;
 use topicfs::log::append::lock::DirectoryLock;
 
 /// A partition with segments of so many batches, and its mount.
@@ -31,11 +31,7 @@ fn mounted(batches: &[usize], options: &str) -> Option<(Growing, Mounted)> {
 
 /// What is there for somebody who comes new to it.
 fn afresh(growing: &Growing, path: &str) -> Vec<u8> {
-    shown::read(&shown::open(growing.data().to_str().expect("UTF-8"), Options::default()), path)
-}
-
-fn offsets(jsonl: &[u8]) -> Vec<i64> {
-    shown::records(jsonl).iter().map(|record| record.offset).collect()
+    shown::read(&shown::open_default(growing.data()), path)
 }
 
 fn read_at(file: &File, at: usize, len: usize) -> Vec<u8> {

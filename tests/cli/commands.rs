@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use crate::common::mounted::{self, PATIENCE, wait_until};
-use crate::common::process::{Process, Run};
+use crate::common::process::{Process, Run, lossy};
 use tempfile::TempDir;
 
 fn topicfs(args: &[&str]) -> Command {
@@ -17,19 +17,15 @@ fn topicfs(args: &[&str]) -> Command {
     command
 }
 
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
 /// Runs a command that must fail with exit code 2, one line on standard error and no output.
 fn error(args: &[&str]) -> String {
     error_of(&topicfs(args).output().unwrap())
 }
 
 fn error_of(output: &Output) -> String {
-    let stderr = text(&output.stderr);
+    let stderr = lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{stderr}");
-    assert_eq!(text(&output.stdout), "");
+    assert_eq!(lossy(&output.stdout), "");
     let line = stderr.strip_prefix("topicfs: ").and_then(|line| line.strip_suffix('\n'));
     let line = line.unwrap_or_else(|| panic!("not an error of ours: {stderr:?}"));
     assert!(!line.contains('\n'), "more than one line: {stderr:?}");
@@ -51,7 +47,7 @@ fn help_is_on_stdout_and_fine() {
 fn no_arguments_show_the_help_and_are_an_error() {
     let output = topicfs(&[]).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stderr).contains("Usage: topicfs"));
+    assert!(lossy(&output.stderr).contains("Usage: topicfs"));
 }
 
 #[test]
@@ -70,9 +66,9 @@ fn config_check_lists_the_topics_of_each_pattern() {
     };
     let yaml = "topics:\n  'a*': {}\n  '*s': {tail_records: 5}\n  gone: {}\n";
     let fine = check(yaml, true);
-    assert_eq!((fine.status.code(), text(&fine.stderr)), (Some(0), String::new()));
-    assert_eq!(text(&fine.stdout), "c.yaml: fine\na*: a, a.b\n*s: orders\ngone: no topic\n");
-    assert_eq!(text(&check(yaml, false).stdout), "c.yaml: fine\n");
+    assert_eq!((fine.status.code(), lossy(&fine.stderr)), (Some(0), String::new()));
+    assert_eq!(lossy(&fine.stdout), "c.yaml: fine\na*: a, a.b\n*s: orders\ngone: no topic\n");
+    assert_eq!(lossy(&check(yaml, false).stdout), "c.yaml: fine\n");
     assert_eq!(
         error_of(&check("topics:\n  a:\n    cache_dir: /x\n", true)),
         "c.yaml:3:5: topics.a: `cache_dir` is one for all topics; it belongs at the top of the file"
@@ -118,7 +114,7 @@ fn a_closed_pipe_is_not_reported_as_an_error() {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).start();
     drop(child.stdout.take());
     let output = child.output();
-    assert_eq!(text(&output.stderr), "");
+    assert_eq!(lossy(&output.stderr), "");
     // Either SIGPIPE ended the process, as with `cat`, or it had written everything before the pipe was
     // closed.
     assert!(output.status.signal() == Some(libc::SIGPIPE) || output.status.success());
@@ -128,9 +124,9 @@ fn a_closed_pipe_is_not_reported_as_an_error() {
 fn documents_are_generated() {
     for shell in ["bash", "zsh", "fish"] {
         let output = topicfs(&["completions", shell]).output().unwrap();
-        assert!(output.status.success() && text(&output.stdout).contains("umount"), "{shell}");
+        assert!(output.status.success() && lossy(&output.stdout).contains("umount"), "{shell}");
     }
-    assert!(text(&topicfs(&["man"]).output().unwrap().stdout).contains(".TH topicfs 1"));
+    assert!(lossy(&topicfs(&["man"]).output().unwrap().stdout).contains(".TH topicfs 1"));
     let directory = tempfile::tempdir().unwrap();
     let pages = directory.path().join("man1");
     assert!(topicfs(&["man", "--out", pages.to_str().unwrap()]).status().unwrap().success());
@@ -214,7 +210,7 @@ fn a_mount_serves_when_the_command_returns() {
     // `output` waits until nobody has standard output and standard error open. So this also shows that the
     // mount in the background has closed them.
     let output = setup.mount(&[]).output().unwrap();
-    assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), String::new()));
+    assert_eq!((output.status.code(), lossy(&output.stderr)), (Some(0), String::new()));
     fs::read_dir(&setup.mountpoint).unwrap();
 
     let lines = setup.lines();
@@ -228,7 +224,7 @@ fn a_mount_serves_when_the_command_returns() {
     assert!(again.contains(" is already mounted on ") && again.contains("topicfs umount"), "{again}");
 
     let output = setup.umount(&[]);
-    assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), String::new()));
+    assert_eq!((output.status.code(), lossy(&output.stderr)), (Some(0), String::new()));
     assert_eq!(setup.mounts(), 0);
     wait_until("logged", || setup.log().contains("unmounted"));
 }
@@ -319,7 +315,7 @@ fn dead_mounts_are_removed_by_umount_and_by_the_next_mount() {
     let output = setup.mount(&[]).output().unwrap();
     assert!(output.status.success());
     let note = format!("took away the dead mount of {}", setup.data.display());
-    assert!(text(&output.stderr).contains(&note), "{}", text(&output.stderr));
+    assert!(lossy(&output.stderr).contains(&note), "{}", lossy(&output.stderr));
     assert_eq!(setup.mounts(), 1);
     fs::read_dir(&setup.mountpoint).unwrap();
 }
@@ -352,11 +348,11 @@ fn the_mount_helper_accepts_the_arguments_of_mount_8() {
     assert!(line.contains("did you mean `isolation`"), "{line}");
 
     let fake = call(&["-fnv"], &options);
-    assert!(fake.status.success() && text(&fake.stdout).contains(" on "), "{fake:?}");
+    assert!(fake.status.success() && lossy(&fake.stdout).contains(" on "), "{fake:?}");
     assert_eq!(setup.mounts(), 0);
 
     let output = call(&["-s"], &format!("{options},isolaton=x"));
-    assert!(output.status.success(), "{}", text(&output.stderr));
+    assert!(output.status.success(), "{}", lossy(&output.stderr));
     assert_eq!(setup.mounts(), 1);
 }
 
@@ -369,7 +365,7 @@ fn readiness_is_reported_to_systemd() {
     let mut child = setup.mount(&["--foreground"]).env("NOTIFY_SOCKET", &path).start();
     let mut buffer = [0; 256];
     let len = socket.recv(&mut buffer).unwrap();
-    assert!(text(&buffer[..len]).starts_with("READY=1\n"));
+    assert!(lossy(&buffer[..len]).starts_with("READY=1\n"));
     fs::read_dir(&setup.mountpoint).unwrap();
     child.signal("TERM");
     assert!(child.end().success());

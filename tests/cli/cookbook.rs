@@ -6,8 +6,10 @@ use std::process::Command;
 
 use crate::common::console::examples;
 use crate::common::mounted::{self, Mounted, skip, wait_until};
+use crate::common::process::Run;
 use crate::common::reader::Reader;
 use crate::common::sample;
+use crate::common::script::sh;
 
 /// How the fence of a block of commands begins that need Python's packages.
 const PYTHON: &str = "```console python";
@@ -25,13 +27,11 @@ fn check(document: &str, at_least: usize, path: Option<&Path>) {
     let Some(mount) = Mounted::new(data.path().join("data")) else { return };
     symlink(mount.point(), data.path().join("k")).expect("a link");
     for (command, shown) in examples {
-        let mut shell = sample::shell(&command, data.path());
+        let mut shell = sh(data.path(), &command);
         if let Some(path) = path {
             shell.env("PATH", format!("{}:{}", path.display(), std::env::var("PATH").expect("PATH")));
         }
-        let output = shell.output().expect("sh runs");
-        let (printed, said) =
-            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let (_, printed, said) = shell.outcome();
         assert_eq!(printed, shown, "$ {command}\n{said}");
     }
 }
@@ -72,7 +72,7 @@ fn commands_without_output_run_too() {
     let commands: Vec<_> = scripts.filter(|script| !script.contains("kcat")).flat_map(str::lines).collect();
     assert!(commands.len() >= 6, "{commands:?}");
     for command in commands {
-        let mut reader = Reader::spawn(&mut sample::shell(command, data.path()), data.path());
+        let mut reader = Reader::spawn(&mut sh(data.path(), command), data.path());
         if command.contains("tail -f") {
             wait_until(command, || !reader.printed().is_empty() || !reader.stderr().is_empty());
         } else if command.contains("follow") {
@@ -94,11 +94,8 @@ fn the_readme_mounts_and_unmounts() {
     let (_, section) = readme.split_once("## Mount your data").expect("a section");
     let data = sample::data();
     let script = scripts(section)[0].replace("/var/lib/kafka/data", "data");
-    let output = sample::shell(&format!("set -e\n{script}"), data.path()).env("HOME", data.path()).output();
-    let output = output.expect("sh runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("\norders\n"), "{said}");
+    let printed = sh(data.path(), &format!("set -e\n{script}")).env("HOME", data.path()).succeed();
+    assert!(printed.contains("\norders\n"), "{printed}");
 }
 
 #[test]

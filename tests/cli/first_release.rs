@@ -230,10 +230,7 @@ impl Drop for Scratch {
 }
 
 fn scratch(binary: &Path) -> Scratch {
-    let scratch = tempfile::tempdir().expect("a directory");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/data.tar.zst");
-    let archive = zstd::Decoder::new(fs::File::open(archive).expect("the sample data")).expect("zstd");
-    tar::Archive::new(archive).unpack(scratch.path()).expect("the sample data can be unpacked");
+    let scratch = crate::common::sample::data();
     for name in ["bin", "home", "mnt", "tmp"] {
         fs::create_dir(scratch.path().join(name)).expect("a directory can be made");
     }

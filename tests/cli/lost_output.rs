@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::fixtures::case;
-use crate::common::mounted::{bash, made_by};
+use crate::common::script::{bash, made_by};
 
 #[test]
 fn every_command_fails_if_its_output_is_lost() {

@@ -6,23 +6,20 @@ use std::process::Command;
 
 use crate::common::fixtures;
 use crate::common::mounted::{can_mount, has, is_root, skip};
+use crate::common::process::Run;
 
 /// Runs `packaging/build` for these formats.
 fn build(formats: &str, version: &str, out: &Path) {
-    let output = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/build"))
+    Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/build"))
         .args(formats.split(' '))
         .envs([("BINARY", env!("CARGO_BIN_EXE_topicfs")), ("VERSION", version)])
         .env("OUT", out)
-        .output()
-        .expect("bash runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        .succeed();
 }
 
 /// The lines that a command prints.
 fn lines(program: &str, words: &[&str]) -> BTreeSet<String> {
-    let output = Command::new(program).args(words).output().expect("it can be started");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
+    Command::new(program).args(words).succeed().lines().map(str::to_owned).collect()
 }
 
 #[test]

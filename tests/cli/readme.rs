@@ -1,13 +1,14 @@
 //! What the README shows is what happens.
 
 use std::path::Path;
-use std::process::Command;
 
 use crate::common::console::examples;
 use crate::common::exposition::Metrics;
 use crate::common::fixtures;
 use crate::common::mounted::{self, Mounted, wait_until};
+use crate::common::process::Run;
 use crate::common::sample::{self, check_document};
+use crate::common::script::sh;
 
 #[test]
 fn the_commands_of_the_readme_print_what_it_shows() {
@@ -21,11 +22,8 @@ fn the_commands_of_the_readme_print_what_it_shows() {
     let data = sample::data();
     let Some(mount) = Mounted::new(data.path().join("data")) else { return };
     for (command, shown) in examples {
-        let output =
-            Command::new("sh").arg("-c").arg(&command).current_dir(mount.point()).env("LC_ALL", "C").output();
-        let output = output.expect("sh runs");
-        let printed = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(printed, shown, "$ {command}\n{}", String::from_utf8_lossy(&output.stderr));
+        let (_, printed, said) = sh(mount.point(), &command).outcome();
+        assert_eq!(printed, shown, "$ {command}\n{said}");
     }
 }
 
@@ -93,10 +91,7 @@ fn the_metrics_are_as_their_document_says() {
     let examples = examples(&document);
     assert!(examples.len() >= 5, "{} examples", examples.len());
     for (command, shown) in examples {
-        let mut sh = Command::new("sh");
-        let output = sh.arg("-c").arg(&command).current_dir(mount.point()).env("LC_ALL", "C").output();
-        let output = output.expect("sh runs");
-        assert_eq!(String::from_utf8_lossy(&output.stdout), shown, "$ {command}");
+        assert_eq!(sh(mount.point(), &command).outcome().1, shown, "$ {command}");
     }
 
     let now = || Metrics::of(&mount.path(".topicfs/metrics"));

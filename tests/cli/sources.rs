@@ -3,24 +3,20 @@
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::clock::wait_for_new_file_times;
-use crate::common::mounted::{bash, made_by};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::script::{bash, made_by};
+use crate::common::shown::{self, ShownRecord, open_default, topics};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 
 fn segment(values: &[&str]) -> Vec<u8> {
-    let record = |(offset, value): (usize, &&str)| ShownRecord {
-        offset: offset as i64,
-        timestamp: 1_700_000_000_000,
-        key: None,
-        value: Some(value.as_bytes().to_vec()),
-        headers: Vec::new(),
+    let record = |(offset, value): (usize, &&str)| {
+        ShownRecord::new(offset as i64, 1_700_000_000_000, value.as_bytes())
     };
-    let records = values.iter().enumerate().map(record).collect();
-    batches::encode(&Plan::of(records, Compression::None)).remove(0).bytes
+    let records = values.iter().enumerate().map(record);
+    plain_batch(records)
 }
 
 /// Creates a partition directory with one record, whose value is the directory's name.
@@ -36,10 +32,6 @@ fn data(partitions: &[&str]) -> tempfile::TempDir {
     data
 }
 
-fn open(source: &Path) -> Fs {
-    shown::open(source.to_str().unwrap(), Options::default())
-}
-
 fn refusal(source: &Path) -> String {
     refusal_of(source.to_str().unwrap())
 }
@@ -51,16 +43,8 @@ fn refusal_of(source: &str) -> String {
     }
 }
 
-fn topics(fs: &Fs) -> Vec<String> {
-    let mut names = shown::names(fs, "");
-    names.retain(|name| {
-        ![".ignore", ".topicfs", "README.txt", "topics.jsonl", "topics.tsv"].contains(&name.as_str())
-    });
-    names
-}
-
 fn notes(fs: &Fs) -> String {
-    String::from_utf8(shown::read(fs, ".topicfs/problems")).unwrap()
+    shown::text(fs, ".topicfs/problems")
 }
 
 /// Checks that an error message is one line, and has both the name and the cause.
@@ -147,7 +131,7 @@ fn sources_without_permission_are_refused() {
 fn unreadable_partitions_are_reported_and_others_are_shown() {
     let dir = data(&["a-0", "a-1"]);
     std::fs::set_permissions(dir.path().join("a-0"), PermissionsExt::from_mode(0o000)).unwrap();
-    let fs = open(dir.path());
+    let fs = open_default(dir.path());
     if std::fs::read_dir(dir.path().join("a-0")).is_err() {
         assert_eq!(shown::labels(&fs, "a"), ["0", "1"]);
         assert!(shown::try_read(&fs, "a/0/log").is_err());
@@ -161,7 +145,7 @@ fn unreadable_partitions_are_reported_and_others_are_shown() {
 fn several_data_directories_and_the_same_partition_in_two() {
     let (one, two) = (data(&["a-0", "b-0"]), data(&["a-0", "a-1"]));
     std::fs::write(two.path().join("a-0/00000000000000000000.log"), segment(&["the other"])).unwrap();
-    let fs = shown::open(&format!("{}, {}", one.path().display(), two.path().display()), Options::default());
+    let fs = shown::open_default(&format!("{}, {}", one.path().display(), two.path().display()));
     assert_eq!(topics(&fs), ["a", "b"]);
     assert_eq!(shown::labels(&fs, "a"), ["0", "0.source-2", "1"]);
     assert_eq!(shown::read(&fs, "a/0/log"), b"a-0\n");
@@ -173,7 +157,7 @@ fn a_directory_with_a_comma_in_its_name() {
     let dir = tempfile::tempdir().unwrap();
     let odd = dir.path().join("data,old");
     partition(&odd, "a-0");
-    assert_eq!(topics(&open(&odd)), ["a"]);
+    assert_eq!(topics(&open_default(&odd)), ["a"]);
 }
 
 #[test]
@@ -187,9 +171,9 @@ fn a_brokers_properties() {
         one.path().display(),
         two.path().display()
     ));
-    assert_eq!(topics(&open(&file)), ["a", "b"]);
+    assert_eq!(topics(&open_default(&file)), ["a", "b"]);
     write(format!("log.dir = {}\n", two.path().display()));
-    assert_eq!(topics(&open(&file)), ["b"]);
+    assert_eq!(topics(&open_default(&file)), ["b"]);
     write("node.id=1\n".to_owned());
     assert_says(&refusal(&file), &file, "log.dirs");
     write(format!("log.dirs={}\n", dir.path().join("gone").display()));
@@ -203,7 +187,7 @@ fn one_partition_directory() {
         .unwrap();
     std::fs::write(dir.path().join("my.topic-with-dashes-12/00000000000000000000.log"), segment(&["x", "y"]))
         .unwrap();
-    let fs = open(&dir.path().join("my.topic-with-dashes-12"));
+    let fs = open_default(&dir.path().join("my.topic-with-dashes-12"));
     assert_eq!(topics(&fs), ["my.topic-with-dashes"]);
     assert_eq!(shown::labels(&fs, "my.topic-with-dashes"), ["12"]);
     assert_eq!(
@@ -219,7 +203,7 @@ fn a_partition_directory_under_another_name() {
     let odd = dir.path().join("case 4711 (evidence)");
     std::fs::create_dir(&odd).unwrap();
     partition(&odd, ".");
-    let fs = open(&odd);
+    let fs = open_default(&odd);
     assert_eq!(topics(&fs), ["case_4711__evidence_"]);
     assert_eq!(shown::read(&fs, "case_4711__evidence_/0/log"), b".\n");
 }
@@ -228,13 +212,13 @@ fn a_partition_directory_under_another_name() {
 fn one_segment_file_also_renamed() {
     let dir = data(&["a-3"]);
     let whole = dir.path().join("a-3/00000000000000000000.log");
-    let fs = open(&whole);
+    let fs = open_default(&whole);
     assert_eq!(shown::read(&fs, "a/3/log"), b"a-3\n");
     let copies = tempfile::tempdir().unwrap();
     for name in ["copy of 0000.log", "0.log", "00000000000000000000 (1).log", "é.log"] {
         let copy = copies.path().join(name);
         std::fs::copy(&whole, &copy).unwrap();
-        let fs = open(&copy);
+        let fs = open_default(&copy);
         let topic = topics(&fs).remove(0);
         assert_eq!(shown::read(&fs, &format!("{topic}/0/log")), b"a-3\n", "{name}");
         assert_eq!(shown::read(&fs, &format!("{topic}/0/by-offset/0")), b"a-3", "{name}");
@@ -248,7 +232,7 @@ fn one_segment_file_also_renamed() {
 fn topic_names_with_dots_dashes_and_digits() {
     let names = ["a.b-0", "a-b-0", "a_b-0", "-0", "a--0", "2024-11-29-7", "x-delete-0", ".hidden-0", "...-0"];
     let dir = data(&names);
-    let fs = open(dir.path());
+    let fs = open_default(dir.path());
     for (topic, number) in [("a.b", 0), ("a-b", 0), ("a_b", 0), ("a-", 0), ("2024-11-29", 7), ("x-delete", 0)]
     {
         let expected = format!("{topic}-{number}\n");
@@ -269,7 +253,7 @@ fn leftovers_of_a_broker_and_their_labels() {
         format!("my.topic-4.9{}-delete", &id('5')[1..]),
     ];
     let dir = data(&names.iter().map(String::as_str).collect::<Vec<_>>());
-    let fs = open(dir.path());
+    let fs = open_default(dir.path());
     assert_eq!(topics(&fs), ["my.topic"]);
     let labels = shown::labels(&fs, "my.topic");
     assert_eq!(labels, ["3", "3.delete", "3.future", "3.stray", "4.delete", "4.delete-9a2b3c4d"]);
@@ -281,7 +265,7 @@ fn leftovers_of_a_broker_and_their_labels() {
 #[test]
 fn topics_can_have_the_names_of_special_files() {
     let dir = data(&["README.txt-0", ".topicfs-0", "topics.tsv-0"]);
-    let fs = open(dir.path());
+    let fs = open_default(dir.path());
     assert_eq!(shown::names(&fs, ""), [".ignore", ".topicfs", "README.txt", "topics.jsonl", "topics.tsv"]);
     for topic in ["README.txt", ".topicfs", "topics.tsv"] {
         assert_eq!(shown::read(&fs, &format!("{topic}/0/log")), format!("{topic}-0\n").as_bytes());
@@ -315,7 +299,7 @@ fn symbolic_links() {
         dir.path().join("c-0/00000000000000000005.log"),
     )
     .unwrap();
-    let fs = open(dir.path());
+    let fs = open_default(dir.path());
     assert_eq!(topics(&fs), ["c"]);
     assert!(
         notes(&fs).contains("a-0\tposition 0\tlength 0\toffset -\tforeign\ta symbolic link"),
@@ -331,13 +315,13 @@ fn symbolic_links() {
     // If SOURCE itself is a link, it is always followed.
     let link = dir.path().join("link");
     symlink(real.path(), &link).unwrap();
-    assert_eq!(topics(&open(&link)), ["a", "b"]);
+    assert_eq!(topics(&open_default(&link)), ["a", "b"]);
 }
 
 #[test]
 fn new_and_deleted_partitions_are_noticed() {
     let dir = data(&["a-0"]);
-    let fs = open(dir.path());
+    let fs = open_default(dir.path());
     assert_eq!(topics(&fs), ["a"]);
     wait_for_new_file_times();
     partition(dir.path(), "b-0");
@@ -354,13 +338,8 @@ fn new_and_deleted_partitions_are_noticed() {
 
 /// A batch that covers the offsets from `first` to `last`, but only has the records in `kept`.
 fn batch(first: i64, last: i64, kept: &[i64]) -> Vec<u8> {
-    let record = |offset: &i64| ShownRecord {
-        offset: *offset,
-        timestamp: 1_700_000_000_000,
-        key: Some(b"k".to_vec()),
-        value: Some(offset.to_string().into_bytes()),
-        headers: Vec::new(),
-    };
+    let record =
+        |offset: &i64| ShownRecord::new(*offset, 1_700_000_000_000, offset.to_string()).with_key("k");
     let records = kept.iter().map(record).collect();
     batches::encode(&Plan { base: first, last, ..Plan::of(records, Compression::None) }).remove(0).bytes
 }
@@ -378,7 +357,7 @@ fn an_interrupted_swap_is_read_as_kafkas_loader_would_complete_it() {
     }
     let compacted = batch(0, 9, &[1, 8]);
     let swap = directory.join("00000000000000000000.log.swap");
-    let read = || String::from_utf8(shown::read(&open(data.path()), "t/0/log")).unwrap();
+    let read = || shown::text(&open_default(data.path()), "t/0/log");
     let before = read();
     // As long as the new segment is `.cleaned`, the old ones are valid.
     let cleaned = directory.join("00000000000000000000.log.cleaned");
@@ -388,7 +367,7 @@ fn an_interrupted_swap_is_read_as_kafkas_loader_would_complete_it() {
     std::fs::rename(&cleaned, &swap).unwrap();
     std::fs::write(directory.join("00000000000000000000.index.swap"), []).unwrap();
     assert_eq!(read(), "1\n8\n10\n11\n12\n13\n14\n15\n16\n17\n18\n19\n");
-    let fs = open(data.path());
+    let fs = open_default(data.path());
     assert_eq!(shown::read(&fs, "t/0/by-offset/8"), b"8");
     assert!(fs.resolve("t/0/by-offset/7").is_err());
     // A mount that is read during the swap shows the same records before and after its last steps.

@@ -14,7 +14,9 @@ use crate::common::clock::outlast;
 use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SILENT_BROKER, TOPIC_ID};
 use crate::common::model::{Model, Segment};
 use crate::common::mounted::{Mounted, Volume, has, is_root, run, topicfs, wait_until};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::process::Run;
+use crate::common::script::sh;
+use crate::common::shown::{self, ShownRecord, text};
 
 /// 2023-11-14T22:13:20Z, in milliseconds.
 const FIRST_TIME: i64 = 1_700_000_000_000;
@@ -44,10 +46,6 @@ fn lines(offsets: impl IntoIterator<Item = i64>) -> String {
 
 fn open(cluster: &FakeCluster, cache: Option<&Path>) -> Fs {
     shown::open(&cluster.spec(), Options { cache_dir: cache.map(Path::to_owned), ..Options::default() })
-}
-
-fn text(fs: &Fs, path: &str) -> String {
-    String::from_utf8(shown::read(fs, path)).unwrap()
 }
 
 /// Returns the files that the cache has of the topic, in the order of their names.
@@ -244,8 +242,7 @@ fn listings_fetch_nothing_and_the_first_lines_fetch_little() {
     assert_eq!(cluster.take_fetches(), 0);
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     for script in ["ls -lR", "find . -ls", "du -s", "ls -lR t/all t/0@committed"] {
-        let output = Command::new("sh").args(["-c", script]).current_dir(mounted.point()).output().unwrap();
-        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        sh(mounted.point(), script).succeed();
         assert_eq!(cluster.take_fetches(), 0, "{script}");
     }
     let head = Command::new("head").args(["-c", "4"]).arg(mounted.path("t/0/log")).output().unwrap();

@@ -15,7 +15,6 @@ use kafka_protocol::protocol::StrBytes;
 use crate::common::fake_broker::{FakeBroker, Received, metadata, versions};
 use crate::common::mounted::topicfs;
 use crate::common::shown;
-use topicfs::fs::options::Options;
 
 const GROUPS: i64 = 1000;
 const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
@@ -104,7 +103,7 @@ fn one_group_is_described_alone() {
     assert_eq!(String::from_utf8(output.stdout).unwrap().matches("777").count(), 2);
     assert_eq!(requests(&broker), [1, 2, 1]);
 
-    let offsets = shown::read(&shown::open(&source, Options::default()), "groups/777/offsets.tsv");
+    let offsets = shown::read(&shown::open_default(&source), "groups/777/offsets.tsv");
     assert!(offsets.starts_with(b"orders\t0\t777\t"), "{}", String::from_utf8_lossy(&offsets));
     assert_eq!(requests(&broker), [3, 3, 2]);
 }

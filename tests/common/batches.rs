@@ -58,6 +58,11 @@ impl Plan {
         self
     }
 
+    /// Encodes the batch, or the messages of magic 0 and 1, as they stand in a `.log`.
+    pub fn bytes(&self) -> Vec<u8> {
+        encode(self).into_iter().map(|entry| entry.bytes).collect::<Vec<_>>().concat()
+    }
+
     /// The transaction marker of `producer` at `offset`.
     pub fn marker(offset: i64, producer: i64, commits: bool) -> Self {
         let mut plan = Self::of(Vec::new(), Compression::None);
@@ -79,6 +84,11 @@ pub struct Entry {
     pub transaction: Option<i64>,
     /// For transaction markers: true commits, false aborts.
     pub marker: Option<bool>,
+}
+
+/// Encodes an uncompressed batch of magic 2 without a producer.
+pub fn plain_batch(records: impl IntoIterator<Item = ShownRecord>) -> Vec<u8> {
+    batch(&Plan::of(records.into_iter().collect(), Compression::None))
 }
 
 /// Returns one entry; uncompressed messages of magic 0 and 1 make one entry each.

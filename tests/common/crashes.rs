@@ -378,5 +378,5 @@ fn record(offset: i64, numbers: &mut Numbers) -> ShownRecord {
     let noise = i64::try_from(numbers.below(5000)).unwrap();
     let timestamp = FIRST_TIME + (offset % 100_000) * 1000 + noise;
     let len = numbers.below(150);
-    ShownRecord { offset, timestamp, key: None, value: Some(numbers.bytes(len)), headers: Vec::new() }
+    ShownRecord::new(offset, timestamp, numbers.bytes(len))
 }

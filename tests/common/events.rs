@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 
 use kafka_protocol::records::Compression;
 
-use super::batches::{Plan, encode};
+use super::batches::{Plan, encode, plain_batch};
 use super::mounted::{self, Mounted, wait_until};
+use super::process::lossy;
 use super::shown::ShownRecord;
 
 /// The first record's timestamp. Each later record is one second newer.
@@ -93,12 +94,8 @@ impl Log {
     /// Returns the next batch without writing it. The test writes the bytes itself.
     pub fn next_batch(&mut self, values: &[&str]) -> Vec<u8> {
         let base = self.end();
-        let record = |(offset, value): (i64, &&str)| ShownRecord {
-            offset,
-            timestamp: FIRST_TIME + offset * 1000,
-            key: Some(b"key".to_vec()),
-            value: Some(value.as_bytes().to_vec()),
-            headers: Vec::new(),
+        let record = |(offset, value): (i64, &&str)| {
+            ShownRecord::new(offset, FIRST_TIME + offset * 1000, value.as_bytes()).with_key("key")
         };
         let plan = Plan::of((base..).zip(values).map(record).collect(), Compression::None);
         let mut entries = encode(&plan);
@@ -168,7 +165,7 @@ impl Log {
         let timestamp = FIRST_TIME + offset;
         let value = Some(value.as_bytes().to_vec());
         let record = ShownRecord { offset, timestamp, key: None, value, headers: Vec::new() };
-        encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes
+        plain_batch([record])
     }
 
     /// Computes the segment that compaction would make of the `count` oldest ones, keeping records for which
@@ -297,7 +294,7 @@ impl OpenFile {
         let rest = self.read(self.bytes.len(), 1 << 24);
         let rest = rest.unwrap_or_else(|error| panic!("{name} at {}: {error}", self.bytes.len()));
         self.bytes.extend_from_slice(&rest);
-        assert_eq!(text(&self.bytes), text(whole), "{name}");
+        assert_eq!(lossy(&self.bytes), lossy(whole), "{name}");
         let again = self.read(0, 1 << 24).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(again == whole, "{name}: other bytes than before");
         assert_eq!(self.file.metadata().expect("stat").len(), whole.len() as u64, "{name}");
@@ -307,7 +304,7 @@ impl OpenFile {
         for at in (0..self.bytes.len()).step_by(7) {
             let expected = &self.bytes[at..self.bytes.len().min(at + 7)];
             match self.read(at, expected.len()) {
-                Ok(read) => assert_eq!(text(&read), text(expected), "{} at {at}", self.path.display()),
+                Ok(read) => assert_eq!(lossy(&read), lossy(expected), "{} at {at}", self.path.display()),
                 Err(error) => assert_eq!(error.raw_os_error(), Some(libc::ESTALE), "{error}"),
             }
         }
@@ -320,7 +317,7 @@ impl OpenFile {
                 let expected = &self.bytes[at..self.bytes.len().min(at + len)];
                 match self.read(at, len) {
                     Ok(read) => {
-                        assert_eq!(text(&read), text(expected), "{} at {at}", self.path.display());
+                        assert_eq!(lossy(&read), lossy(expected), "{} at {at}", self.path.display());
                     }
                     Err(error) => {
                         assert_eq!(
@@ -340,14 +337,14 @@ impl OpenFile {
     pub fn assert_ended_by_staleness(&self) {
         self.assert_same_or_stale_before();
         let error = self.read(self.bytes.len(), 100);
-        let error = error.map(|read| text(&read)).expect_err(&self.path.to_string_lossy());
+        let error = error.map(|read| lossy(&read)).expect_err(&self.path.to_string_lossy());
         assert_eq!(error.raw_os_error(), Some(libc::ESTALE), "{error}");
     }
 
     /// Reading at this position fails with `ESTALE`; elsewhere the bytes are unchanged or stale.
     pub fn assert_stale_at(&self, at: usize) {
         self.assert_same_or_stale();
-        let error = self.read(at, 10).map(|read| text(&read)).expect_err(&self.path.to_string_lossy());
+        let error = self.read(at, 10).map(|read| lossy(&read)).expect_err(&self.path.to_string_lossy());
         assert_eq!(error.raw_os_error(), Some(libc::ESTALE), "{error}");
     }
 
@@ -356,7 +353,7 @@ impl OpenFile {
     pub fn assert_stale_or_old(&self, old: &str) {
         match self.read(0, 1 << 24) {
             Ok(read) => {
-                assert!(read.is_empty() || text(&read) == old, "{}: {}", self.path.display(), text(&read));
+                assert!(read.is_empty() || lossy(&read) == old, "{}: {}", self.path.display(), lossy(&read));
             }
             Err(error) => assert_eq!(error.raw_os_error(), Some(libc::ESTALE), "{error}"),
         }
@@ -365,23 +362,23 @@ impl OpenFile {
     /// The bytes read so far are unchanged or stale. More may follow.
     pub fn assert_same_before(&self) {
         match self.read(0, self.bytes.len()) {
-            Ok(read) => assert_eq!(text(&read), text(&self.bytes), "{}", self.path.display()),
+            Ok(read) => assert_eq!(lossy(&read), lossy(&self.bytes), "{}", self.path.display()),
             Err(error) => assert_eq!(error.raw_os_error(), Some(libc::ESTALE), "{error}"),
         }
     }
 
     /// New bytes continue the old ones up to `whole`. The old bytes may have become unreadable.
     pub fn assert_grows_to(&mut self, whole: &str) {
-        assert!(whole.as_bytes().starts_with(&self.bytes), "{whole} / {}", text(&self.bytes));
+        assert!(whole.as_bytes().starts_with(&self.bytes), "{whole} / {}", lossy(&self.bytes));
         let rest = self.read(self.bytes.len(), 1 << 24).expect("what comes can be read");
-        assert_eq!(text(&rest), whole[self.bytes.len()..], "{}", self.path.display());
+        assert_eq!(lossy(&rest), whole[self.bytes.len()..], "{}", self.path.display());
         self.bytes.extend_from_slice(&rest);
     }
 
     /// The whole file is still readable and unchanged, and has the same size.
     pub fn assert_same(&self) {
         let read = self.read(0, 1 << 24).unwrap_or_else(|error| panic!("{}: {error}", self.path.display()));
-        assert_eq!(text(&read), text(&self.bytes), "{}", self.path.display());
+        assert_eq!(lossy(&read), lossy(&self.bytes), "{}", self.path.display());
         assert_eq!(
             self.file.metadata().expect("stat").len(),
             self.bytes.len() as u64,
@@ -399,18 +396,14 @@ fn open(path: &Path) -> File {
     File::open(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
 /// The content for a program that opens the file now, regardless of what the kernel has cached.
 pub fn now(path: &Path) -> String {
     // While nobody has `tail` open, its start moves forward. Keep it open so that both reads return the same.
     let _held = File::open(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let read = fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let checked = mounted::read(path);
-    assert_eq!(text(&read), text(&checked), "{}", path.display());
-    text(&read)
+    assert_eq!(lossy(&read), lossy(&checked), "{}", path.display());
+    lossy(&read)
 }
 
 pub fn inode(path: &Path) -> u64 {
@@ -424,7 +417,7 @@ pub fn assert_shown(mounted: &Mounted, log: &Log, start: i64) {
     let records = log.records(start);
     let of_lines = |jsonl: &[u8]| -> Vec<(i64, String)> {
         let read = super::shown::records(jsonl);
-        let value = |value: Option<Vec<u8>>| text(&value.unwrap_or_default());
+        let value = |value: Option<Vec<u8>>| lossy(&value.unwrap_or_default());
         read.into_iter().map(|record| (record.offset, value(record.value))).collect()
     };
     let lines = |path: &Path| of_lines(now(path).as_bytes());

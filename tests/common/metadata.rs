@@ -31,13 +31,7 @@ impl MetadataDirectory {
 
     /// Appends a batch of records.
     pub fn append(&mut self, values: &[Vec<u8>]) {
-        let record = |(offset, value): (i64, &Vec<u8>)| ShownRecord {
-            offset,
-            timestamp: 1,
-            key: None,
-            value: Some(value.clone()),
-            headers: Vec::new(),
-        };
+        let record = |(offset, value): (i64, &Vec<u8>)| ShownRecord::new(offset, 1, value.clone());
         let records: Vec<_> = (self.next..).zip(values).map(record).collect();
         self.next += i64::try_from(values.len()).unwrap();
         let log = self.path().join("__cluster_metadata-0/00000000000000000000.log");

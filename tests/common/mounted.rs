@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use super::process::Run;
+
 /// An operation that takes longer than this counts as hanging. The limit stays below a minute, after which several
 /// caches of topicfs expire and could hide a fault.
 pub const PATIENCE: Duration = Duration::from_secs(50);
@@ -60,9 +62,8 @@ pub fn topicfs() -> Command {
 pub fn run(words: &[&str]) -> (i32, String) {
     let cache = tempfile::tempdir().expect("temporary directory");
     let option = format!("cache_dir={}", cache.path().display());
-    let output = topicfs().args(words).args(["-o", &option]).output().expect("topicfs runs");
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
-    (output.status.code().expect("no signal"), text)
+    let (code, output, said) = topicfs().args(words).args(["-o", &option]).outcome();
+    (code, output + &said)
 }
 
 /// Runs a program that signals can end, even if this process ignores them, as under `nohup` or behind `&`.
@@ -120,14 +121,12 @@ impl Mounted {
         let cache = format!("cache_dir={}", root.join("cache").display());
         let options = if options.is_empty() { cache } else { format!("{cache},{options}") };
         let mounted = Self { directory, point };
-        let output = command
+        command
             .args(["mount", "-o", &options, "--log-file"])
             .arg(root.join("log"))
             .arg(source.as_ref())
             .arg(&mounted.point)
-            .output()
-            .expect("topicfs can be started");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            .succeed();
         Some(mounted)
     }
 
@@ -302,24 +301,4 @@ impl Drop for Volume {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("--lazy").arg(&self.point).output();
     }
-}
-
-/// Runs a bash script in `directory`, where `topicfs` is the binary and has a cache of its own. Returns the exit code,
-/// the output and the messages.
-pub fn bash(directory: &Path, script: &str) -> (i32, String, String) {
-    let binaries = Path::new(env!("CARGO_BIN_EXE_topicfs")).parent().expect("a directory");
-    let mut bash = Command::new("bash");
-    bash.args(["-c", &format!("PATH=$0:$PATH; {script}")]).arg(binaries).current_dir(directory);
-    bash.env("XDG_CACHE_HOME", directory.join("cache")).env_remove("RUST_LOG").stdin(Stdio::null());
-    let output = bash.output().expect("bash can be started");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code().expect("no signal"), text(&output.stdout), text(&output.stderr))
-}
-
-/// Returns a new directory in which a script has run without an error.
-pub fn made_by(script: &str) -> TempDir {
-    let directory = tempfile::tempdir().expect("temporary directory");
-    let (code, _, said) = bash(directory.path(), &format!("set -e; {script}"));
-    assert_eq!(code, 0, "{script}: {said}");
-    directory
 }

@@ -1,10 +1,10 @@
 //! The sample data of `topicfs demo`, and a check that runs the commands of a document on it.
 
 use std::path::Path;
-use std::process::Command;
 
 use tempfile::TempDir;
 
+use super::script::sh;
 use crate::common::console::examples;
 
 /// Unpacks the sample data as `data` in a temporary directory.
@@ -23,21 +23,11 @@ pub fn check_document(document: &str, at_least: usize, directory: &Path) {
     let examples = examples(&std::fs::read_to_string(path).expect("a document"));
     assert!(examples.len() >= at_least, "{} examples", examples.len());
     for (command, shown) in examples {
-        let output = shell(&command, directory).output().expect("sh runs");
+        let output = sh(directory, &command).output().expect("sh runs");
         let mut printed = String::from_utf8_lossy(&output.stdout).into_owned();
         if let Some(code @ 1..) = output.status.code() {
             printed.push_str(&format!("[{code}]\n"));
         }
         assert_eq!(printed, shown, "$ {command}\n{}", String::from_utf8_lossy(&output.stderr));
     }
-}
-
-/// Runs a shell command in `directory`, with topicfs in `PATH`.
-pub fn shell(command: &str, directory: &Path) -> Command {
-    let binary = Path::new(env!("CARGO_BIN_EXE_topicfs")).parent().expect("a directory");
-    let path = format!("{}:{}", binary.display(), std::env::var("PATH").expect("PATH"));
-    let mut sh = Command::new("sh");
-    sh.arg("-c").arg(command).current_dir(directory).env("LC_ALL", "C").env("PATH", path);
-    sh.env("XDG_CACHE_HOME", directory.join("cache"));
-    sh
 }

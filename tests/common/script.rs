@@ -1,11 +1,41 @@
-//! Runs shell scripts that use topicfs, in a temporary directory.
+//! Runs shell scripts that use topicfs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::{sample, users};
+use super::mounted::interruptible;
+use super::process::Run;
+use super::users;
+
+/// Prepares a script to run in `directory`, where `topicfs` is the binary and has a cache of its own.
+fn shell(program: &str, directory: &Path, script: &str) -> Command {
+    let binaries = Path::new(env!("CARGO_BIN_EXE_topicfs")).parent().expect("a directory");
+    let path = format!("{}:{}", binaries.display(), std::env::var("PATH").expect("PATH"));
+    let mut command = interruptible(program);
+    command.args(["-c", &format!("umask 022; {script}")]).current_dir(directory).stdin(Stdio::null());
+    command.env("PATH", path).env("XDG_CACHE_HOME", directory.join("cache"));
+    command.env("LC_ALL", "C").env_remove("RUST_LOG");
+    command
+}
+
+/// Prepares a script for the POSIX shell.
+pub fn sh(directory: &Path, script: &str) -> Command {
+    shell("sh", directory, script)
+}
+
+/// Runs a script with bash. Returns the exit code, the output and the messages.
+pub fn bash(directory: &Path, script: &str) -> (i32, String, String) {
+    shell("bash", directory, script).outcome()
+}
+
+/// Returns a new directory in which a bash script has run without an error.
+pub fn made_by(script: &str) -> TempDir {
+    let directory = tempfile::tempdir().expect("temporary directory");
+    shell("bash", directory.path(), &format!("set -e; {script}")).succeed();
+    directory
+}
 
 /// A directory that all users may enter, in which scripts run.
 pub struct Scripts(TempDir);
@@ -19,23 +49,14 @@ impl Scripts {
         self.0.path().join(name)
     }
 
-    pub fn shell(&self, script: &str) -> Command {
-        let mut command = sample::shell(&format!("umask 022; {script}"), self.0.path());
-        command.env_remove("RUST_LOG").stdin(Stdio::null());
-        command
-    }
-
     /// Returns the exit status, and the output followed by the messages.
     pub fn run(&self, script: &str) -> (i32, String) {
-        let output = self.shell(script).output().expect("sh runs");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        (output.status.code().expect("no signal"), text)
+        let (code, output, said) = sh(self.0.path(), script).outcome();
+        (code, output + &said)
     }
 
     /// Returns the output of a script that must end with status 0.
     pub fn succeed(&self, script: &str) -> String {
-        let output = self.shell(script).output().expect("sh runs");
-        assert!(output.status.success(), "{script}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).into_owned()
+        sh(self.0.path(), script).succeed()
     }
 }

@@ -1,5 +1,7 @@
 //! Reads files through the library, and parses `.jsonl` back into records.
 
+use std::path::Path;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
@@ -26,6 +28,22 @@ impl From<&ExpectedRecord> for ShownRecord {
         let ExpectedRecord { offset, timestamp, key, value, headers, .. } = expected.clone();
         Self { offset, timestamp, key, value, headers }
     }
+}
+
+impl ShownRecord {
+    /// A record without a key or headers.
+    pub fn new(offset: i64, timestamp: i64, value: impl Into<Vec<u8>>) -> Self {
+        Self { offset, timestamp, key: None, value: Some(value.into()), headers: Vec::new() }
+    }
+
+    pub fn with_key(self, key: impl Into<Vec<u8>>) -> Self {
+        Self { key: Some(key.into()), ..self }
+    }
+}
+
+/// The offsets in the text of a `.jsonl` file.
+pub fn offsets(jsonl: impl AsRef<[u8]>) -> Vec<i64> {
+    records(jsonl.as_ref()).iter().map(|record| record.offset).collect()
 }
 
 /// Parses a `.jsonl` file. Each line must be one JSON object.
@@ -65,9 +83,29 @@ pub fn open(source: &str, options: Options) -> Fs {
     Fs::open(source, options, String::new()).unwrap_or_else(|error| panic!("{source}: {error}"))
 }
 
+/// Opens a source with the default options.
+pub fn open_default(source: impl AsRef<Path>) -> Fs {
+    open(source.as_ref().to_str().expect("UTF-8"), Options::default())
+}
+
 /// Reads a whole file.
 pub fn read(fs: &Fs, path: &str) -> Vec<u8> {
     try_read(fs, path).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+/// Reads a whole file that must be UTF-8.
+pub fn text(fs: &Fs, path: &str) -> String {
+    String::from_utf8(read(fs, path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+/// Reads the offsets in a `.jsonl` file.
+pub fn read_offsets(fs: &Fs, path: &str) -> Vec<i64> {
+    offsets(read(fs, path))
+}
+
+/// Reads the `info.json` of a partition.
+pub fn info(fs: &Fs, partition: &str) -> Value {
+    serde_json::from_slice(&read(fs, &format!("{partition}/info.json"))).expect("JSON")
 }
 
 /// Reads a whole file, or returns the error.
@@ -114,6 +152,14 @@ pub fn names(fs: &Fs, path: &str) -> Vec<String> {
     let node = fs.resolve(path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let entries = fs.list_sorted(&node).unwrap_or_else(|error| panic!("{path}: {error}"));
     entries.into_iter().map(|entry| entry.name.into_string().expect("UTF-8")).collect()
+}
+
+pub fn topics(fs: &Fs) -> Vec<String> {
+    let mut names = names(fs, "");
+    names.retain(|name| {
+        ![".ignore", ".topicfs", "README.txt", "topics.jsonl", "topics.tsv"].contains(&name.as_str())
+    });
+    names
 }
 
 /// The names of a topic's partitions.

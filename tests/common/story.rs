@@ -352,3 +352,8 @@ pub fn verify(data: &Path) -> Vec<String> {
     });
     found
 }
+
+/// The same as [`verify`], but without the lack of `meta.properties`, which only a broker writes.
+pub fn problems(data: &Path) -> Vec<String> {
+    verify(data).into_iter().filter(|line| !line.contains("meta.properties")).collect()
+}

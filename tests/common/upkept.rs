@@ -74,7 +74,8 @@ pub fn survey(partition: &Path, log_start: i64, checkpoint: Option<i64>) -> Surv
     Survey::new(partition, &name(), &bounds, Limits::default()).unwrap()
 }
 
-fn name() -> TopicPartition {
+/// The partition `t-0`.
+pub fn name() -> TopicPartition {
     TopicPartition { topic: "t".to_owned(), partition: 0 }
 }
 

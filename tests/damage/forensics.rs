@@ -8,16 +8,13 @@ use std::path::{Path, PathBuf};
 use crate::common::fixtures::{self, DamageCase, Reading};
 use crate::common::mounted::{self, Mounted, topicfs};
 use crate::common::shown;
+use crate::common::shown::{open_default, read_offsets, text};
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::topic_options::TopicOptions;
 use topicfs::fs::options::{From, OnDamage, Options};
 
 const FIRST: &str = "00000000000000000000.log";
 const SECOND: &str = "00000000000000000025.log";
-
-fn open(source: &Path) -> Fs {
-    shown::open(source.to_str().unwrap(), Options::default())
-}
 
 /// A copy of a partition with 80 records, in segments with the base offsets 0, 25 and 49.
 fn seg_size() -> (tempfile::TempDir, PathBuf) {
@@ -27,19 +24,11 @@ fn seg_size() -> (tempfile::TempDir, PathBuf) {
     (copy, partition)
 }
 
-fn offsets(fs: &Fs, path: &str) -> Vec<i64> {
-    shown::records(&shown::read(fs, path)).iter().map(|record| record.offset).collect()
-}
-
-fn text(fs: &Fs, path: &str) -> String {
-    String::from_utf8(shown::read(fs, path)).unwrap()
-}
-
 #[test]
 fn segments_with_any_name_can_be_opened() {
     let (copy, partition) = seg_size();
     let second = fs::read(partition.join(SECOND)).unwrap();
-    let log = shown::read(&open(&partition.join(SECOND)), "seg-size/0/log.jsonl");
+    let log = shown::read(&open_default(&partition.join(SECOND)), "seg-size/0/log.jsonl");
     let elsewhere = copy.path().join("evidence 7");
     fs::create_dir(&elsewhere).unwrap();
     // File names, and the base offset that topicfs should use for each.
@@ -66,7 +55,7 @@ fn segments_with_any_name_can_be_opened() {
                 continue;
             }
             fs::write(&path, &second).unwrap();
-            let fs = open(&path);
+            let fs = open_default(&path);
             let shown = shown::read(&fs, &format!("{topic}/0/log.jsonl"));
             let expected = String::from_utf8(log.clone()).unwrap().replace("seg-size", topic);
             assert!(shown == expected.as_bytes(), "{name}");
@@ -103,7 +92,7 @@ fn a_renamed_segment_is_read_by_all_commands_and_mounts() {
         output.stdout
     };
     let log = run(&["cat", source, "seg-size/0/log"]);
-    assert!(log == shown::read(&open(&partition.join(SECOND)), "seg-size/0/log"));
+    assert!(log == shown::read(&open_default(&partition.join(SECOND)), "seg-size/0/log"));
     assert_eq!(run(&["ls", source]), b"README.txt\nseg-size\ntopics.jsonl\ntopics.tsv\n");
     assert!(log.ends_with(&run(&["tail", "-n", "3", source, "seg-size/0/log"])));
     let Some(mount) = Mounted::new(&path) else { return };
@@ -122,12 +111,12 @@ fn renamed_segments_of_old_formats_keep_their_offsets() {
         let renamed = dir.path().join("renamed.log");
         fs::copy(partition.dir.join(FIRST), &renamed).unwrap();
         for path in [path, renamed] {
-            let fs = open(&path);
+            let fs = open_default(&path);
             let topic = shown::names(&fs, "")
                 .into_iter()
                 .find(|name| !name.contains("topic") && !["README.txt", ".ignore"].contains(&name.as_str()))
                 .unwrap();
-            let shown = offsets(&fs, &format!("{topic}/0/log.jsonl"));
+            let shown = read_offsets(&fs, &format!("{topic}/0/log.jsonl"));
             let first: Vec<i64> =
                 partition.records().iter().map(|record| record.offset).take(shown.len()).collect();
             assert!(!shown.is_empty() && shown == first, "{version}: {shown:?}");
@@ -212,7 +201,7 @@ fn all_record_files(fs: &Fs) -> Vec<(String, Vec<u8>)> {
 fn compressed_segments_show_the_same_records() {
     let (_copy, partition) = seg_size();
     let data = partition.parent().unwrap();
-    let expected = all_record_files(&open(data));
+    let expected = all_record_files(&open_default(data));
     let logs: Vec<PathBuf> = ["0", "25", "49"].map(|base| partition.join(format!("{base:0>20}.log"))).into();
     for (extension, packed) in [("gz", vec![1]), ("zst", vec![0, 2]), ("gz", vec![0, 1, 2])] {
         let (copy, _) = (fixtures::copy(data), ());
@@ -220,7 +209,7 @@ fn compressed_segments_show_the_same_records() {
         let packed: Vec<_> =
             packed.into_iter().map(|n| pack(&here.join(logs[n].file_name().unwrap()), extension)).collect();
         for source in [copy.path(), &here] {
-            let fs = open(source);
+            let fs = open_default(source);
             assert!(all_record_files(&fs) == expected, "{packed:?}");
             assert_eq!(text(&fs, "seg-size/0/problems"), "");
             for packed in &packed {
@@ -230,7 +219,7 @@ fn compressed_segments_show_the_same_records() {
                 );
             }
         }
-        let fs = open(&packed[0]);
+        let fs = open_default(&packed[0]);
         let name = packed[0].file_name().unwrap().to_str().unwrap();
         let part = format!("by-segment/{}", name.split('.').next().unwrap());
         let (_, part) = expected.iter().find(|(name, _)| *name == part).unwrap();
@@ -238,7 +227,7 @@ fn compressed_segments_show_the_same_records() {
         // The same file under another name can be opened too.
         let renamed = copy.path().join("from the backup");
         fs::copy(&packed[0], &renamed).unwrap();
-        let fs = open(&renamed);
+        let fs = open_default(&renamed);
         let topic = shown::names(&fs, "")
             .into_iter()
             .find(|name| !name.contains("opic") && !["README.txt", ".ignore"].contains(&name.as_str()))
@@ -255,8 +244,8 @@ fn a_plain_segment_wins_over_a_compressed_one() {
     fs::write(partition.join(SECOND), &plain).unwrap();
     // This file must not be read.
     fs::write(&packed, b"\x1f\x8b\x08 damaged").unwrap();
-    let fs = open(&partition);
-    assert_eq!(offsets(&fs, "seg-size/0/log.jsonl"), (0..80).collect::<Vec<_>>());
+    let fs = open_default(&partition);
+    assert_eq!(read_offsets(&fs, "seg-size/0/log.jsonl"), (0..80).collect::<Vec<_>>());
     assert_eq!(
         text(&fs, "seg-size/0/problems"),
         "00000000000000000025.log.gz\tposition 0\tlength 11\toffset -\tcopy\tnot shown: the segment is here uncompressed\n"
@@ -272,8 +261,8 @@ fn damaged_compressed_segments_are_shown_as_far_as_possible() {
         let packed = pack(&partition.join(SECOND), extension);
         let bytes = fs::read(&packed).unwrap();
         fs::write(&packed, &bytes[..bytes.len() / 2]).unwrap();
-        let fs = open(&partition);
-        let shown = offsets(&fs, "seg-size/0/log.jsonl");
+        let fs = open_default(&partition);
+        let shown = read_offsets(&fs, "seg-size/0/log.jsonl");
         let others = shown.iter().filter(|offset| !(25..49).contains(*offset)).count();
         assert_eq!(others, 80 - 24, "{extension}");
         let name = packed.file_name().unwrap().to_str().unwrap();
@@ -309,17 +298,17 @@ fn unpacking_has_a_size_limit_and_listings_only_unpack_the_last_segment() {
     let listed = shown::names(&fs, "seg-size/0");
     assert!(["log.jsonl", "tail"].iter().all(|name| listed.iter().any(|listed| listed == name)));
     shown::read(&fs, "seg-size/0/info");
-    assert_eq!(offsets(&fs, "seg-size/0/by-segment/00000000000000000000.jsonl").len(), 25);
+    assert_eq!(read_offsets(&fs, "seg-size/0/by-segment/00000000000000000000.jsonl").len(), 25);
     let error = shown::try_read(&fs, "seg-size/0/log").unwrap_err().to_string();
     assert!(error.contains(bomb.to_str().unwrap()) && error.contains("unpack_limit = 16777216"), "{error}");
-    assert_eq!(offsets(&fs, "seg-size/0/by-segment/00000000000000000049.jsonl").len(), 31);
+    assert_eq!(read_offsets(&fs, "seg-size/0/by-segment/00000000000000000049.jsonl").len(), 31);
     assert_eq!(fs::read_dir(cache.path().join("cache")).unwrap().count(), 0);
 }
 
 #[test]
 fn compressed_segments_can_be_read_through_a_mount() {
     let (_copy, partition) = seg_size();
-    let log = shown::read(&open(&partition), "seg-size/0/log.jsonl");
+    let log = shown::read(&open_default(&partition), "seg-size/0/log.jsonl");
     for base in ["0", "25", "49"] {
         pack(&partition.join(format!("{base:0>20}.log")), "zst");
     }
@@ -357,13 +346,13 @@ fn on_damage_error_fails_at_the_damage_everywhere() {
     let mut checked = 0;
     for (case, first, last) in damaged_in_the_middle() {
         let source = case.data().to_str().unwrap().to_owned();
-        let skipping = shown::open(&source, Options::default());
+        let skipping = shown::open_default(&source);
         let failing = shown::open(
             &source,
             TopicOptions { on_damage: OnDamage::Error, ..TopicOptions::default() }.into(),
         );
         let topic = format!("{}/0", case.expect.topic.strip_suffix("-0").unwrap());
-        let shown: Vec<i64> = offsets(&skipping, &format!("{topic}/log.jsonl"));
+        let shown: Vec<i64> = read_offsets(&skipping, &format!("{topic}/log.jsonl"));
         if shown.contains(&first) || text(&skipping, &format!("{topic}/problems")).is_empty() {
             println!("{}: nothing is missing, or the gap looks like compaction's", case.name);
             continue;
@@ -425,7 +414,7 @@ fn on_damage_error_fails_at_the_damage_everywhere() {
             Ok(())
         });
         assert!(result.is_err());
-        let read: Vec<i64> = shown::records(&read).iter().map(|record| record.offset).collect();
+        let read: Vec<i64> = shown::offsets(&read);
         assert_eq!(read, (0..first).collect::<Vec<_>>(), "{}", case.name);
         checked += 1;
     }
@@ -481,29 +470,33 @@ fn from_first_segment_shows_deleted_records_everywhere() {
         for partition in case.partitions() {
             let Reading::AboveLogStart(log_start) = partition.reading else { continue };
             let data = partition.dir.parent().unwrap().to_str().unwrap();
-            let of_consumer = shown::open(data, Options::default());
+            let of_consumer = shown::open_default(data);
             let all = shown::open(
                 data,
                 TopicOptions { from: From::FirstSegment, ..TopicOptions::default() }.into(),
             );
             let at = |path: &str| format!("{}/{}/{path}", partition.topic, partition.number);
             let committed = |path: &str| format!("{}/{}@committed/{path}", partition.topic, partition.number);
-            let (few, many) = (offsets(&of_consumer, &at("log.jsonl")), offsets(&all, &at("log.jsonl")));
+            let (few, many) =
+                (read_offsets(&of_consumer, &at("log.jsonl")), read_offsets(&all, &at("log.jsonl")));
             let Some(deleted) = many.iter().copied().filter(|offset| *offset < log_start).max() else {
                 continue;
             };
             assert!(few.iter().all(|offset| *offset >= log_start) && many.ends_with(&few));
-            assert_eq!(offsets(&all, &at("tail.jsonl")), many);
+            assert_eq!(read_offsets(&all, &at("tail.jsonl")), many);
             assert_eq!(
-                offsets(&all, &at(&format!("by-offset/..{log_start}.jsonl"))),
+                read_offsets(&all, &at(&format!("by-offset/..{log_start}.jsonl"))),
                 many[..many.len() - few.len()]
             );
             assert_eq!(
-                offsets(&of_consumer, &at(&format!("by-offset/..{log_start}.jsonl"))),
+                read_offsets(&of_consumer, &at(&format!("by-offset/..{log_start}.jsonl"))),
                 Vec::<i64>::new()
             );
-            assert_eq!(offsets(&all, &at(&format!("by-offset/{deleted}...jsonl"))).first(), Some(&deleted));
-            assert_eq!(offsets(&of_consumer, &at(&format!("by-offset/{deleted}...jsonl"))), few);
+            assert_eq!(
+                read_offsets(&all, &at(&format!("by-offset/{deleted}...jsonl"))).first(),
+                Some(&deleted)
+            );
+            assert_eq!(read_offsets(&of_consumer, &at(&format!("by-offset/{deleted}...jsonl"))), few);
             let record = at(&format!("by-offset/{deleted}.json"));
             assert!(all.resolve(&record).is_ok() && of_consumer.resolve(&record).is_err());
             let last = at(&format!("by-offset/last-{}", few.len() + 1));
@@ -514,9 +507,9 @@ fn from_first_segment_shows_deleted_records_everywhere() {
                 let segments = shown::names(fs, &at("by-segment"));
                 let parts = segments.iter().filter(|name| name.ends_with(".jsonl"));
                 let joined: Vec<i64> =
-                    parts.flat_map(|name| offsets(fs, &at(&format!("by-segment/{name}")))).collect();
+                    parts.flat_map(|name| read_offsets(fs, &at(&format!("by-segment/{name}")))).collect();
                 assert_eq!(&joined, offsets_expected);
-                assert!(!offsets(fs, &committed("log.jsonl")).is_empty() || offsets_expected.is_empty());
+                assert!(!read_offsets(fs, &committed("log.jsonl")).is_empty() || offsets_expected.is_empty());
                 let info: serde_json::Value =
                     serde_json::from_slice(&shown::read(fs, &at("info.json"))).unwrap();
                 assert_eq!(info["records"].as_u64(), Some(offsets_expected.len() as u64));

@@ -2,13 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
 
 use crate::common::batches::{Plan, encode};
 use crate::common::mounted::{Mounted, has};
+use crate::common::process::Run;
+use crate::common::script::sh;
 use crate::common::shown::ShownRecord;
 
 const MIB: usize = 1024 * 1024;
@@ -18,12 +20,13 @@ const HUGE: usize = 80 * MIB;
 /// Returns a data directory with a small batch, a huge one of `count` records, and another small one. Also returns
 /// the text of its `log`.
 fn source(codec: Compression, count: usize) -> (TempDir, Vec<u8>) {
-    let record = |offset: usize, len: usize| ShownRecord {
-        offset: offset as i64,
-        timestamp: 1_700_000_000_000 + offset as i64 * 1000,
-        key: Some(b"k".to_vec()),
-        value: Some(vec![b'a' + (offset % 26) as u8; len]),
-        headers: Vec::new(),
+    let record = |offset: usize, len: usize| {
+        ShownRecord::new(
+            offset as i64,
+            1_700_000_000_000 + offset as i64 * 1000,
+            vec![b'a' + (offset % 26) as u8; len],
+        )
+        .with_key("k")
     };
     let huge = (1..=count).map(|offset| record(offset, HUGE / count)).collect();
     let (mut log, mut text) = (Vec::new(), Vec::new());
@@ -40,16 +43,9 @@ fn source(codec: Compression, count: usize) -> (TempDir, Vec<u8>) {
     (directory, text)
 }
 
-/// Runs a script in `directory`, with topicfs as `$0`.
-fn sh(directory: &Path, script: &str) -> Output {
-    let mut sh = Command::new("sh");
-    sh.args(["-c", script, env!("CARGO_BIN_EXE_topicfs")]).current_dir(directory);
-    sh.env("XDG_CACHE_HOME", directory.join("cache")).output().unwrap()
-}
-
 /// Returns the output of `topicfs cat`, after checking its peak memory.
 fn cat_in_little_memory(directory: &Path, path: &str) -> Vec<u8> {
-    let output = sh(directory, &format!("env time -f %M -o kib \"$0\" cat data {path}"));
+    let output = sh(directory, &format!("env time -f %M -o kib topicfs cat data {path}")).output().unwrap();
     assert!(output.status.success(), "{path}: {}", String::from_utf8_lossy(&output.stderr));
     let peak = 1024 * fs::read_to_string(directory.join("kib")).unwrap().trim().parse::<usize>().unwrap();
     assert!(peak < HUGE + 60 * MIB, "{path}: {} MiB", peak / MIB);
@@ -82,7 +78,7 @@ fn each_kind_of_file_takes_about_the_size_of_the_batch() {
     let lines = cat("t/0/log.jsonl");
     assert_eq!(memchr::memchr_iter(b'\n', &lines).count(), 402);
     // Without room for a file, the output stays in memory.
-    assert!(sh(directory.path(), "ulimit -f 20000; \"$0\" cat data t/0/log").stdout == text);
+    assert!(sh(directory.path(), "ulimit -f 20000; topicfs cat data t/0/log").succeed().as_bytes() == text);
 }
 
 #[test]
@@ -95,13 +91,10 @@ fn without_memory_for_a_batch_each_command_fails_and_says_why() {
         for command in
             commands.iter().map(String::as_str).chain(["verify data", "manifest data", "index data"])
         {
-            let output = sh(directory.path(), &format!("ulimit -d {}; exec \"$0\" {command}", 64 * 1024));
-            let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-            assert!(
-                matches!(output.status.code(), Some(1 | 2)),
-                "{codec:?} {command}: {}: {said}",
-                output.status
-            );
+            let script = format!("ulimit -d {}; exec topicfs {command}", 64 * 1024);
+            let (code, output, said) = sh(directory.path(), &script).outcome();
+            let said = output + &said;
+            assert!(matches!(code, 1 | 2), "{codec:?} {command}: {code}: {said}");
             assert!(
                 said.contains("not enough memory") && !said.contains("damage"),
                 "{codec:?} {command}: {said}"
@@ -114,10 +107,9 @@ fn without_memory_for_a_batch_each_command_fails_and_says_why() {
 fn output_that_has_no_room_beside_its_batch_is_an_error_too() {
     let (directory, _) = source(Compression::Zstd, 1);
     for path in ["0/log.jsonl", "0/log.tsv", "0/log.dump", "0/by-offset/1", "0/by-key/k.csv", "all/log.csv"] {
-        let output =
-            sh(directory.path(), &format!("ulimit -d {}; exec \"$0\" cat data t/{path}", 150 * 1024));
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(1) && said.contains("not enough memory"), "{path}: {said}");
+        let script = format!("ulimit -d {}; exec topicfs cat data t/{path}", 150 * 1024);
+        let (code, _, said) = sh(directory.path(), &script).outcome();
+        assert!(code == 1 && said.contains("not enough memory"), "{path}: {said}");
     }
 }
 
@@ -126,10 +118,9 @@ fn a_mount_without_memory_fails_one_read_and_goes_on() {
     let (directory, text) = source(Compression::Zstd, 400);
     let Some(mount) = Mounted::new(directory.path().join("data")).filter(|_| has("prlimit")) else { return };
     let limit = |bytes: &str| {
-        let set = Command::new("prlimit")
+        Command::new("prlimit")
             .args([format!("--pid={}", mount.pid()), format!("--data={bytes}:")])
-            .status();
-        assert!(set.unwrap().success());
+            .succeed();
     };
     limit(&(mount.memory_kib("VmData:") as usize * 1024 + HUGE / 2).to_string());
     assert_eq!(fs::read(mount.path("t/0/log")).unwrap_err().raw_os_error(), Some(libc::ENOMEM));

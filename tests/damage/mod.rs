@@ -1,9 +1,9 @@
 //! Reading sources that are damaged, incomplete or unusual.
 
-mod cases;
+mod completeness;
 mod forensics;
-mod hidden;
 mod huge_batches;
+mod leftovers;
 mod segments;
 mod suspects;
 mod too_large;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::common::batches::{self, Entry, Plan};
+use crate::common::batches::{self, Entry, Plan, plain_batch};
 use crate::common::fixtures::{self, DamageCase};
 use crate::common::model::{Directory, Numbers};
 use crate::common::process::Run;
@@ -12,7 +12,7 @@ use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{From, OnDamage, Options};
+use topicfs::fs::options::{From, OnDamage};
 
 fn record(offset: i64) -> ShownRecord {
     ShownRecord {
@@ -38,7 +38,7 @@ fn all_kinds() -> Vec<(u8, Compression)> {
 }
 
 fn batch(offsets: std::ops::RangeInclusive<i64>) -> Vec<u8> {
-    batches::encode(&Plan::of(offsets.map(record).collect(), Compression::None)).remove(0).bytes
+    plain_batch(offsets.map(record))
 }
 
 /// A source with one segment. `index` contains the numbers for its offset index.
@@ -47,7 +47,7 @@ fn indexed(log: &[u8], index: &[u32]) -> (Directory, Fs) {
     directory.write_segment(0, log);
     let index: Vec<u8> = index.iter().flat_map(|number| number.to_be_bytes()).collect();
     std::fs::write(directory.file(0, "index"), index).unwrap();
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     (directory, fs)
 }
 
@@ -62,7 +62,7 @@ fn assert_found(fs: &Fs, offsets: impl IntoIterator<Item = i64>) {
 /// Writes the segment, and returns the records in `log.jsonl`.
 fn shown_of(directory: &Directory, bytes: &[u8]) -> Vec<ShownRecord> {
     directory.write_segment(0, bytes);
-    shown::records(&shown::read(&shown::open(directory.spec(), Options::default()), "t/0/log.jsonl"))
+    shown::records(&shown::read(&shown::open_default(directory.spec()), "t/0/log.jsonl"))
 }
 
 /// Describes the first wrong or misplaced record. `originals` are the undamaged records by offset.
@@ -152,7 +152,7 @@ fn swapped_batches_are_shown_in_order() {
             let what = format!("magic {magic} {codec:?}, entries {first} and {}", first + 1);
             let bytes: Vec<u8> = entries.iter().flat_map(|entry| entry.bytes.clone()).collect();
             assert_eq!(shown_of(&directory, &bytes), originals, "{what}");
-            let fs = shown::open(directory.spec(), Options::default());
+            let fs = shown::open_default(directory.spec());
             for record in &originals {
                 let value = shown::read(&fs, &format!("t/0/by-offset/{}", record.offset));
                 assert_eq!(Some(value), record.value, "{what}");
@@ -167,7 +167,7 @@ fn swapped_batches_are_shown_in_order() {
             // `log.log` contains the batches in the right order.
             let (set_right, other) = (shown::read(&fs, "t/0/log.log"), Directory::default());
             other.write_segment(0, &set_right);
-            let fs = shown::open(other.spec(), Options::default());
+            let fs = shown::open_default(other.spec());
             assert_eq!(shown::read(&fs, "t/0/log.tsv"), whole, "{what}");
             assert_eq!(shown::read(&fs, "t/0/problems"), b"", "{what}");
             entries.swap(first, first + 1);
@@ -231,7 +231,7 @@ fn all_damage_cases_show_every_intact_record_and_no_wrong_one() {
 
 /// Position, length and kind of each problem reported for `file`.
 fn problems(fs: &Fs, partition: &str, file: &str) -> Vec<(u64, u64, String)> {
-    let text = String::from_utf8(shown::read(fs, &format!("{partition}/problems"))).unwrap();
+    let text = shown::text(fs, &format!("{partition}/problems"));
     let lines = text.lines().map(|line| line.split('\t').collect::<Vec<_>>());
     lines
         .filter(|fields| fields[0] == file)
@@ -256,7 +256,7 @@ fn problems_names_the_file_and_the_place_of_damage_in_logs() {
             continue;
         }
         let copy = fixtures::copy(&case.data());
-        let fs = shown::open(copy.path().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(copy.path());
         let path = path_of(&case);
         shown::read(&fs, &format!("{path}/log"));
         let name = Path::new(file).file_name().unwrap().to_str().unwrap();
@@ -277,10 +277,10 @@ fn index_and_checkpoint_damage_does_not_affect_records() {
         if is_of_log && !case.name.starts_with("sound") || case.name.starts_with("segment") {
             continue;
         }
-        let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(case.data());
         let path = path_of(&case);
         shown::read(&fs, &format!("{path}/log"));
-        let told = String::from_utf8(shown::read(&fs, &format!("{path}/problems"))).unwrap();
+        let told = shown::text(&fs, &format!("{path}/problems"));
         // Damage in small files is reported too, but it doesn't affect records.
         let of_records = |line: &&str| {
             let kind = line.split('\t').nth(4).unwrap();
@@ -432,7 +432,7 @@ fn random_damage_to_real_segments() {
         };
         let directory = Directory::default();
         directory.write_segment(real.base, &bytes);
-        let fs = shown::open(directory.spec(), Options::default());
+        let fs = shown::open_default(directory.spec());
         let shown = shown::records(&shown::read(&fs, "t/0/log.jsonl"));
         let is_touched = |(start, end, _): &&(usize, usize, Vec<i64>)| {
             ranges.iter().any(|range| {
@@ -582,7 +582,7 @@ fn a_segment_name_that_is_too_high_repeats_no_record() {
     let directory = Directory::default();
     directory.write_segment(0, &log(0..5));
     directory.write_segment(20, &log(10..15));
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let whole = shown::read(&fs, "t/0/log");
     let names = shown::names(&fs, "t/0/by-segment").into_iter().filter(|name| !name.contains('.'));
     let joined: Vec<u8> =
@@ -613,7 +613,7 @@ fn a_message_inside_a_damaged_set_at_the_end_is_never_shown() {
     let bytes = [&set.bytes[..], &[0xff; 30], &inner.bytes].concat();
     let directory = Directory::default();
     directory.write_segment(0, &bytes);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     for _ in 0..3 {
         assert_eq!(log_end(&fs), 4);
         for view in ["t/0", "t/0@committed"] {
@@ -626,9 +626,7 @@ fn a_message_inside_a_damaged_set_at_the_end_is_never_shown() {
 /// that the copy is misplaced.
 #[test]
 fn index_entries_of_misplaced_batches_are_ignored() {
-    let entries: Vec<_> = (0..4)
-        .map(|n| batches::encode(&Plan::of(vec![record(n)], Compression::None)).remove(0).bytes)
-        .collect();
+    let entries: Vec<_> = (0..4).map(|n| plain_batch([record(n)])).collect();
     let mut bytes = entries.concat();
     let again = u32::try_from(bytes.len()).unwrap();
     bytes.extend_from_slice(&entries[0]);
@@ -665,7 +663,7 @@ fn records_of_a_set_with_offset_0_are_found_by_offset() {
     first.bytes[..8].fill(0);
     let directory = Directory::default();
     directory.write_segment(0, &[first.bytes, second.bytes].concat());
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert_eq!(shown::records(&shown::read(&fs, "t/0/log.jsonl")).len(), 7);
     assert_found(&fs, 0..=6);
 }
@@ -714,8 +712,7 @@ fn a_batch_that_repeats_offsets_is_not_found_by_the_index() {
         let place = |number: usize| u32::try_from(log[..number].concat().len()).unwrap();
         let all = [[3, place(1)], [5, place(2)], [9, place(4)]];
         let (_directory, fs) = indexed(&log.concat(), &all[3 - entries..].concat());
-        let offsets: Vec<_> =
-            shown::records(&shown::read(&fs, "t/0/log.jsonl")).iter().map(|record| record.offset).collect();
+        let offsets: Vec<_> = shown::read_offsets(&fs, "t/0/log.jsonl");
         assert_eq!(offsets, [0, 1, 2, 3, 4, 5, 6, 7, 8, 12]);
         assert_found(&fs, offsets);
         assert!(shown::try_read(&fs, "t/0/by-offset/9").is_err());

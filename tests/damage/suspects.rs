@@ -6,17 +6,11 @@ use crate::common::model::{Directory, Numbers};
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
+use topicfs::fs::options::From;
 use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{From, Options};
 
 fn record(offset: i64) -> ShownRecord {
-    ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: None,
-        value: Some(format!("value {offset}").into_bytes()),
-        headers: Vec::new(),
-    }
+    ShownRecord::new(offset, 1_700_000_000_000 + offset, format!("value {offset}"))
 }
 
 fn batch(magic: u8, first: i64, last: i64) -> Entry {
@@ -26,7 +20,7 @@ fn batch(magic: u8, first: i64, last: i64) -> Entry {
 
 /// The records in `suspect.jsonl`, and their `suspect` members.
 fn suspects(directory: &Directory) -> (Vec<ShownRecord>, Vec<Value>) {
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let text = shown::read(&fs, "t/0/suspect.jsonl");
     let marks = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
     let marks = marks.map(|line| serde_json::from_slice::<Value>(line).unwrap()["suspect"].clone()).collect();
@@ -40,9 +34,8 @@ fn second_of_three(damage: impl Fn(&mut Vec<u8>)) -> (Vec<ShownRecord>, Vec<Valu
     damage(&mut changed);
     let directory = Directory::default();
     directory.write_segment(0, &[first, changed, third].concat());
-    let fs = shown::open(directory.spec(), Options::default());
-    let offsets: Vec<i64> =
-        shown::records(&shown::read(&fs, "t/0/log.jsonl")).iter().map(|record| record.offset).collect();
+    let fs = shown::open_default(directory.spec());
+    let offsets: Vec<i64> = shown::read_offsets(&fs, "t/0/log.jsonl");
     assert_eq!(offsets, [0, 1, 2, 6, 7, 8], "the log must leave it out");
     suspects(&directory)
 }
@@ -128,7 +121,7 @@ fn suspect_files_have_the_right_size_and_can_be_read_in_parts() {
     }
     let directory = Directory::default();
     directory.write_segment(0, &bytes);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let node = fs.resolve("t/0/suspect.jsonl").unwrap();
     let whole = shown::read(&fs, "t/0/suspect.jsonl");
     assert_eq!(whole.split(|byte| *byte == b'\n').count() - 1, 270 * 3);
@@ -150,7 +143,7 @@ fn an_intact_log_has_no_suspects_and_the_file_is_not_listed() {
     let directory = Directory::default();
     directory.write_segment(0, &[batch(2, 0, 2).bytes, batch(2, 3, 5).bytes].concat());
     assert_eq!(suspects(&directory).0, []);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert!(!shown::names(&fs, "t/0").iter().any(|name| name.starts_with("suspect")));
     // Zeros and an incomplete batch at the end of the log are not suspect.
     directory.append(0, &vec![0; 4096]);

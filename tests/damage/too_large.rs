@@ -108,13 +108,7 @@ fn large_messages_of_old_formats_are_no_damage_either() {
         ("max_decoded_bytes", 1, Compression::Gzip),
     ] {
         scripts.succeed("rm -rf d; mkdir -p d/t-0");
-        let record = ShownRecord {
-            offset: 0,
-            timestamp: 1,
-            key: None,
-            value: Some(vec![7; 20_000]),
-            headers: Vec::new(),
-        };
+        let record = ShownRecord::new(0, 1, vec![7; 20_000]);
         fs::write(scripts.path(LOG), &encode(&Plan::of(vec![record], codec).with_magic(magic))[0].bytes)
             .unwrap();
         check_refused(&scripts, option, &["salvage -o out d", "truncate --yes --discard d t/0 --to 0"]);

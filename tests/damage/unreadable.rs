@@ -4,7 +4,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::mounted::{Mounted, bash, has, is_root, made_by};
+use crate::common::mounted::{Mounted, has, is_root};
+use crate::common::script::{bash, made_by};
 
 /// Without these capabilities, permissions also apply to root.
 const LIMITED: [&str; 2] = ["--bounding-set", "-dac_override,-dac_read_search"];

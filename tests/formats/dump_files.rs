@@ -5,12 +5,13 @@ use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
-use crate::common::batches::{Plan, encode};
+use crate::common::batches::{Plan, encode, plain_batch};
 use crate::common::dumped::dump_file;
 use crate::common::fixtures;
 use crate::common::growing::Growing;
 use crate::common::model::Numbers;
 use crate::common::mounted::{self, Mounted, topicfs};
+use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
@@ -65,7 +66,7 @@ fn every_dump_file_equals_the_output_of_the_dump_command() {
     sources.extend(fixtures::damage_cases().iter().map(fixtures::DamageCase::data));
     let mut count = 0;
     for source in sources {
-        let fs = shown::open(source.to_str().expect("UTF-8"), Options::default());
+        let fs = shown::open_default(&source);
         for (partition, directory) in partitions(&fs) {
             for name in shown::names(&fs, &format!("{partition}/dump")) {
                 let path = format!("{partition}/dump/{name}");
@@ -102,12 +103,13 @@ fn one_segment(bytes: &[u8]) -> tempfile::TempDir {
 
 /// Makes `count` batches of `records` records. Each value has `len` bytes.
 fn batches(count: i64, records: i64, len: usize, codec: Compression) -> Vec<u8> {
-    let record = |offset: i64| ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: Some(format!("key-{offset}").into_bytes()),
-        value: Some(vec![b'a' + u8::try_from(offset % 26).expect("small"); len]),
-        headers: Vec::new(),
+    let record = |offset: i64| {
+        ShownRecord::new(
+            offset,
+            1_700_000_000_000 + offset,
+            vec![b'a' + u8::try_from(offset % 26).expect("small"); len],
+        )
+        .with_key(format!("key-{offset}"))
     };
     let plan = |batch: i64| Plan::of((batch * records..(batch + 1) * records).map(record).collect(), codec);
     (0..count).flat_map(|batch| encode(&plan(batch))).flat_map(|entry| entry.bytes).collect()
@@ -123,7 +125,7 @@ fn long_dumps_with_damage_can_be_read_from_any_position() {
     bytes.splice(0..0, [0xee; 100]);
     bytes.extend([0; 5000]);
     let data = one_segment(&bytes);
-    let fs = shown::open(data.path().to_str().expect("UTF-8"), Options::default());
+    let fs = shown::open_default(data.path());
     let mut random = Numbers::new(3);
     for (name, level) in [("", Level::Contents), (".batches", Level::Batches)] {
         let path = format!("t/0/dump/00000000000000000000.log{name}");
@@ -161,7 +163,7 @@ fn long_dumps_with_random_damage_can_be_read_from_any_position() {
             }
         }
         let data = one_segment(&bytes);
-        let fs = shown::open(data.path().to_str().expect("UTF-8"), Options::default());
+        let fs = shown::open_default(data.path());
         for (name, level) in [("", Level::Contents), (".batches", Level::Batches)] {
             let path = format!("t/0/dump/00000000000000000000.log{name}");
             let text = read_everywhere(&fs, &fs.resolve(&path).expect("a node"), &path, &mut random);
@@ -246,7 +248,7 @@ fn lines_of(dump: &str, bases: std::ops::RangeInclusive<i64>) -> String {
 fn the_extension_shows_the_lines_of_whole_batches() {
     let bytes = batches(20, 5, 30, Compression::Gzip);
     let data = one_segment(&bytes);
-    let fs = shown::open(data.path().to_str().expect("UTF-8"), Options::default());
+    let fs = shown::open_default(data.path());
     let file = data.path().join("t-0/00000000000000000000.log");
     let all = dump_file(&file, "x", ShownParts::all(Level::Contents)).text;
     let all = String::from_utf8(all).expect("text");
@@ -271,7 +273,7 @@ fn the_extension_shows_the_lines_of_whole_batches() {
 #[test]
 fn the_extension_shows_control_batches_and_aborted_transactions() {
     let case = fixtures::case("4.4.0", "txn");
-    let fs = shown::open(case.data().to_str().expect("UTF-8"), Options::default());
+    let fs = shown::open_default(case.data());
     let segment = "00000000000000000009";
     let file = case.data().join(format!("txn-a-0/{segment}.log"));
     let all = dump_file(&file, "x", ShownParts::all(Level::Contents)).text;
@@ -286,13 +288,11 @@ fn the_extension_shows_control_batches_and_aborted_transactions() {
 
 /// Runs `topicfs dump` in a directory. Returns exit code, standard output and standard error.
 fn run(directory: &Path, args: &[&str]) -> (i32, String, String) {
-    let output = topicfs().arg("dump").args(args).current_dir(directory).output().expect("topicfs runs");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code().expect("an exit code"), text(&output.stdout), text(&output.stderr))
+    topicfs().arg("dump").args(args).current_dir(directory).outcome()
 }
 
 #[test]
-fn case_1_indexes_that_a_broker_wrote_have_no_mismatch() {
+fn indexes_that_a_broker_wrote_have_no_mismatch() {
     for (version, name, partition) in [
         ("4.4.0", "segments", "seg-size-0"),
         ("2.8.2", "codecs", "ct-gzip-0"),
@@ -314,7 +314,7 @@ fn case_1_indexes_that_a_broker_wrote_have_no_mismatch() {
 }
 
 #[test]
-fn case_4_files_with_unusual_names_are_dumped_or_reported() {
+fn files_with_unusual_names_are_dumped_or_reported() {
     let case = fixtures::case("4.4.0", "epochs");
     let data = fixtures::copy(&case.data());
     let segment = data.path().join("ep-0/00000000000000000000.log");
@@ -351,7 +351,7 @@ fn case_4_files_with_unusual_names_are_dumped_or_reported() {
 }
 
 #[test]
-fn case_5_one_option_prints_the_records_of_compressed_batches() {
+fn one_option_prints_the_records_of_compressed_batches() {
     let directory = fixtures::case("4.4.0", "codecs").data();
     let (_, text, _) = run(&directory, &["--print-data-log", "codec-gzip-1-0/00000000000000000000.log"]);
     let counts = text.lines().filter_map(|line| line.strip_prefix("baseOffset: ")).map(|line| {
@@ -366,7 +366,7 @@ fn case_5_one_option_prints_the_records_of_compressed_batches() {
 }
 
 #[test]
-fn case_6_and_c8_help_names_the_version_of_the_format() {
+fn help_names_the_version_of_the_format() {
     let (code, help, _) = run(Path::new("."), &["--help"]);
     assert!(code == 0 && help.contains("kafka-dump-log 4.4.0"), "{help}");
     let directory = fixtures::case("4.4.0", "magic").data();
@@ -410,7 +410,7 @@ fn cases_16_and_17_unused_slots_are_no_entries() {
 }
 
 #[test]
-fn case_20_an_entry_of_the_base_offset_and_an_empty_segment_are_no_mismatch() {
+fn an_entry_of_the_base_offset_and_an_empty_segment_are_no_mismatch() {
     let bytes = batches(3, 1, 20, Compression::None);
     let data = one_segment(&bytes);
     let partition = data.path().join("t-0");
@@ -452,7 +452,7 @@ fn case_c4_control_bytes_are_printed_unchanged() {
         value: Some(b"a\nb\xff\xed\xa0\x80\x07".to_vec()),
         headers: vec![(b"h\x01".to_vec(), None)],
     };
-    let bytes: Vec<u8> = encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes;
+    let bytes: Vec<u8> = plain_batch([record]);
     let data = one_segment(&bytes);
     let (_, text, _) = run(data.path(), &["--print-data-log", "t-0/00000000000000000000.log"]);
     let line = text.split_once("| ").expect("a record").1;
@@ -548,18 +548,12 @@ fn dump_options_work_as_in_kafka_dump_log() {
 #[test]
 fn batches_above_the_size_limit_are_dumped_without_records() {
     let mut bytes = batches(1, 1, 20, Compression::None);
-    let large = ShownRecord {
-        offset: 1,
-        timestamp: 5,
-        key: None,
-        value: Some(vec![b'x'; 300_000]),
-        headers: Vec::new(),
-    };
-    bytes.extend(encode(&Plan::of(vec![large], Compression::None)).remove(0).bytes);
+    let large = ShownRecord::new(1, 5, vec![b'x'; 300_000]);
+    bytes.extend(plain_batch([large]));
     let data = one_segment(&bytes);
     let options = Options { max_batch_bytes: 100_000, ..Options::default() };
     let fs = shown::open(data.path().to_str().expect("UTF-8"), options);
-    let text = String::from_utf8(shown::read(&fs, "t/0/dump/00000000000000000000.log")).expect("text");
+    let text = shown::text(&fs, "t/0/dump/00000000000000000000.log");
     let lines: Vec<_> = text.lines().skip(2).collect();
     assert!(lines[2].starts_with("baseOffset: 1 ") && lines[2].ends_with(" isvalid: true"), "{}", lines[2]);
     assert!(
@@ -595,13 +589,7 @@ fn dumping_does_not_change_the_source() {
 #[test]
 fn case_c8_record_lines_of_old_magics_end_without_a_brace_and_help_names_the_version() {
     for magic in [0, 1] {
-        let record = |offset| ShownRecord {
-            offset,
-            timestamp: 1_700_000_000_000,
-            key: Some(b"k".to_vec()),
-            value: Some(b"v".to_vec()),
-            headers: Vec::new(),
-        };
+        let record = |offset| ShownRecord::new(offset, 1_700_000_000_000, "v").with_key("k");
         let plan = Plan::of((0..3).map(record).collect(), Compression::None).with_magic(magic);
         let bytes: Vec<u8> = encode(&plan).into_iter().flat_map(|entry| entry.bytes).collect();
         let data = one_segment(&bytes);
@@ -611,6 +599,5 @@ fn case_c8_record_lines_of_old_magics_end_without_a_brace_and_help_names_the_ver
         let crc = |line: &str| line.rsplit_once("crc: ").unwrap().1.parse::<u32>().is_ok();
         assert!(records.into_iter().all(crc), "{text}");
     }
-    let help = std::process::Command::new(env!("CARGO_BIN_EXE_topicfs")).args(["dump", "--help"]).output();
-    assert!(String::from_utf8_lossy(&help.unwrap().stdout).contains("kafka-dump-log 4.4.0"));
+    assert!(topicfs().args(["dump", "--help"]).succeed().contains("kafka-dump-log 4.4.0"));
 }

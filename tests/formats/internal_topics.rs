@@ -11,7 +11,6 @@ use crate::common::mounted::topicfs;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
-use topicfs::fs::options::Options;
 
 fn dump(option: &str, file: &Path) -> Output {
     topicfs().args(["dump", option]).arg(file).output().expect("topicfs runs")
@@ -40,13 +39,8 @@ fn each_decoder_prints_the_same_as_kafkas() {
 
 #[test]
 fn records_after_an_unknown_one_are_printed() {
-    let record = |offset, key: &[u8], value: &[u8]| ShownRecord {
-        offset,
-        timestamp: 1,
-        key: Some(key.to_vec()),
-        value: Some(value.to_vec()),
-        headers: Vec::new(),
-    };
+    let record =
+        |offset, key: &[u8], value: &[u8]| ShownRecord::new(offset, 1, value.to_vec()).with_key(key.to_vec());
     let records = vec![
         record(0, b"\x03\xe7later", b"\0\0"),
         record(1, b"\0\x02\0\x01g", b"\0\x63"),
@@ -111,9 +105,8 @@ fn lines_say_what_keys_and_values_mean() {
         let file = format!("{topic}-{partition}/00000000000000000000.log.dump");
         let expected = dumped(&fs::read_to_string(case.expect().join(file)).expect("a dump"));
         let data = case.data_dirs()[0].to_str().expect("UTF-8").to_owned();
-        let fs = shown::open(&data, Options::default());
-        let text =
-            String::from_utf8(shown::read(&fs, &format!("{topic}/{partition}/log.jsonl"))).expect("UTF-8");
+        let fs = shown::open_default(&data);
+        let text = shown::text(&fs, &format!("{topic}/{partition}/log.jsonl"));
         let mut count = 0;
         for line in text.lines() {
             let line: Value = serde_json::from_str(line).expect("JSON");

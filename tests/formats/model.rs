@@ -566,7 +566,7 @@ fn deleted_records_stay_hidden_when_their_transaction_commits() {
     directory.set_log_start(3);
     let fs = shown::open(directory.spec(), options());
     let names = ["log", "tail", "by-segment/00000000000000000000", "by-offset/0...txt", "by-time/1970.txt"];
-    let read = |name| String::from_utf8(shown::read(&fs, &format!("t/0@committed/{name}"))).unwrap();
+    let read = |name| shown::text(&fs, &format!("t/0@committed/{name}"));
     assert_eq!(names.map(read), [""; 5]);
     directory.append(0, &batches::encode(&Plan::marker(5, 7, true))[0].bytes);
     assert_eq!(names.map(read), ["v3\nv4\n"; 5]);

@@ -4,7 +4,8 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use crate::common::mounted::{Mounted, bash, made_by};
+use crate::common::mounted::Mounted;
+use crate::common::script::{bash, made_by};
 
 /// Partition 0 has a bad value at offset 2, a bad key at 4 and a zero byte at 6. Partition 1 has text of several
 /// reads, and then a long value of many lines that ends badly.

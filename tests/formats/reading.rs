@@ -182,7 +182,7 @@ fn topicfs_cat_prints_what_the_library_reads() {
             if paths.is_empty() {
                 continue;
             }
-            let fs = shown::open(data.to_str().expect("UTF-8"), Options::default());
+            let fs = shown::open_default(&data);
             let expected: Vec<u8> = paths.iter().flat_map(|path| shown::read(&fs, path)).collect();
             let printed = topicfs().arg("cat").arg(&data).args(&paths).output().expect("topicfs runs");
             assert!(printed.status.success(), "{}", String::from_utf8_lossy(&printed.stderr));
@@ -221,12 +221,7 @@ fn a_source_without_files_tells_of_new_records_and_shows_them() {
     std::fs::create_dir(data.path().join("t-0")).expect("a directory");
     let memory = Arc::new(Memory::of(data.path()));
     let fs = memory.shown(Options::default());
-    let offsets = || {
-        shown::records(&shown::read(&fs, "t/0/log.jsonl"))
-            .iter()
-            .map(|record| record.offset)
-            .collect::<Vec<_>>()
-    };
+    let offsets = || shown::read_offsets(&fs, "t/0/log.jsonl");
     assert_eq!(offsets(), [0; 0]);
     let tree = fs.source.tree();
     let watched = tree.partition("t", "0").expect("a partition").watch(&fs.watch);

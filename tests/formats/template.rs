@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::Plan;
 use crate::common::fixtures;
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::has;
@@ -109,7 +109,7 @@ fn old_messages(magic: u8) -> Vec<Plan> {
 }
 
 fn segment(plans: &[Plan]) -> Vec<u8> {
-    plans.iter().flat_map(batches::encode).flat_map(|entry| entry.bytes).collect()
+    plans.iter().flat_map(Plan::bytes).collect()
 }
 
 /// A record whose header value has a NUL byte.
@@ -290,7 +290,7 @@ fn listings_show_the_configured_formats() {
     assert_eq!(names("old-1/0/by-offset").len(), 2);
     assert_eq!(shown::read(&fs, "old-0/0/log.kv"), b"=old\n=\nk=\n");
     // The effective configuration can be used as a configuration file.
-    let again = open(source.path(), &String::from_utf8(shown::read(&fs, ".topicfs/config.yaml")).unwrap());
+    let again = open(source.path(), &shown::text(&fs, ".topicfs/config.yaml"));
     assert_eq!(again.config_text, fs.config_text);
     for topic in ["odd", "old-0", "old-1"] {
         assert_eq!(again.options.of_topic(topic), fs.options.of_topic(topic));
@@ -380,7 +380,7 @@ fn times_have_the_configured_timezone() {
     let source = source();
     let yaml = "formats: {iso: '%{T:iso}\\n'}\ntopics: {odd: {timezone: Asia/Kathmandu}}\n";
     let fs = open(source.path(), yaml);
-    let text = |path: &str| String::from_utf8(shown::read(&fs, path)).unwrap();
+    let text = |path: &str| shown::text(&fs, path);
     assert_eq!(text("odd/0/by-offset/1.iso"), "2023-11-15T03:58:20.001+05:45\n");
     assert_eq!(text("odd/0/by-offset/10.iso"), "-1\n");
     assert_eq!(text("old-1/0/by-offset/1.iso"), "2017-07-14T02:40:00.001Z\n");

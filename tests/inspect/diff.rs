@@ -26,9 +26,7 @@ fn diff(a: &Path, b: &Path, more: &[&str]) -> (Vec<Value>, Option<i32>) {
 }
 
 fn lines(data: &Path) -> BTreeSet<String> {
-    let output = topicfs().arg("cat").arg(data).arg("t/0/log.jsonl").output().unwrap();
-    assert!(output.status.success());
-    String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
+    topicfs().arg("cat").arg(data).arg("t/0/log.jsonl").succeed().lines().map(str::to_owned).collect()
 }
 
 #[test]

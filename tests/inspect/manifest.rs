@@ -63,9 +63,7 @@ fn checksums_sizes_and_times_equal_those_of_other_tools() {
     assert_eq!(sums.stdout.iter().filter(|byte| **byte == b'\n').count(), found.len());
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), &sums.stdout).unwrap();
-    let check =
-        Command::new("sha256sum").args(["-c", "--strict", "--quiet"]).arg(file.path()).output().unwrap();
-    assert!(check.status.success(), "{}", String::from_utf8_lossy(&check.stdout));
+    Command::new("sha256sum").args(["-c", "--strict", "--quiet"]).arg(file.path()).succeed();
     let broken = String::from_utf8(sums.stdout).unwrap().replacen('0', "1", 1);
     fs::write(file.path(), broken).unwrap();
     let check = Command::new("sha256sum").args(["-c", "--quiet"]).arg(file.path()).output().unwrap();

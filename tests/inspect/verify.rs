@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 use std::time::{Duration, SystemTime};
 
 use crate::common::batches::{self, Plan as BatchPlan};
@@ -13,7 +13,6 @@ use crate::common::model::{Directory, Numbers};
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use topicfs::format::batch::Limits;
-use topicfs::fs::options::Options;
 use topicfs::log::append::lock::DirectoryLock;
 use topicfs::log::catalog::{Catalog, SourceOptions};
 use topicfs::log::problem::{Kind, Problem, Severity};
@@ -307,21 +306,11 @@ fn all_damage_cases_are_found_at_the_right_position() {
 // One case for each kind of problem.
 
 fn record(offset: i64) -> ShownRecord {
-    ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: Some(b"k".to_vec()),
-        value: Some(format!("v{offset}").into_bytes()),
-        headers: Vec::new(),
-    }
+    ShownRecord::new(offset, 1_700_000_000_000 + offset, format!("v{offset}")).with_key("k")
 }
 
 fn batch(first: i64, last: i64) -> Vec<u8> {
-    batch_of(&BatchPlan::of((first..=last).map(record).collect(), Compression::None))
-}
-
-fn batch_of(plan: &BatchPlan) -> Vec<u8> {
-    batches::encode(plan).into_iter().flat_map(|entry| entry.bytes).collect()
+    BatchPlan::of((first..=last).map(record).collect(), Compression::None).bytes()
 }
 
 /// Sets the modification time of all files to an hour ago, so that nobody seems to be writing to them.
@@ -399,7 +388,7 @@ fn preallocated_and_incomplete_indexes_are_judged_correctly() {
 #[test]
 fn a_time_index_entry_for_time_0_and_the_first_offset_is_valid() {
     let at = |offset: i64, timestamp| ShownRecord { timestamp, ..record(offset) };
-    let of = |records: Vec<ShownRecord>| batch_of(&BatchPlan::of(records, Compression::None));
+    let of = |records: Vec<ShownRecord>| BatchPlan::of(records, Compression::None).bytes();
     let told = |first: Vec<ShownRecord>, entries: &[(i64, i32)]| {
         let segments = [(0, of(first)), (1, batch(1, 2))];
         let entries = times(entries);
@@ -449,7 +438,7 @@ fn gaps_are_only_problems_in_topics_without_compaction() {
     assert_eq!(told(Some("0\n1\nt 0 5\n"), &gap), [], "the topic was compacted");
     let mut thinned = BatchPlan::of([0, 2].map(record).to_vec(), Compression::None);
     thinned.last = 4;
-    assert_eq!(told(Some("0\n0\n"), &[batch_of(&thinned), batch(9, 9)]), [], "it was on another replica");
+    assert_eq!(told(Some("0\n0\n"), &[thinned.bytes(), batch(9, 9)]), [], "it was on another replica");
     let many: Vec<_> = (0..40).map(|number| batch(number * 3, number * 3)).collect();
     assert_eq!(told(Some("0\n0\n"), &many), [], "many regular gaps are not reported");
 }
@@ -459,9 +448,9 @@ fn transaction_indexes_and_markers_agree() {
     let data = |first: i64, last: i64| {
         let mut plan = BatchPlan::of((first..=last).map(record).collect(), Compression::None);
         (plan.producer, plan.is_transactional) = (7, true);
-        batch_of(&plan)
+        plan.bytes()
     };
-    let marker = |offset, commits| batch_of(&BatchPlan::marker(offset, 7, commits));
+    let marker = |offset, commits| BatchPlan::marker(offset, 7, commits).bytes();
     let first = [data(0, 1), marker(2, true), data(3, 4), marker(5, false), data(6, 7)].concat();
     let second = [data(8, 9), marker(10, false)].concat();
     let told = |indexes: &[(i64, Vec<u8>)]| {
@@ -715,7 +704,7 @@ fn problems_after_random_damage_have_valid_positions() {
 
 /// aiokafka#321: the message must have the file, the position, the length and the offset.
 #[test]
-fn case_10_a_wrong_checksum_is_reported_with_its_position() {
+fn a_wrong_checksum_is_reported_with_its_position() {
     let (first, mut second) = (batch(0, 2), batch(3, 5));
     second[70] ^= 1;
     let (position, length) = (first.len() as u64, second.len() as u64);
@@ -727,7 +716,7 @@ fn case_10_a_wrong_checksum_is_reported_with_its_position() {
 
 /// graylog2-server#9305: a segment ends in the middle of a batch, and intact segments follow.
 #[test]
-fn case_13_a_cut_segment_is_one_problem() {
+fn a_cut_segment_is_one_problem() {
     let cut = [batch(0, 2), batch(3, 5)].concat();
     let told =
         check_segments(&[(0, cut[..cut.len() - 7].to_vec()), (6, batch(6, 8)), (9, batch(9, 9))], |_| ());
@@ -737,7 +726,7 @@ fn case_13_a_cut_segment_is_one_problem() {
 
 /// bitnami-docker-kafka#33: preallocated indexes of 10 MiB without any entry.
 #[test]
-fn case_16_and_17_preallocated_indexes_are_no_problem() {
+fn preallocated_indexes_are_no_problem() {
     let told = check_segments(&[(0, [batch(0, 4), batch(5, 9)].concat())], |directory| {
         for (extension, len) in [("index", 10_485_760), ("timeindex", 10_485_756)] {
             std::fs::File::create(directory.file(0, extension)).unwrap().set_len(len).unwrap();
@@ -749,7 +738,7 @@ fn case_16_and_17_preallocated_indexes_are_no_problem() {
 /// KAFKA-7076, KAFKA-13603: an index whose last entry is the base offset, and a partition with only an empty
 /// segment.
 #[test]
-fn case_20_an_index_of_the_base_offset_and_an_empty_segment_are_no_problem() {
+fn an_index_of_the_base_offset_and_an_empty_segment_are_no_problem() {
     let told = check_segments(&[(0, [batch(0, 0), batch(1, 4)].concat()), (5, Vec::new())], |directory| {
         std::fs::write(directory.file(0, "index"), [0; 8]).unwrap();
     });
@@ -759,7 +748,7 @@ fn case_20_an_index_of_the_base_offset_and_an_empty_segment_are_no_problem() {
 
 /// kafka-node#96: the last batch is still being written.
 #[test]
-fn case_52_a_torn_tail_is_no_problem_while_it_may_be_written() {
+fn a_torn_tail_is_no_problem_while_it_may_be_written() {
     let directory = Directory::default();
     directory.write_segment(0, &[&batch(0, 2)[..], &batch(3, 5)[..30]].concat());
     let running = DirectoryLock::acquire(directory.path()).unwrap();
@@ -772,7 +761,7 @@ fn case_52_a_torn_tail_is_no_problem_while_it_may_be_written() {
 
 /// KAFKA-16814, KAFKA-12835: `partition.metadata` missing, or empty.
 #[test]
-fn case_58_partition_metadata_missing_is_a_note_and_empty_a_problem() {
+fn partition_metadata_missing_is_a_note_and_empty_a_problem() {
     let told = |content: Option<&str>| {
         let told = check_segments(&[(0, batch(0, 1))], |directory| {
             if let Some(content) = content {
@@ -790,7 +779,7 @@ fn case_58_partition_metadata_missing_is_a_note_and_empty_a_problem() {
 
 /// MaterializeInc/materialize#5456: directories of two clusters.
 #[test]
-fn case_59_two_clusters_are_a_note() {
+fn two_clusters_are_a_note() {
     let (one, two) = (Directory::default(), Directory::default());
     for (directory, cluster) in [(&one, "abc"), (&two, "xyz")] {
         directory.write_segment(0, b"");
@@ -972,8 +961,7 @@ fn a_partition_deleted_during_the_check_is_no_problem() {
 // The command, and files in a mount.
 
 fn topicfs(args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_topicfs"));
-    command.args(args).env_remove("RUST_LOG").stdin(Stdio::null()).output().unwrap()
+    crate::common::mounted::topicfs().args(args).output().unwrap()
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -1109,7 +1097,7 @@ fn verify_does_not_change_the_source() {
 #[test]
 fn problems_files_report_damage_in_small_files() {
     let read = |case: &str, path: &str| {
-        let fs = shown::open(damaged(case).data().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(damaged(case).data());
         shown::names(&fs, "seg-size/0");
         shown::read(&fs, "seg-size/0/info");
         text(&shown::read(&fs, path))

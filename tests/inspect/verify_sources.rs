@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::common::mounted::{bash, made_by};
+use crate::common::script::{bash, made_by};
 
 const DATA: &str = "mkdir d; for p in 0 1; do seq 50 | topicfs append --create d t/$p; done";
 

@@ -12,7 +12,6 @@ use serde_json::Value;
 use tempfile::TempDir;
 use topicfs::config::{Caller, Config};
 use topicfs::format::batch::Limits;
-use topicfs::fs::options::Options;
 use topicfs::fs::options::topic_configs::TopicConfigs;
 use topicfs::log::catalog::SourceOptions;
 use topicfs::log::cluster::{Cluster, Layer, TopicInCluster};
@@ -316,9 +315,9 @@ fn a_mount_sees_configs_change() {
     fs::create_dir(made.path().join("a-0")).unwrap();
     fs::write(made.path().join("a-0/00000000000000000000.log"), []).unwrap();
     made.append(&[topic("a", 1)]);
-    let fs = shown::open(made.path().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(made.path());
     let lines = || {
-        let text = String::from_utf8(shown::read(&fs, "a/0/info")).unwrap();
+        let text = shown::text(&fs, "a/0/info");
         text.lines().filter(|line| line.starts_with("config ")).map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(lines(), [""; 0]);
@@ -336,9 +335,9 @@ fn info_shows_both_ids_if_a_topic_was_recreated() {
     fs::create_dir(&partition).unwrap();
     fs::write(partition.join("00000000000000000000.log"), []).unwrap();
     let ids = || {
-        let fs = shown::open(made.path().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(made.path());
         let info: Value = serde_json::from_slice(&shown::read(&fs, "a/0/info.json")).unwrap();
-        let of_both = ["a/0/info", "a/info"].map(|path| String::from_utf8(shown::read(&fs, path)).unwrap());
+        let of_both = ["a/0/info", "a/info"].map(|path| shown::text(&fs, path));
         (info["topic_id"].clone(), of_both.map(|text| text.contains("in the cluster")))
     };
     let (ours, before) = ("AQEBAQEBAQEBAQEBAQEBAQ", "k6DiXPXGQLmYwMCNt-_cyg");
@@ -355,8 +354,8 @@ fn invalid_config_values_are_reported_with_the_topic() {
     made.append(&[topic("a", 1), config(2, "a", NAME, Some("soon"))]);
     fs::create_dir(made.path().join("a-0")).unwrap();
     fs::write(made.path().join("a-0/00000000000000000000.log"), []).unwrap();
-    let fs = shown::open(made.path().to_str().unwrap(), Options::default());
-    let problems = String::from_utf8(shown::read(&fs, ".topicfs/problems")).unwrap();
+    let fs = shown::open_default(made.path());
+    let problems = shown::text(&fs, ".topicfs/problems");
     assert!(problems.contains("a: retention.ms can't be \"soon\""), "{problems}");
 }
 
@@ -405,7 +404,7 @@ fn stat_does_not_read_large_metadata() {
     let many: Vec<_> = (0..60_000).map(|_| config(4, "", NAME, SET)).collect();
     made.append(&[topic("a", 1)]);
     made.append(&many);
-    let fs = shown::open(made.path().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(made.path());
     for path in ["a/info", "a/0/info.json", ".topicfs/problems"] {
         let node = fs.resolve(path).unwrap();
         let size = |effort| fs.attributes(1, &node, effort).unwrap().size;

@@ -8,11 +8,10 @@ use std::path::Path;
 use crate::common::batches::{Plan, encode};
 use crate::common::fixtures;
 use crate::common::mounted::{Mounted, topicfs};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, open_default, text};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
 use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
 use topicfs::log::coordinators::groups::Group;
 use topicfs::log::coordinators::last_records::{LastRecords, Table};
 
@@ -21,15 +20,7 @@ fn fixture() -> (Fs, Vec<Value>) {
     let case = fixtures::case("4.4.0", "groups");
     let text = fs::read_to_string(case.expect().join("groups.json")).expect("the groups");
     let groups = serde_json::from_str(&text).expect("JSON");
-    (open(&case.data_dirs()[0]), groups)
-}
-
-fn open(data: &Path) -> Fs {
-    shown::open(data.to_str().expect("UTF-8"), Options::default())
-}
-
-fn text(fs: &Fs, path: &str) -> String {
-    String::from_utf8(shown::read(fs, path)).expect("UTF-8")
+    (open_default(&case.data_dirs()[0]), groups)
 }
 
 fn columns(line: &str) -> Vec<&str> {
@@ -113,7 +104,7 @@ fn groups_of_a_missing_partition_are_unknown_and_not_absent() {
     let case = fixtures::case("4.4.0", "groups");
     let copy = fixtures::copy(&case.data_dirs()[0]);
     fs::remove_dir_all(copy.path().join("__consumer_offsets-0")).expect("a partition can be removed");
-    let shown = text(&open(copy.path()), "groups.tsv");
+    let shown = text(&open_default(copy.path()), "groups.tsv");
     let last = shown.lines().last().expect("a line");
     assert_eq!(
         last,
@@ -134,7 +125,7 @@ fn a_topic_with_one_of_the_names_wins() {
     let copy = fixtures::copy(&case.data_dirs()[0]);
     for topic in ["groups.tsv", "groups"] {
         fs::rename(copy.path().join("orders-0"), copy.path().join(format!("{topic}-0"))).expect("a topic");
-        let fs = open(copy.path());
+        let fs = open_default(copy.path());
         assert!(shown::names(&fs, topic).contains(&"0".to_owned()));
         assert!(text(&fs, ".topicfs/groups.tsv").contains("g-eos"));
         assert!(shown::names(&fs, ".topicfs/groups").contains(&"g-eos".to_owned()));
@@ -150,7 +141,7 @@ fn commit(at: i64, offset: i64) -> ShownRecord {
     value.extend_from_slice(&[0, 0]);
     value.extend_from_slice(&1_700_000_000_000_i64.to_be_bytes());
     let key = b"\0\x01\0\x01g\0\x06orders\0\0\0\0".to_vec();
-    ShownRecord { offset: at, timestamp: 1, key: Some(key), value: Some(value), headers: Vec::new() }
+    ShownRecord::new(at, 1, value).with_key(key)
 }
 
 /// The same in the transaction of a producer.
@@ -166,7 +157,7 @@ fn append(directory: &Path, plans: &[Plan]) {
 /// Returns how many bytes were appended.
 fn append_to(segment: &Path, plans: &[Plan]) -> u64 {
     let mut file = fs::File::options().create(true).append(true).open(segment).expect("a segment");
-    let bytes: Vec<u8> = plans.iter().flat_map(encode).flat_map(|entry| entry.bytes).collect();
+    let bytes: Vec<u8> = plans.iter().flat_map(Plan::bytes).collect();
     file.write_all(&bytes).expect("it can be written to");
     bytes.len() as u64
 }
@@ -176,7 +167,7 @@ fn new_commits_are_seen_and_aborted_ones_never_count() {
     let directory = tempfile::tempdir().expect("a directory");
     fs::create_dir(directory.path().join("__consumer_offsets-0")).expect("a partition");
     append(directory.path(), &[Plan::of(vec![commit(0, 5), commit(1, 7)], Compression::Zstd)]);
-    let fs = open(directory.path());
+    let fs = open_default(directory.path());
     let state = || {
         let line = text(&fs, "groups/g/offsets.tsv");
         let info: Value = serde_json::from_str(&text(&fs, "groups/g/info.json")).expect("JSON");
@@ -207,7 +198,7 @@ fn after_a_compaction_only_new_commits_are_read() {
     let plan = |at, offset| Plan::of(vec![commit(at, offset)], Compression::None);
     let mut bytes = append_to(&first, &[plan(0, 5), plan(1, 6), plan(2, 7)]);
     bytes += append_to(&active, &[plan(3, 8)]);
-    let fs = open(directory.path());
+    let fs = open_default(directory.path());
     let tree = fs.source.tree();
     let partition = &tree.topics["__consumer_offsets"][0];
     let records = LastRecords::default();

@@ -7,7 +7,6 @@ use std::path::Path;
 use crate::common::fixtures::{self, Case};
 use crate::common::shown;
 use serde_json::Value;
-use topicfs::fs::options::Options;
 
 fn case() -> Case {
     fixtures::case("4.4.0", "txn")
@@ -15,8 +14,8 @@ fn case() -> Case {
 
 /// The lines of `transactions.tsv` by transactional id.
 fn transactions(data: &Path) -> BTreeMap<String, Vec<String>> {
-    let fs = shown::open(data.to_str().expect("UTF-8"), Options::default());
-    let text = String::from_utf8(shown::read(&fs, "transactions.tsv")).expect("UTF-8");
+    let fs = shown::open_default(&data);
+    let text = shown::text(&fs, "transactions.tsv");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let columns = |line: &str| line.split('\t').map(str::to_owned).collect::<Vec<_>>();
     lines
@@ -103,9 +102,9 @@ fn first_offset(partition: &str) -> i64 {
 
 #[test]
 fn info_names_the_transaction_that_holds_readers_up() {
-    let fs = shown::open(case().data_dirs()[0].to_str().expect("UTF-8"), Options::default());
+    let fs = shown::open_default(&case().data_dirs()[0]);
     let info: Value = serde_json::from_slice(&shown::read(&fs, "txn-a/0/info.json")).expect("JSON");
     assert_eq!(info["open_transactions"][0]["transactional_id"], "txn-a-hanging");
-    let text = String::from_utf8(shown::read(&fs, "txn-a/0/info")).expect("UTF-8");
+    let text = shown::text(&fs, "txn-a/0/info");
     assert!(text.contains("\nheld by transaction     txn-a-hanging\n"), "{text}");
 }

@@ -5,20 +5,16 @@ use std::fs;
 use std::process::Command;
 
 use crate::common::batch_lines::{self, BatchLine};
-use crate::common::batches::{self, Plan};
+use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::exposition::Metrics;
 use crate::common::fixtures::{self, Case, ExpectedRecord, Partition, Reading};
 use crate::common::model::{self, Directory};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, info};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 use topicfs::fs::options::topic_options::TopicOptions;
-
-fn info(fs: &Fs, partition: &str) -> Value {
-    serde_json::from_slice(&shown::read(fs, &format!("{partition}/info.json"))).unwrap()
-}
 
 /// Cases with one data directory, of all formats, whose records are all on disk.
 fn cases() -> Vec<Case> {
@@ -56,7 +52,7 @@ fn of_records(records: &[ExpectedRecord]) -> Value {
 fn counts_and_timestamps_equal_those_of_the_consumers_records() {
     let (mut checked, mut tombstones, mut disorder, mut cut) = (0, 0, 0, 0);
     for case in cases() {
-        let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(case.data());
         for partition in case.partitions() {
             if matches!(partition.reading, Reading::AfterRestart | Reading::BeforeDeletion) {
                 continue;
@@ -143,7 +139,7 @@ fn of_info(info: &Value) -> Value {
 fn batch_statistics_equal_those_of_kafkas_dump() {
     let (mut checked, mut producers) = (0, 0);
     for case in cases() {
-        let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(case.data());
         for partition in case.partitions() {
             let lines = batch_lines::of(&case, &partition);
             let complete =
@@ -176,7 +172,7 @@ fn has_all_dumps(case: &Case, partition: &Partition) -> bool {
 fn offsets_transactions_and_epochs_equal_the_brokers() {
     let (mut checked, mut open, mut epochs) = (0, 0, 0);
     for case in cases().iter().filter(|case| case.version.starts_with(['3', '4'])) {
-        let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(case.data());
         for partition in case.partitions() {
             let Some(offsets) = partition.offsets() else { continue };
             let path = format!("{}/{}", partition.topic, partition.number);
@@ -238,7 +234,7 @@ fn the_compression_ratio_compares_with_the_uncompressed_batch() {
             let bytes = batches::encode(&plan(*codec)).remove(0).bytes;
             let directory = Directory::default();
             directory.write_segment(0, &bytes);
-            let fs = shown::open(directory.spec(), Options::default());
+            let fs = shown::open_default(directory.spec());
             let said = &info(&fs, "t/0")["codecs"][0];
             assert_eq!(
                 (&said["bytes"], &said["uncompressed_bytes"]),
@@ -324,15 +320,13 @@ fn large_partitions_are_counted_while_reading_and_the_counts_are_saved() {
     whole(&fs, "read");
     let again = shown::open(directory.spec(), options());
     whole(&again, "from the cache");
-    let count = |fs: &Fs, name: &str| {
-        Metrics::parse(&String::from_utf8(shown::read(fs, ".topicfs/metrics")).unwrap()).get(name, &[])
-    };
+    let count = |fs: &Fs, name: &str| Metrics::parse(&shown::text(fs, ".topicfs/metrics")).get(name, &[]);
     // The first segment was measured in two formats.
     assert_eq!(count(&fs, "topicfs_measurements_saved_total"), 4.0);
     assert_eq!(count(&again, "topicfs_measurements_loaded_total"), 3.0);
     // New records are counted once.
     let more = record(21_000, 1, 1);
-    directory.append(14_000, &batches::encode(&Plan::of(vec![more.clone()], Compression::None))[0].bytes);
+    directory.append(14_000, &plain_batch([more.clone()]));
     let all = [all.as_slice(), &[more]].concat();
     for (fs, what) in [(fs, "grown"), (again, "grown since it was kept")] {
         let info = info(&fs, "t/0");
@@ -352,7 +346,7 @@ fn large_partitions_are_counted_while_reading_and_the_counts_are_saved() {
 #[test]
 fn counts_respect_a_log_start_and_a_high_watermark_within_a_segment() {
     let (directory, all) = large();
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     shown::read(&fs, "t/0/log");
     for start in [1, 12, 15, 3_333, 6_999, 7_000, 7_004, 20_999] {
         directory.set_log_start(start);
@@ -398,7 +392,7 @@ fn info_of_a_large_partition_reads_little() {
 fn a_last_record_that_was_not_looked_for_is_unknown() {
     let (directory, _) = large();
     fs::remove_file(directory.file(14_000, "index")).unwrap();
-    let text = shown::read(&shown::open(directory.spec(), Options::default()), "t/0/info");
+    let text = shown::read(&shown::open_default(directory.spec()), "t/0/info");
     let text = String::from_utf8(text).unwrap();
     assert!(text.contains("\nlast record             unknown\n"), "{text}");
 }
@@ -412,7 +406,7 @@ fn open_transactions_of_a_large_partition_are_read_from_its_snapshot() {
     let stable = partition.offsets().unwrap().committed_end.unwrap();
     let snapshots = fs::read_dir(&partition.dir).unwrap().map(|entry| entry.unwrap().path());
     let newest = snapshots.filter(|path| path.extension().is_some_and(|e| e == "snapshot")).max().unwrap();
-    let open = |large: &Directory| info(&shown::open(large.spec(), Options::default()), "t/0");
+    let open = |large: &Directory| info(&shown::open_default(large.spec()), "t/0");
     assert_eq!(open(&large)["open_transactions"], Value::Null, "nothing tells");
     fs::copy(&newest, large.file(21_000, "snapshot")).unwrap();
     let told = open(&large);
@@ -433,8 +427,8 @@ fn a_long_list_of_leader_epochs_is_shortened() {
     directory.write_segment(0, &[]);
     let entries: String = (0..13).map(|epoch| format!("{epoch} {}\n", epoch * 10)).collect();
     fs::write(directory.path().join("t-0/leader-epoch-checkpoint"), format!("0\n13\n{entries}")).unwrap();
-    let fs = shown::open(directory.spec(), Options::default());
-    let shown = String::from_utf8(shown::read(&fs, "t/0/info")).unwrap();
+    let fs = shown::open_default(directory.spec());
+    let shown = shown::text(&fs, "t/0/info");
     let epochs = shown.lines().find_map(|line| line.strip_prefix("leader epochs")).unwrap();
     assert!(epochs.trim().starts_with("3 earlier ones, 3 from 30, 4 from 40, "), "{epochs}");
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::common::batch_lines;
-use crate::common::batches::{self, Plan};
+use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::fixtures::{self, Reading};
 use crate::common::model::Directory;
 use crate::common::mounted::{self, Mounted};
@@ -18,7 +18,7 @@ use topicfs::fs::options::{From, Options};
 
 /// The lines of `topics.tsv`, by `topic/partition`.
 fn topics(fs: &Fs) -> BTreeMap<String, Vec<String>> {
-    let text = String::from_utf8(shown::read(fs, "topics.tsv")).unwrap();
+    let text = shown::text(fs, "topics.tsv");
     let mut lines = BTreeMap::new();
     for line in text.lines() {
         let mut fields: Vec<_> = line.split('\t').map(str::to_owned).collect();
@@ -43,7 +43,7 @@ fn topics_tsv_has_the_brokers_offsets_for_each_partition() {
     let (mut checked, mut deleted) = (0, 0);
     for name in ["txn", "deleted-records", "segments", "compacted", "codecs", "times", "magic", "epochs"] {
         let case = fixtures::case("4.4.0", name);
-        let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+        let fs = shown::open_default(case.data());
         let lines = topics(&fs);
         for partition in case.partitions() {
             let (Some(offsets), Reading::AsOnDisk | Reading::AboveLogStart(_)) =
@@ -72,7 +72,7 @@ fn topics_tsv_has_the_brokers_offsets_for_each_partition() {
 #[test]
 fn a_topics_info_lists_its_partitions_and_counts() {
     let case = fixtures::case("4.4.0", "txn");
-    let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(case.data());
     let read = || -> Value { serde_json::from_slice(&shown::read(&fs, "txn-b/info.json")).unwrap() };
     let info = read();
     let lines = topics(&fs);
@@ -95,21 +95,15 @@ fn a_topics_info_lists_its_partitions_and_counts() {
     assert_eq!(info["records"], counts.iter().sum::<u64>());
     assert_eq!(info["bytes"], own.iter().map(|partition| log_bytes(&partition.dir)).sum::<u64>());
     assert!(info["topic_id"].as_str().unwrap().len() == 22, "{info}");
-    let text = String::from_utf8(shown::read(&fs, "txn-b/info")).unwrap();
+    let text = shown::text(&fs, "txn-b/info");
     assert!(text.starts_with("topic       txn-b\ntopic id    "), "{text}");
     assert_eq!(text.lines().count(), 5 + 2 + own.len(), "{text}");
     assert_eq!(shown::names(&fs, "txn-b").iter().filter(|name| name.starts_with("info")).count(), 2);
 }
 
 fn batch(first: i64, last: i64, time: i64) -> Vec<u8> {
-    let record = |offset: i64| ShownRecord {
-        offset,
-        timestamp: time,
-        key: None,
-        value: Some(vec![b'v'; 50]),
-        headers: Vec::new(),
-    };
-    batches::encode(&Plan::of((first..=last).map(record).collect(), Compression::None)).remove(0).bytes
+    let record = |offset: i64| ShownRecord::new(offset, time, vec![b'v'; 50]);
+    plain_batch((first..=last).map(record))
 }
 
 #[test]
@@ -130,7 +124,7 @@ fn values_that_need_a_scan_are_shown_as_a_dash() {
     let old = Plan::of(vec![old], Compression::None).with_magic(0);
     fs::write(file("old-0"), &batches::encode(&old).remove(0).bytes).unwrap();
     fs::write(file("packed-0").with_extension("log.gz"), [0x1f, 0x8b, 8, 0]).unwrap();
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let text = shown::read(&fs, "topics.tsv/info");
     assert!(text.starts_with(b"topic       topics.tsv\n"), "the topic with this name is shown");
     fs::remove_dir(directory.path().join("topics.tsv-0")).unwrap();
@@ -139,7 +133,7 @@ fn values_that_need_a_scan_are_shown_as_a_dash() {
         batch(0, 9, 0).len() * 9000,
         fs::metadata(file("old-0")),
     );
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     fs::remove_dir(directory.path().join("gone-0")).unwrap();
     let expected = BTreeMap::from(
         [

@@ -6,13 +6,12 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::plain_batch;
 use crate::common::fixtures::{self, ExpectedRecord, TimestampType};
 use crate::common::model::Directory;
 use crate::common::mounted::{Mounted, has};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::{batch_lines, mounted};
-use kafka_protocol::records::Compression;
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
@@ -83,7 +82,7 @@ fn attributes_equal_the_output_of_kafkas_tools() {
     let (mut checked, mut headers, mut tombstones) = (0, 0, 0);
     for name in ["shapes", "txn", "compacted", "codecs", "magic", "times"] {
         let case = fixtures::case("4.4.0", name);
-        let fs = shown::open(case.data().to_str().expect("a path"), Options::default());
+        let fs = shown::open_default(case.data());
         for partition in case.partitions() {
             let batches = batch_lines::of(&case, &partition);
             let records = partition.records();
@@ -133,14 +132,14 @@ fn unusual_records() -> Directory {
         record(3, b"k", &many),
     ];
     let directory = Directory::default();
-    directory.write_segment(0, &batches::encode(&Plan::of(records, Compression::None))[0].bytes);
+    directory.write_segment(0, &plain_batch(records));
     directory
 }
 
 #[test]
 fn oversized_attributes_are_truncated_or_left_out() {
     let directory = unusual_records();
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let first = attributes(&fs, "t/0/by-offset/0");
     assert_eq!((first["key"].as_slice(), first["headers.a"].as_slice()), (&b"\0\xff\n"[..], &b"1"[..]));
     assert!(!first.contains_key("headers.b"), "the first one's value is null");
@@ -159,7 +158,7 @@ fn oversized_attributes_are_truncated_or_left_out() {
 #[test]
 fn only_records_have_attributes() {
     let directory = unusual_records();
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     for path in ["t", "t/0", "t/0/log", "t/0/by-offset", "t/0/by-offset/0..2", "t/0/by-offset/0..2.jsonl"] {
         let ino = ino(&fs, path);
         assert_eq!(fs.xattr_names(ino).expect("a list"), b"", "{path}");
@@ -289,7 +288,7 @@ fn record_files_have_the_records_time() {
     let records =
         vec![at(0, now - 3 * hour), at(1, now - hour / 10), at(2, now - 2 * hour), at(3, now - hour / 60)];
     let directory = Directory::default();
-    directory.write_segment(0, &batches::encode(&Plan::of(records, Compression::None))[0].bytes);
+    directory.write_segment(0, &plain_batch(records));
     let Some(mount) = Mounted::new(directory.spec()) else { return };
     let newer = "find by-offset/last-1000.. -type f -newermt '10 min ago' | sort";
     let name = |offset: i64| format!("by-offset/last-1000../{offset:020}\n");

@@ -16,7 +16,6 @@ use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
-use topicfs::fs::options::Options;
 
 /// A partition with several segments and some megabytes of lines. Returns the lines too.
 fn partition(codec: &str) -> (TempDir, Vec<u8>) {
@@ -106,13 +105,7 @@ fn sequential_reads_find_blocks_in_the_cache() {
 fn large_batches(partitions: usize, count: usize) -> (TempDir, Vec<u8>) {
     let directory = tempfile::tempdir().expect("temporary directory");
     let value = |number: i64| format!("{number} {}", "amber brass ".repeat(87_000)).into_bytes();
-    let record = |offset| ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000,
-        key: None,
-        value: Some(value(offset)),
-        headers: Vec::new(),
-    };
+    let record = |offset| ShownRecord::new(offset, 1_700_000_000_000, value(offset));
     let plan = Plan::of((0..16).map(record).collect(), Compression::Lz4);
     let entries = batches::encode(&plan);
     let mut log = Vec::new();
@@ -190,9 +183,9 @@ fn check_first_read(batches: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) -> u64 {
     // The start of a file is measured before it is read, so the first segment is small.
     fs::write(data.path().join("t-0/00000000000000000000.log"), &bytes[0]).unwrap();
     fs::write(data.path().join("t-0/00000000000000000010.log"), bytes[1..].concat()).unwrap();
-    let fs = shown::open(data.path().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(data.path());
     assert!(shown::read(&fs, "t/0/log") == lines.concat());
-    let metrics = String::from_utf8(shown::read(&fs, ".topicfs/metrics")).unwrap();
+    let metrics = shown::text(&fs, ".topicfs/metrics");
     metrics
         .lines()
         .find_map(|line| line.strip_prefix("topicfs_decoded_batches_total "))

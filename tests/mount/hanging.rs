@@ -7,9 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use kafka_protocol::records::Compression;
-
-use crate::common::batches::{self, Plan};
+use crate::common::batches::plain_batch;
 use crate::common::mounted::{Mounted, has, interruptible, wait_until};
 use crate::common::process::{Process, Run, lossy};
 use crate::common::shown::ShownRecord;
@@ -53,10 +51,9 @@ fn at_once(command: &str) -> String {
 
 /// Creates a partition with one record, whose value is the name of the directory.
 fn partition(data: &Path, name: &str) {
-    let record =
-        ShownRecord { offset: 0, timestamp: 1000, key: None, value: Some(name.into()), headers: Vec::new() };
+    let record = ShownRecord::new(0, 1000, name);
     fs::create_dir(data.join(name)).unwrap();
-    let batch = batches::encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes;
+    let batch = plain_batch([record]);
     fs::write(data.join(name).join("00000000000000000000.log"), batch).unwrap();
 }
 
@@ -269,7 +266,7 @@ fn check_readers_of_new_names(stop: fn(&mut StoppableSource) -> Stopped<'_>) {
     let dead = tempfile::tempdir().unwrap();
     let (key, value) = (Some("key".into()), Some("x".into()));
     let record = ShownRecord { offset: 0, timestamp: 1000, key, value, headers: Vec::new() };
-    let batch = batches::encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes;
+    let batch = plain_batch([record]);
     fs::create_dir(dead.path().join("t-0")).unwrap();
     fs::write(dead.path().join("t-0/00000000000000000000.log"), &batch).unwrap();
     let Some(mut source) = StoppableSource::new(dead.path()) else { return };

@@ -3,6 +3,7 @@
 mod ahead;
 mod files;
 mod hanging;
+mod listings;
 mod sizes;
 mod tiered;
 mod whole_copies;

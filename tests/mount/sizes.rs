@@ -20,8 +20,9 @@ use crate::common::events::Log;
 use crate::common::fake_broker::{FakeBroker, Received, Reply, metadata, versions};
 use crate::common::fake_cluster::{FakeCluster, PARTITIONS};
 use crate::common::model::{Directory, Model, Segment};
-use crate::common::mounted::{Mounted, bash, has, run, wait_until};
+use crate::common::mounted::{Mounted, has, run, wait_until};
 use crate::common::reader::Reader;
+use crate::common::script::bash;
 use crate::common::shown::ShownRecord;
 
 /// Commands that print the file `$f`, which they have copied by way of `$w`.

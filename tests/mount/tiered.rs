@@ -1,12 +1,12 @@
 //! Remote stores of tiered storage as SOURCE.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::common::clock::outlast;
 use crate::common::fixtures::{self, ExpectedRecord};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, open_default, topics};
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 
@@ -20,18 +20,6 @@ fn case() -> PathBuf {
 /// The same store in two layouts: that of Kafka's LocalTieredStorage, and that of Aiven's plugin.
 fn stores() -> [PathBuf; 2] {
     [case().join("remote/kafka-tiered-storage"), case().join("aiven-derived")]
-}
-
-fn open(source: &Path) -> Fs {
-    shown::open(source.to_str().unwrap(), Options::default())
-}
-
-fn topics(fs: &Fs) -> Vec<String> {
-    let mut names = shown::names(fs, "");
-    names.retain(|name| {
-        ![".ignore", ".topicfs", "README.txt", "topics.jsonl", "topics.tsv"].contains(&name.as_str())
-    });
-    names
 }
 
 /// The records that consumers received. If the broker also read from the store, those records are used.
@@ -51,7 +39,7 @@ fn expected(topic: &str, committed: bool) -> Vec<ShownRecord> {
 #[test]
 fn a_remote_store_shows_the_consumers_records() {
     for store in stores() {
-        let fs = open(&store);
+        let fs = open_default(&store);
         let shown_topics = topics(&fs);
         for (topic, end) in TOPICS {
             assert!(shown_topics.iter().any(|name| name == topic), "{shown_topics:?}");
@@ -86,7 +74,7 @@ fn a_remote_store_shows_the_consumers_records() {
 #[test]
 fn all_file_names_work_in_a_remote_store() {
     for store in stores() {
-        let fs = open(&store);
+        let fs = open_default(&store);
         let log = shown::read(&fs, "tier/0/log");
         let segments = shown::names(&fs, "tier/0/by-segment");
         let parts = segments.iter().filter(|name| !name.contains('.'));
@@ -125,18 +113,18 @@ fn all_file_names_work_in_a_remote_store() {
             shown::read(&fs, &format!("{topic}/0/log"));
             assert_eq!(shown::read(&fs, &format!("{topic}/0/problems")), b"", "{topic}");
         }
-        assert_eq!(String::from_utf8(shown::read(&fs, ".topicfs/problems")).unwrap(), "");
+        assert_eq!(shown::text(&fs, ".topicfs/problems"), "");
     }
 }
 
 #[test]
 fn only_one_copy_of_an_uploaded_segment_is_read() {
     for store in stores() {
-        let fs = open(&store);
+        let fs = open_default(&store);
         let offsets: Vec<i64> =
             shown::records(&shown::read(&fs, "tier-twice/0/log.jsonl")).iter().map(|r| r.offset).collect();
         assert_eq!(offsets, (0..8).collect::<Vec<_>>());
-        let problems = String::from_utf8(shown::read(&fs, "tier-twice/0/problems")).unwrap();
+        let problems = shown::text(&fs, "tier-twice/0/problems");
         assert_eq!(
             problems,
             "00000000000000000000-5Yw49U3sRVOGemWNE2Vmsg.log\tposition 0\tlength 1612\toffset -\tcopy\tnot shown: another copy of the segment, \
@@ -150,16 +138,16 @@ fn only_one_copy_of_an_uploaded_segment_is_read() {
     let first = directory.join("00000000000000000000-2BrlRvPoTduZp3YDK7PnHA.log");
     let len = fs::metadata(&first).unwrap().len();
     fs::File::options().write(true).open(&first).unwrap().set_len(len - 100).unwrap();
-    let fs = open(copy.path());
+    let fs = open_default(copy.path());
     assert_eq!(shown::records(&shown::read(&fs, "tier-twice/0/log.jsonl")).len(), 8);
-    let problems = String::from_utf8(shown::read(&fs, "tier-twice/0/problems")).unwrap();
+    let problems = shown::text(&fs, "tier-twice/0/problems");
     assert!(
         problems.starts_with("00000000000000000000-2BrlRvPoTduZp3YDK7PnHA.log\tposition 0\t"),
         "{problems}"
     );
     assert!(problems.contains("5Yw49U3sRVOGemWNE2Vmsg.log, is longer"), "{problems}");
     // A copy can still be read if it is the SOURCE itself.
-    assert!(shown::read(&open(&first), "tier-twice/0/log").len() > 100);
+    assert!(shown::read(&open_default(&first), "tier-twice/0/log").len() > 100);
 }
 
 #[test]
@@ -172,7 +160,7 @@ fn overlapping_segments_show_each_record_once() {
     let batch = 12 + u32::from_be_bytes(second[8..12].try_into().unwrap()) as usize;
     let joined = [fs::read(&first).unwrap(), second[..batch].to_vec()].concat();
     fs::write(&first, joined).unwrap();
-    let shown = shown::records(&shown::read(&open(copy.path()), "tier-both/0/log.jsonl"));
+    let shown = shown::records(&shown::read(&open_default(copy.path()), "tier-both/0/log.jsonl"));
     let expected: Vec<_> =
         expected("tier-both", false).into_iter().filter(|record| record.offset < 34).collect();
     assert!(shown == expected);
@@ -181,7 +169,7 @@ fn overlapping_segments_show_each_record_once() {
 #[test]
 fn parts_of_a_remote_store_can_be_opened() {
     let [local, aiven] = stores();
-    let log = shown::read(&open(&local), "tier-cut/0/log.jsonl");
+    let log = shown::read(&open_default(&local), "tier-cut/0/log.jsonl");
     let sources = [
         local.parent().unwrap().to_owned(),
         local.join("tier-cut-0-hB28rkcTSNKly-7mcnDsfg"),
@@ -189,10 +177,10 @@ fn parts_of_a_remote_store_can_be_opened() {
         aiven.join("tier-cut-hB28rkcTSNKly-7mcnDsfg/0"),
     ];
     for source in sources {
-        assert_eq!(shown::read(&open(&source), "tier-cut/0/log.jsonl"), log, "{}", source.display());
+        assert_eq!(shown::read(&open_default(&source), "tier-cut/0/log.jsonl"), log, "{}", source.display());
     }
     let one = local.join("tier-cut-0-hB28rkcTSNKly-7mcnDsfg/00000000000000000043-0vTXUHy-SPiW5AOJlWL0XQ.log");
-    let fs = open(&one);
+    let fs = open_default(&one);
     assert!(log.ends_with(&shown::read(&fs, "tier-cut/0/log.jsonl")));
     assert_eq!(shown::names(&fs, "tier-cut/0/by-segment")[0], "00000000000000000043");
 
@@ -206,11 +194,9 @@ fn parts_of_a_remote_store_can_be_opened() {
 fn a_data_directory_and_its_remote_store_can_be_opened_together() {
     let [local, _] = stores();
     let both = format!("{},{}", case().join("data").display(), local.display());
-    let fs = shown::open(&both, Options::default());
+    let fs = shown::open_default(&both);
     assert_eq!(shown::labels(&fs, "tier"), ["0", "0-cvoAGWZO"]);
-    let offsets = |path: &str| -> Vec<i64> {
-        shown::records(&shown::read(&fs, path)).iter().map(|record| record.offset).collect()
-    };
+    let offsets = |path: &str| -> Vec<i64> { shown::read_offsets(&fs, path) };
     let (remote, here) = (offsets("tier/0-cvoAGWZO/log.jsonl"), offsets("tier/0/log.jsonl"));
     let all: Vec<i64> = expected("tier", false).iter().map(|record| record.offset).collect();
     assert_eq!([remote, here].concat(), all);
@@ -222,10 +208,10 @@ fn recreated_topics_and_new_partitions_of_a_remote_store_are_shown() {
     let copy = fixtures::copy(&local);
     let again = copy.path().join("tier-0-AAAAAAAAAAAAAAAAAAAAAQ");
     fixtures::copy_into(&copy.path().join("tier-cut-0-hB28rkcTSNKly-7mcnDsfg"), &again);
-    assert_eq!(shown::labels(&open(copy.path()), "tier"), ["0", "0-cvoAGWZO"]);
+    assert_eq!(shown::labels(&open_default(copy.path()), "tier"), ["0", "0-cvoAGWZO"]);
 
     let copy = fixtures::copy(&aiven);
-    let fs = open(copy.path());
+    let fs = open_default(copy.path());
     assert_eq!(shown::labels(&fs, "tier"), ["0"]);
     // Only the listing of a directory that is older than 20 ms is kept.
     outlast(Duration::from_millis(20));

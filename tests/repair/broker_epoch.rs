@@ -12,7 +12,7 @@ use crate::common::fixtures::copy_into;
 use crate::common::mounted::{Mounted, Volume, can_mount, is_root, wait_until};
 use crate::common::process::Run;
 use crate::common::salvaged::scratch;
-use crate::common::script::Scripts;
+use crate::common::script::{Scripts, sh};
 use crate::common::story;
 use topicfs::format::batch_builder::NewRecord;
 use topicfs::log::append::config::LogConfig;
@@ -114,9 +114,9 @@ fn a_compaction_that_failed_keeps_the_epoch_and_is_finished_by_the_next() {
     }
 }
 
-/// Runs topicfs with the default effect of all signals, and without core files.
+/// Runs topicfs without core files.
 fn killable(scripts: &Scripts, words: &str) -> Command {
-    let mut command = scripts.shell(&format!("ulimit -c 0; exec env --default-signal topicfs {words}"));
+    let mut command = sh(&scripts.path(""), &format!("ulimit -c 0; exec topicfs {words}"));
     command.stdin(Stdio::piped()).stderr(Stdio::null());
     command
 }

@@ -102,13 +102,7 @@ impl TestPartition {
 
 /// Batches of two records each, with offsets from `from` up to `to`. Each batch has another producer.
 fn log(from: i64, to: i64) -> Vec<u8> {
-    let record = |offset| ShownRecord {
-        offset,
-        timestamp: 4_000_000_000_000 + offset,
-        key: None,
-        value: Some(vec![7; 100]),
-        headers: Vec::new(),
-    };
+    let record = |offset| ShownRecord::new(offset, 4_000_000_000_000 + offset, vec![7; 100]);
     let batch = |offset: i64| {
         let mut batch = Batch::of(vec![record(offset), record(offset + 1)], Compression::None);
         batch.producer = offset;

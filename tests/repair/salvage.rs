@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::common::events::Log;
+use crate::common::process::Run;
 use crate::common::salvaged::{all_batches, base_of, files, salvage, scratch, with_interval};
 use crate::common::{fixtures, mounted, shown};
 use topicfs::format::index::{OffsetIndex, TimeIndex};
@@ -353,9 +354,7 @@ fn check_reading(case: &str, data: &Path, topic: &str) {
 
 /// Runs `topicfs salvage`. Returns exit code, standard output and standard error.
 fn run(args: &[&str]) -> (i32, String, String) {
-    let output = mounted::topicfs().arg("salvage").args(args).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+    mounted::topicfs().arg("salvage").args(args).outcome()
 }
 
 fn damaged(name: &str) -> String {
@@ -535,10 +534,8 @@ fn snapshots_with_later_offsets_are_rebuilt() {
     let out = tempfile::tempdir().unwrap();
     let source = partition.to_str().unwrap();
     let target = out.path().join("out");
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_topicfs"))
-        .args(["salvage", source, "-o", target.to_str().unwrap()])
-        .output()
-        .unwrap();
+    let output =
+        mounted::topicfs().args(["salvage", source, "-o", target.to_str().unwrap()]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("knows of offsets behind the one in its name"), "{text}");
     let made = target.join(partition.file_name().unwrap()).join(&names[0]);
@@ -570,8 +567,7 @@ fn data_directories_with_the_same_name_get_numbers() {
     }
     let out = root.path().join("out");
     let source = directories.map(|directory| directory.display().to_string()).join(",");
-    let output = mounted::topicfs().args(["salvage", &source, "-o"]).arg(&out).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    mounted::topicfs().args(["salvage", &source, "-o"]).arg(&out).succeed();
     for partition in ["data/topic0-0", "data-2/topic1-0", "data-3/topic2-0"] {
         assert!(out.join(partition).is_dir(), "{partition}");
     }

@@ -13,7 +13,7 @@ use crate::common::disk::{Fault, Op, RecordingDisk, Tree};
 use crate::common::model::Numbers;
 use crate::common::recovering::logs;
 use crate::common::salvaged::{files, scratch};
-use crate::common::story;
+use crate::common::story::problems;
 use crate::common::truncating::{checkpoint, data_of, name_of, own, truncate};
 use topicfs::log::append::written_down;
 use topicfs::units::Offset;
@@ -155,12 +155,6 @@ fn check_kept_records(partition: &Path, root: &Path, old: &Logs) -> Result<(), S
         }
     }
     if whole == *old { Ok(()) } else { Err(format!("{:?} of {:?}", lens(&whole), lens(old))) }
-}
-
-fn problems(data: &Path) -> Vec<String> {
-    let mut problems = story::verify(data);
-    problems.retain(|line| !line.contains("meta.properties"));
-    problems
 }
 
 #[test]

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common::batches::{Plan, encode};
-use crate::common::mounted::{Mounted, bash};
+use crate::common::mounted::Mounted;
+use crate::common::script::bash;
 use crate::common::shown::ShownRecord;
 use crate::common::users::{open_directory, topicfs_as, users};
 use kafka_protocol::records::Compression;
@@ -189,8 +190,7 @@ fn the_files_of_groups_and_transactions_escape_names() {
     let transaction = ([&[0, 0], &text(NASTY)[..]].concat(), ongoing.concat());
     let directory = open_directory();
     for (topic, (key, value)) in [("__consumer_offsets", commit), ("__transaction_state", transaction)] {
-        let record =
-            ShownRecord { offset: 0, timestamp: 1, key: Some(key), value: Some(value), headers: Vec::new() };
+        let record = ShownRecord::new(0, 1, value).with_key(key);
         let partition = directory.path().join(format!("d/{topic}-0"));
         fs::create_dir_all(&partition).unwrap();
         let batch = &encode(&Plan::of(vec![record], Compression::None))[0];

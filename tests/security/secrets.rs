@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use crate::common::kafka::free_ports;
 use crate::common::mounted::{has, topicfs};
+use crate::common::process::Run;
 
 const PASSWORD: &str = "Zq7wXv9-kPt4mRs2";
 
@@ -28,9 +29,7 @@ impl Secrets {
             openssl rsa -in rsa.pem -traditional -aes128 -passout pass:$0 -out encrypted.pem
             openssl pkey -in rsa.pem -outform DER -out rsa.der
             openssl pkcs12 -export -in cert.pem -inkey rsa.pem -passout pass:$0 -out store.p12";
-        let made =
-            Command::new("sh").args(["-ec", script, PASSWORD]).current_dir(&directory).output().unwrap();
-        assert!(made.status.success(), "{made:?}");
+        Command::new("sh").args(["-ec", script, PASSWORD]).current_dir(&directory).succeed();
         Some(Self { directory })
     }
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::plain_batch;
 use crate::common::fixtures;
 use crate::common::logs::{LogPlan, config, large_log, small_log};
 use crate::common::model::{self, Isolation, Model, Numbers};
 use crate::common::shown::{self, ShownRecord};
-use kafka_protocol::records::Compression;
 use proptest::prelude::*;
 use tempfile::TempDir;
 use topicfs::fs::error::FsError;
@@ -161,8 +160,8 @@ fn record(offset: i64, timestamp: i64) -> ShownRecord {
 }
 
 fn bytes(first: i64, times: &[i64]) -> Vec<u8> {
-    let records = (first..).zip(times).map(|(offset, time)| record(offset, *time)).collect();
-    batches::encode(&Plan::of(records, Compression::None)).remove(0).bytes
+    let records = (first..).zip(times).map(|(offset, time)| record(offset, *time));
+    plain_batch(records)
 }
 
 fn append(data: &TempDir, number: i32, first: i64, times: &[i64]) {
@@ -182,7 +181,7 @@ fn new_records_are_added_at_the_end_of_open_files() {
     let data = tempfile::tempdir().unwrap();
     append(&data, 0, 0, &[10, 30]);
     append(&data, 1, 0, &[20, 40]);
-    let fs = shown::open(data.path().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(data.path());
     let node = fs.resolve("t/all/log").unwrap();
     let (first, second) = (fs.content(0, &node).unwrap(), fs.content(0, &node).unwrap());
     let read = |content| {
@@ -212,7 +211,7 @@ fn records_after_a_roll_are_merged_in_the_same_round() {
     append(&data, 0, 0, &times);
     append(&data, 0, 12_000, &[20_000]);
     append(&data, 1, 0, &[5]);
-    let fs = shown::open(data.path().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(data.path());
     let node = fs.resolve("t/all/log").unwrap();
     let content = fs.content(0, &node).unwrap();
     let read = |at: usize, len: usize| {
@@ -236,7 +235,7 @@ fn deleted_partitions_are_not_merged() {
     append(&data, 1, 0, &[20]);
     std::fs::rename(data.path().join("t-1"), data.path().join("t-1.0123456789abcdef0123456789abcdef-delete"))
         .unwrap();
-    let fs = shown::open(data.path().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(data.path());
     assert_eq!(shown::names(&fs, "t"), ["0", "1.delete", "info", "info.json"]);
     assert_eq!(shown::read(&fs, "t/all/log"), b"10\n");
     assert_eq!(shown::names(&fs, "t/all"), ["by-key", "by-time", "log", "log.jsonl", "tail", "tail.jsonl"]);
@@ -251,7 +250,7 @@ fn all_fixture_topics_are_merged_by_time() {
     let mut checked = 0;
     for case in fixtures::cases() {
         for data in case.data_dirs() {
-            let fs = shown::open(data.to_str().unwrap(), Options::default());
+            let fs = shown::open_default(&data);
             let is_topic = |name: &&String| fs.resolve(name).is_ok_and(|node| node.is_dir());
             for topic in shown::names(&fs, "").iter().filter(is_topic) {
                 let numbers: Vec<String> = shown::names(&fs, topic)

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::clock::wait_for_new_file_times;
 use crate::common::fixtures::{self, Reading};
 use crate::common::model::{self, Directory, Isolation, Model, Numbers, Segment};
 use crate::common::mounted::{self, Mounted, topicfs};
+use crate::common::process::Run;
 use crate::common::reader::Reader;
 use crate::common::shown::{self, ShownRecord};
 use kafka_protocol::records::Compression;
@@ -474,9 +475,9 @@ fn a_listing_has_each_key_once_while_the_log_grows() {
 fn without_the_option_only_the_readme_is_listed_and_nothing_is_built() {
     let model = large(1000, 1);
     let directory = Directory::of(&model);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert_eq!(shown::names(&fs, "t/0/by-key"), ["README.txt"]);
-    assert!(String::from_utf8(shown::read(&fs, "t/0/by-key/README.txt")).unwrap().contains("by_key.listed"));
+    assert!(shown::text(&fs, "t/0/by-key/README.txt").contains("by_key.listed"));
     for name in [".git", ".hidden", "README.txt"] {
         let _ = fs.resolve(&format!("t/0/by-key/{name}"));
     }
@@ -553,15 +554,15 @@ fn single(records: &[(Option<&str>, Option<&str>)]) -> (Directory, Fs) {
         value: bytes(value),
         headers: Vec::new(),
     };
-    let records = (0..).zip(records).map(record).collect();
+    let records = (0..).zip(records).map(record);
     let directory = Directory::default();
-    directory.write_segment(0, &batches::encode(&Plan::of(records, Compression::None))[0].bytes);
+    directory.write_segment(0, &plain_batch(records));
     let fs = shown::open(directory.spec(), options(1 << 20, None));
     (directory, fs)
 }
 
 #[test]
-fn case_46_null_and_empty_keys_and_values_differ() {
+fn null_and_empty_keys_and_values_differ() {
     let (_directory, fs) = single(&[
         (None, Some("no key")),
         (Some(""), Some("empty key")),
@@ -579,7 +580,7 @@ fn case_46_null_and_empty_keys_and_values_differ() {
 }
 
 #[test]
-fn case_68_the_latest_state_of_each_key_and_all_of_its_records() {
+fn the_latest_state_of_each_key_and_all_of_its_records() {
     let (directory, fs) = single(&[
         (Some("a"), Some("1")),
         (Some("b"), Some("1")),
@@ -591,18 +592,11 @@ fn case_68_the_latest_state_of_each_key_and_all_of_its_records() {
     assert_eq!(shown::read(&fs, "t/0/by-key/a"), b"3");
     assert_eq!(shown::read(&fs, "t/0/by-key/a.txt"), b"1\n2\n3\n");
     assert!(is_absent(&fs, "t/0/by-key/b"));
-    let offsets =
-        |path| shown::records(&shown::read(&fs, path)).iter().map(|record| record.offset).collect::<Vec<_>>();
+    let offsets = |path| shown::read_offsets(&fs, path);
     assert_eq!(offsets("t/0/by-key/b.jsonl"), [1, 3]);
     let same = |a: &str, b: &str| fs.resolve(a).unwrap() == fs.resolve(b).unwrap();
     assert!(same("t/0/by-key/a", "t/0/by-offset/4") && same("t/0/by-key/%61", "t/0/by-key/a"));
-    let record = ShownRecord {
-        offset: 5,
-        timestamp: 5,
-        key: Some(b"b".to_vec()),
-        value: Some(b"9".to_vec()),
-        headers: Vec::new(),
-    };
+    let record = ShownRecord::new(5, 5, "9").with_key("b");
     directory.append(0, &batches::encode(&Plan::of(vec![record], Compression::Zstd))[0].bytes);
     assert_eq!(shown::read(&fs, "t/0/by-key/b"), b"9");
     assert_eq!(offsets("t/0/by-key/b.jsonl"), [1, 3, 5]);
@@ -611,13 +605,7 @@ fn case_68_the_latest_state_of_each_key_and_all_of_its_records() {
 #[test]
 fn retention_makes_open_key_histories_stale() {
     let mut model = large(1000, 2);
-    let record = |offset| ShownRecord {
-        offset,
-        timestamp: 5,
-        key: Some(b"k".to_vec()),
-        value: Some(vec![b'x'; 10]),
-        headers: Vec::new(),
-    };
+    let record = |offset| ShownRecord::new(offset, 5, vec![b'x'; 10]).with_key("k");
     for segment in &mut model.segments {
         let end = segment.entries.last().unwrap().last;
         segment.entries.pop();
@@ -675,8 +663,7 @@ fn topicfs_index_saves_the_key_index() {
     let directory = Directory::of(&model);
     let cache = tempfile::tempdir().unwrap();
     let options = format!("cache_dir={}", cache.path().display());
-    let output = topicfs().args(["index", "--by-key", "-o", &options, directory.spec()]).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    topicfs().args(["index", "--by-key", "-o", &options, directory.spec()]).succeed();
     assert_eq!(saved(cache.path()).len(), 1);
     check_latest(&shown::open(directory.spec(), self::options(0, Some(cache.path()))), &model, 397);
 }
@@ -685,13 +672,7 @@ fn topicfs_index_saves_the_key_index() {
 fn segments(records: &[i64]) -> Model {
     let mut model = Model::default();
     for (base, records) in (0..).step_by(30).zip(records) {
-        let record = |number: i64| ShownRecord {
-            offset: number,
-            timestamp: 5,
-            key: Some(b"k".to_vec()),
-            value: Some(vec![b'x'; 60_000]),
-            headers: Vec::new(),
-        };
+        let record = |number: i64| ShownRecord::new(number, 5, vec![b'x'; 60_000]).with_key("k");
         let batch = |number| batches::encode(&Plan::of(vec![record(number)], Compression::None));
         let entries = (base..base + records).flat_map(batch).collect();
         model.segments.push(Segment { base, entries });

@@ -2,6 +2,7 @@
 
 mod all;
 mod by_key;
+mod head_tail;
 mod times;
 mod transactions;
 mod wide;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::fixtures::{self, Reading};
 use crate::common::logs::{config, large_log, small_log};
 use crate::common::model::{self, Directory, Isolation, Model, Numbers};
@@ -50,7 +50,7 @@ fn offsets_equal_the_brokers_answers() {
     let (mut checked, mut times) = (0, 0);
     for case in fixtures::cases() {
         for data in case.data_dirs() {
-            let fs = shown::open(data.to_str().unwrap(), Options::default());
+            let fs = shown::open_default(&data);
             for partition in case.partitions().iter().filter(|partition| partition.dir.starts_with(&data)) {
                 let Some(expected) = partition.offsets() else { continue };
                 if !matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_)) {
@@ -91,7 +91,7 @@ fn epoch_end_offsets_equal_the_brokers_answers() {
     let mut checked = 0;
     for case in fixtures::cases() {
         for data in case.data_dirs() {
-            let fs = shown::open(data.to_str().unwrap(), Options::default());
+            let fs = shown::open_default(&data);
             for partition in case.partitions().iter().filter(|partition| partition.dir.starts_with(&data)) {
                 for epoch in partition.epochs().unwrap_or_default() {
                     let path =
@@ -116,7 +116,7 @@ fn epoch_end_offsets_equal_the_brokers_answers() {
 fn epochs_are_read_from_batches_without_a_checkpoint() {
     let case = fixtures::case("4.4.0", "epochs");
     let copy = fixtures::copy(&case.data());
-    let fs = || shown::open(copy.path().to_str().unwrap(), Options::default());
+    let fs = || shown::open_default(copy.path());
     for number in 0..3 {
         let path = format!("ep/{number}/offsets");
         let before = shown::names(&fs(), &path);
@@ -333,7 +333,7 @@ fn check_everything(directory: &Directory, model: &Model, seed: u64) {
     let mut numbers = Numbers::new(seed);
     for isolation in [Isolation::Uncommitted, Isolation::Committed] {
         let checked = Checked::new(model, isolation);
-        let open = || shown::open(directory.spec(), Options::default());
+        let open = || shown::open_default(directory.spec());
         let fs = open();
         checked.check_periods(&fs, &mut numbers);
         checked.check_listing(&fs);
@@ -410,7 +410,7 @@ fn a_wrong_time_index_hides_no_record() {
             [5_i64.to_be_bytes().to_vec(), vec![0, 0, 0, 1]].concat(),
         ] {
             std::fs::write(directory.file(base, "timeindex"), lie).unwrap();
-            let fs = shown::open(directory.spec(), Options::default());
+            let fs = shown::open_default(directory.spec());
             let path = format!("t/0/by-time/{}..{}.txt", iso(day + 1), iso(day + 6));
             assert_eq!(shown::read(&fs, &path), b"v1\nv3\nv5\n");
             assert_eq!(number(&fs, &format!("t/0/offsets/{}", iso(day + 6))), Some(2));
@@ -424,7 +424,7 @@ fn a_wrong_time_index_hides_no_record() {
 fn a_segment_is_counted_again_after_a_truncation_made_it_active() {
     let directory =
         segments(&[&[10_000_000, 10_000_001], &[20_000_000, 20_000_001], &[30_000_000], &[40_000_000]]);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let number = |name: &str| number(&fs, &format!("t/0/offsets/{name}"));
     let at = |ms: i64| number(&iso(ms));
     assert_eq!(
@@ -450,9 +450,9 @@ fn a_segment_is_counted_again_after_a_truncation_made_it_active() {
 }
 
 #[test]
-fn case_29_ten_digits_are_seconds_and_thirteen_are_milliseconds() {
+fn ten_digits_are_seconds_and_thirteen_are_milliseconds() {
     let directory = segments(&[&[1_663_903_326_163, 1_663_903_326_900, 1_663_903_327_000]]);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert_eq!(shown::read(&fs, "t/0/by-time/1663903326.txt"), b"v0\nv1\n");
     assert_eq!(shown::read(&fs, "t/0/by-time/1663903326900.txt"), b"v1\n");
     assert_eq!(shown::read(&fs, "t/0/by-time/1663903326164...txt"), b"v1\nv2\n");
@@ -467,11 +467,11 @@ fn case_29_ten_digits_are_seconds_and_thirteen_are_milliseconds() {
 }
 
 #[test]
-fn case_30_hourly_files_relative_times_and_a_fixed_end() {
+fn hourly_files_relative_times_and_a_fixed_end() {
     let now = jiff::Timestamp::now().as_millisecond();
     let hour = 3_600_000;
     let directory = segments(&[&[now - 100 * hour, now - 50 * hour], &[now - hour / 6 - 5000, now - 1000]]);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert_eq!(shown::read(&fs, "t/0/by-time/last-3d...txt"), b"v1\nv2\nv3\n");
     assert_eq!(shown::read(&fs, "t/0/by-time/-3d..-1d.txt"), b"v1\n");
     assert_eq!(number(&fs, "t/0/offsets/last-10m"), Some(3));
@@ -480,7 +480,7 @@ fn case_30_hourly_files_relative_times_and_a_fixed_end() {
     assert_eq!(shown::records(&shown::read(&fs, &path)).len(), 1);
     // If a relative range was opened earlier, it does not show later records.
     let node = fs.resolve("t/0/by-time/last-3d...txt").unwrap();
-    directory.append(2, &batches::encode(&Plan::of(vec![record(4, now)], Compression::None))[0].bytes);
+    directory.append(2, &plain_batch([record(4, now)]));
     let mut read = Vec::new();
     fs.read_content(&fs.content(0, &node).unwrap(), 0, 1000, &mut read).unwrap();
     assert_eq!(read, b"v1\nv2\nv3\n");
@@ -488,13 +488,13 @@ fn case_30_hourly_files_relative_times_and_a_fixed_end() {
 }
 
 #[test]
-fn case_33_all_records_of_a_batch_with_log_append_time_have_that_time() {
+fn all_records_of_a_batch_with_log_append_time_have_that_time() {
     let time = 1_700_000_000_000;
     let mut plan = Plan::of(vec![record(0, 5), record(1, 7)], Compression::Gzip);
     plan.append_time = Some(time);
     let directory = Directory::default();
     directory.write_segment(0, &batches::encode(&plan)[0].bytes);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert_eq!(shown::read(&fs, &format!("t/0/by-time/{}.txt", iso(time))), b"v0\nv1\n");
     assert_eq!(shown::read(&fs, "t/0/by-time/1970.txt"), b"");
     assert_eq!(shown::names(&fs, "t/0/by-time"), ["2023-11-14", "README.txt"]);
@@ -504,7 +504,7 @@ fn case_33_all_records_of_a_batch_with_log_append_time_have_that_time() {
 fn days_list_hours_as_files_and_hours_list_records() {
     let day = 1_700_000_000_000 / 86_400_000 * 86_400_000;
     let directory = segments(&[&[day, day + 1], &[day + 5 * 3_600_000], &[day + 86_400_000]]);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     assert_eq!(shown::names(&fs, "t/0/by-time"), ["2023-11-14", "2023-11-15", "README.txt"]);
     assert_eq!(shown::names(&fs, "t/0/by-time/2023"), ["2023-11-14", "2023-11-15"]);
     assert_eq!(shown::names(&fs, "t/0/by-time/2023-11-14"), ["00.jsonl", "00.txt", "05.jsonl", "05.txt"]);
@@ -542,7 +542,7 @@ fn a_period_with_more_than_ten_thousand_records_lists_parts() {
         .flat_map(|chunk| batches::encode(&Plan::of(chunk.to_vec(), Compression::Zstd))[0].bytes.clone())
         .collect();
     directory.write_segment(0, &bytes);
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     let parts = shown::names(&fs, "t/0/by-time/2023-11-14T22");
     assert_eq!(parts.len(), 3, "{parts:?}");
     let offsets = shown::listed_offsets(&fs, "t/0/by-time/2023-11-14T22");
@@ -554,8 +554,8 @@ fn a_period_with_more_than_ten_thousand_records_lists_parts() {
 #[test]
 fn on_damage_applies_to_time_ranges() {
     let batch = |first: i64| {
-        let records = (first..first + 2).map(|offset| record(offset, 1_700_000_000_000 + offset)).collect();
-        batches::encode(&Plan::of(records, Compression::None))[0].bytes.clone()
+        let records = (first..first + 2).map(|offset| record(offset, 1_700_000_000_000 + offset));
+        plain_batch(records).clone()
     };
     let mut middle = batch(2);
     let last = middle.len() - 3;
@@ -565,7 +565,7 @@ fn on_damage_applies_to_time_ranges() {
     for path in
         ["t/0/by-time/2023.txt", "t/0/by-time/2023-11-14/22.txt", "t/all/log", "t/all/by-time/2023.txt"]
     {
-        let skipping = shown::open(directory.spec(), Options::default());
+        let skipping = shown::open_default(directory.spec());
         assert_eq!(shown::read(&skipping, path), b"v0\nv1\nv4\nv5\n", "{path}");
         let topic = TopicOptions { on_damage: OnDamage::Error, ..TopicOptions::default() };
         let failing = shown::open(directory.spec(), topic.into());

@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::common::batches::{self, Entry, Plan};
 use crate::common::fixtures::{self, Partition};
 use crate::common::model::Directory;
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, read_offsets};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
@@ -16,10 +16,6 @@ use topicfs::log::catalog::Catalog;
 use topicfs::log::problem::Kind as ProblemKind;
 use topicfs::log::sidecar::Sidecars;
 use topicfs::log::verify::Plan as VerifyPlan;
-
-fn offsets(fs: &Fs, path: &str) -> Vec<i64> {
-    shown::records(&shown::read(fs, path)).iter().map(|record| record.offset).collect()
-}
 
 fn last_stable(fs: &Fs, partition: &str) -> i64 {
     let info: serde_json::Value =
@@ -67,11 +63,11 @@ fn after_retention_committed_records_equal_a_consumers() {
             let directory = copy.path().join(partition.dir.file_name().unwrap());
             for base in bases(&directory).split_off(1) {
                 delete_below(&directory, base);
-                let fs = shown::open(copy.path().to_str().unwrap(), Options::default());
+                let fs = shown::open_default(copy.path());
                 let path = format!("{}/{}@committed", partition.topic, partition.number);
                 let what = format!("{version} {name} {path} from {base}");
                 let (records, stable) = committed_from(partition, base);
-                assert_eq!(offsets(&fs, &format!("{path}/log.jsonl")), records, "{what}");
+                assert_eq!(read_offsets(&fs, &format!("{path}/log.jsonl")), records, "{what}");
                 assert_eq!(last_stable(&fs, &path), stable, "{what}");
                 checked += 1;
                 held_back += usize::from(partition.offsets().unwrap().committed_end.unwrap() < base);
@@ -106,8 +102,8 @@ fn a_later_snapshot_replaces_a_torn_or_missing_one() {
     let first = directory.join(format!("{base:020}.snapshot"));
     let bytes = fs::read(&first).unwrap();
     let shown = || {
-        let fs = shown::open(copy.path().to_str().unwrap(), Options::default());
-        (offsets(&fs, &format!("{path}/log.jsonl")), last_stable(&fs, &path))
+        let fs = shown::open_default(copy.path());
+        (read_offsets(&fs, &format!("{path}/log.jsonl")), last_stable(&fs, &path))
     };
     assert_eq!(shown(), (Vec::new(), base));
     fs::write(&first, &bytes[..bytes.len() - 1]).unwrap();
@@ -126,13 +122,7 @@ fn a_later_snapshot_replaces_a_torn_or_missing_one() {
 }
 
 fn data(first: i64, last: i64, producer: i64) -> Entry {
-    let record = |offset: i64| ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: None,
-        value: Some(vec![b'v'; 100]),
-        headers: Vec::new(),
-    };
+    let record = |offset: i64| ShownRecord::new(offset, 1_700_000_000_000 + offset, vec![b'v'; 100]);
     let mut plan = Plan::of((first..=last).map(record).collect(), Compression::None);
     (plan.producer, plan.is_transactional) = (producer, producer >= 0);
     batches::encode(&plan).remove(0)
@@ -169,7 +159,7 @@ fn damaged(entries: &[Entry], damaged: &[usize], index: Option<&[(i64, i64, i64)
     if let Some(index) = index {
         fs::write(directory.file(0, "txnindex"), txn_index(index)).unwrap();
     }
-    let fs = shown::open(directory.spec(), Options::default());
+    let fs = shown::open_default(directory.spec());
     (directory, fs)
 }
 
@@ -185,11 +175,11 @@ fn a_damaged_abort_marker_is_replaced_by_its_index_entry() {
     ];
     let committed = "t/0@committed/log.jsonl";
     let (_kept, fs) = damaged(&entries, &[2], Some(&[(7, 0, 3)]));
-    assert_eq!(offsets(&fs, committed), [2, 4, 5, 7]);
+    assert_eq!(read_offsets(&fs, committed), [2, 4, 5, 7]);
     // Entries with other values belong to other transactions.
     for index in [vec![(7, 1, 3)], vec![(8, 0, 3)], vec![(7, 0, 2)], vec![(7, 0, 6)], vec![]] {
         let (_kept, fs) = damaged(&entries, &[2], Some(&index));
-        assert_eq!(offsets(&fs, committed), [0, 1, 2, 4, 5, 7], "{index:?}");
+        assert_eq!(read_offsets(&fs, committed), [0, 1, 2, 4, 5, 7], "{index:?}");
     }
 }
 
@@ -198,9 +188,9 @@ fn a_damaged_commit_marker_hides_no_records() {
     let entries = [data(0, 1, 7), marker(2, 7, true), data(3, 4, 7), marker(5, 7, false), data(6, 6, -1)];
     let committed = "t/0@committed/log.jsonl";
     let (_kept, fs) = damaged(&entries, &[1], Some(&[(7, 3, 5)]));
-    assert_eq!(offsets(&fs, committed), [0, 1, 6]);
+    assert_eq!(read_offsets(&fs, committed), [0, 1, 6]);
     let (_kept, fs) = damaged(&entries, &[1], None);
-    assert_eq!(offsets(&fs, committed), [6], "the begin of the aborted transaction is unknown");
+    assert_eq!(read_offsets(&fs, committed), [6], "the begin of the aborted transaction is unknown");
 }
 
 /// Kafka's broker (`ProducerAppendInfo.append`) and consumer (`containsAbortMarker`) only check that a marker
@@ -216,7 +206,7 @@ fn markers_without_the_transactional_flag_end_transactions() {
     let entries =
         [data(0, 1, 7), plain_marker(2, 7, true), data(3, 4, 7), plain_marker(5, 7, false), data(6, 6, -1)];
     let (directory, fs) = damaged(&entries, &[], Some(&[(7, 3, 5)]));
-    assert_eq!(offsets(&fs, "t/0@committed/log.jsonl"), [0, 1, 6]);
+    assert_eq!(read_offsets(&fs, "t/0@committed/log.jsonl"), [0, 1, 6]);
     let source = Catalog::open(directory.spec(), Options::default().of_source()).unwrap();
     let mut problems = Vec::new();
     VerifyPlan::new(&source).run(1, &|_| (), &mut |report| problems.extend(report.problems));
@@ -229,7 +219,7 @@ fn wrong_transaction_indexes_are_ignored_if_the_log_is_intact() {
     let entries = [data(0, 1, 7), marker(2, 7, false), data(3, 4, 7), marker(5, 7, true), data(6, 6, -1)];
     for index in [None, Some(vec![]), Some(vec![(7, 0, 2), (7, 3, 5)]), Some(vec![(7, 3, 4), (9, 6, 6)])] {
         let (_kept, fs) = damaged(&entries, &[], index.as_deref());
-        assert_eq!(offsets(&fs, "t/0@committed/log.jsonl"), [3, 4, 6], "{index:?}");
+        assert_eq!(read_offsets(&fs, "t/0@committed/log.jsonl"), [3, 4, 6], "{index:?}");
     }
 }
 
@@ -262,7 +252,7 @@ fn transactions_of_sealed_segments_are_saved() {
     let committed = "t/0@committed/by-offset/12000...jsonl";
     let shown = || {
         let fs = shown::open(directory.spec(), options());
-        (offsets(&fs, committed), last_stable(&fs, "t/0@committed"))
+        (read_offsets(&fs, committed), last_stable(&fs, "t/0@committed"))
     };
     // Producer 4 has an open transaction, so all records after its start are held back.
     let expected = (vec![12_001], 12_005);

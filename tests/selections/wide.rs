@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use kafka_protocol::records::Compression;
 use rustix::event::{Timespec, epoll};
 use rustix::fs::inotify;
 use tempfile::TempDir;
@@ -25,25 +24,20 @@ use topicfs::log::source::{OpenFile, PartitionInfo, PartitionList, SegmentInfo, 
 use topicfs::log::watch::{Watch, Watched};
 use topicfs::view::record_file::Effort;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::plain_batch;
 use crate::common::exposition::Metrics;
 use crate::common::memory::Memory;
 use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, is_root, topicfs, wait_until};
 use crate::common::reader::Reader;
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, open_default};
 
 /// Returns a batch of records with these times and values.
 fn batch_of(first: i64, records: impl IntoIterator<Item = (i64, String)>) -> Vec<u8> {
-    let record = |(offset, (timestamp, value)): (i64, (i64, String))| ShownRecord {
-        offset,
-        timestamp,
-        key: None,
-        value: Some(value.into_bytes()),
-        headers: Vec::new(),
-    };
-    let records = (first..).zip(records).map(record).collect();
-    batches::encode(&Plan::of(records, Compression::None)).remove(0).bytes
+    let record =
+        |(offset, (timestamp, value)): (i64, (i64, String))| ShownRecord::new(offset, timestamp, value);
+    let records = (first..).zip(records).map(record);
+    plain_batch(records)
 }
 
 /// Returns a batch of records whose values are their times.
@@ -75,10 +69,6 @@ fn two_partitions() -> TempDir {
     data
 }
 
-fn open(data: &TempDir) -> Fs {
-    shown::open(data.path().to_str().unwrap(), Options::default())
-}
-
 fn content(fs: &Fs, path: &str) -> Content {
     fs.content(0, &fs.resolve(path).unwrap()).unwrap()
 }
@@ -102,7 +92,7 @@ fn read_new(fs: &Fs, content: &Content) -> Result<String, FsError> {
 fn an_added_partition_joins_open_files_at_their_end() {
     for path in ["t/all/log", "t/all/tail"] {
         let data = two_partitions();
-        let fs = open(&data);
+        let fs = open_default(&data);
         let node = fs.resolve(path).unwrap();
         let (file, fixed) = (content(&fs, path), content(&fs, "t/all/tail-9"));
         assert_eq!(read(&fs, &file, 0, 4).unwrap(), "10\n2");
@@ -125,7 +115,7 @@ fn an_added_partition_joins_open_files_at_their_end() {
 #[test]
 fn partitions_of_a_new_topic_of_the_same_name_do_not_join() {
     let data = two_partitions();
-    let fs = open(&data);
+    let fs = open_default(&data);
     let (log, follow) = (content(&fs, "t/all/log"), content(&fs, "t/all/follow"));
     assert_eq!(read(&fs, &log, 0, 100).unwrap(), "10\n20\n30\n");
     let deleted = tempfile::tempdir().unwrap();
@@ -213,7 +203,7 @@ fn blocks_that_are_rendered_in_parts_give_each_record_once() {
     let segment: Vec<u8> = (0..160).step_by(10).flat_map(batch).collect();
     let data = tempfile::tempdir().unwrap();
     (0..).take(PARTITIONS).for_each(|partition| append(data.path(), partition, 0, &segment));
-    let fs = open(&data);
+    let fs = open_default(&data);
     let expected: String = (0..160).map(|offset| (value(offset) + "\n").repeat(PARTITIONS)).collect();
     assert!(shown::read(&fs, "t/all/log") == expected.as_bytes());
     let (file, mut numbers) = (content(&fs, "t/all/log"), Numbers::new(1));

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::{open, text};
-use crate::common::mounted::{Mounted, bash, wait_until};
+use crate::common::mounted::{Mounted, wait_until};
 use crate::common::reader::Reader;
+use crate::common::script::bash;
 use crate::common::simulated::{BROKERS, Log, SimulatedCluster, Traffic, line, record};
 
 const PARTITIONS: usize = 1000;

@@ -12,12 +12,9 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 
 use crate::common::shown;
+use crate::common::shown::text;
 use crate::common::simulated::SimulatedCluster;
 
 fn open(cluster: &SimulatedCluster, cache: &Path) -> Fs {
     shown::open(&cluster.spec(), Options { cache_dir: Some(cache.to_owned()), ..Options::default() })
-}
-
-fn text(fs: &Fs, path: &str) -> String {
-    String::from_utf8(shown::read(fs, path)).unwrap()
 }

@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use topicfs::fs::options::Options;
-
 use super::document;
 use super::matrix::{self, Column, Tool};
 use super::script::{is_installed, run};
@@ -56,7 +54,7 @@ fn compare(tool: &Tool, mount: &Path, plain: &Path, file: &str) -> Result<(), St
 /// Writes files of topic `t` to a temporary directory.
 fn copies(growing: &Growing, files: &[String]) -> tempfile::TempDir {
     let copies = tempfile::tempdir().expect("temporary directory");
-    let fs = shown::open(growing.data().to_str().expect("UTF-8"), Options::default());
+    let fs = shown::open_default(growing.data());
     for file in files {
         let copy = copies.path().join(file);
         fs::create_dir_all(copy.parent().expect("a directory")).expect("directory can be made");

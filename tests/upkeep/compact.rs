@@ -8,10 +8,10 @@ use std::sync::Arc;
 use crate::common::model::Numbers;
 use crate::common::salvaged::scratch;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::upkept::name;
 use topicfs::format::batch::{Codec, Limits};
 use topicfs::format::batch_builder::NewRecord;
 use topicfs::format::compression::encoder::Compression;
-use topicfs::fs::options::Options;
 use topicfs::log::append::config::LogConfig;
 use topicfs::log::append::owned::OwnedDirectory;
 use topicfs::log::append::topics;
@@ -20,7 +20,7 @@ use topicfs::log::upkeep::compaction::{Compacted, CompactionError};
 use topicfs::log::upkeep::policy::{Policy, Ratio};
 use topicfs::log::upkeep::removal::Due;
 use topicfs::log::upkeep::work::{Job, UpkeepError};
-use topicfs::units::{Timestamp, TopicPartition};
+use topicfs::units::Timestamp;
 
 const CASES: u64 = 60;
 const ROUNDS: usize = 5;
@@ -34,10 +34,6 @@ const POLICY: Policy = Policy {
     min_cleanable_dirty_ratio: Ratio::from_millionths(0),
     ..Policy::NONE
 };
-
-fn name() -> TopicPartition {
-    TopicPartition { topic: "t".to_owned(), partition: 0 }
-}
 
 fn open(data: &Path) -> OwnedDirectory {
     OwnedDirectory::open(data, Arc::new(SystemDisk), Limits::default()).unwrap()
@@ -53,7 +49,7 @@ fn compact(
 }
 
 fn records(data: &Path) -> Vec<ShownRecord> {
-    let fs = shown::open(data.to_str().unwrap(), Options::default());
+    let fs = shown::open_default(&data);
     shown::records(&shown::read(&fs, "t/0/log.jsonl"))
 }
 

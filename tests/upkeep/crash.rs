@@ -15,8 +15,8 @@ use crate::common::model::Numbers;
 use crate::common::salvaged::{base_of, files, scratch};
 use crate::common::shown::{self, ShownRecord};
 use crate::common::story;
+use crate::common::upkept::name;
 use topicfs::format::batch_builder::NewRecord;
-use topicfs::fs::options::Options;
 use topicfs::log::append::config::LogConfig;
 use topicfs::log::append::owned::OwnedDirectory;
 use topicfs::log::append::topics;
@@ -24,7 +24,7 @@ use topicfs::log::files::disk::SystemDisk;
 use topicfs::log::upkeep::policy::{Policy, Ratio};
 use topicfs::log::upkeep::removal::Due;
 use topicfs::log::upkeep::work::{Job, UpkeepError};
-use topicfs::units::{Timestamp, TopicPartition};
+use topicfs::units::Timestamp;
 
 const NOW: i64 = 1_700_000_000_000;
 const MAP_BYTES: usize = 1 << 16;
@@ -74,10 +74,6 @@ const WORKS: [Work; 6] = [
 const LARGE: Work =
     Work { value_len: 60_000, segment_bytes: 900_000, ..Work::new(COMPACT, MAP_BYTES, (60, 40), 6) };
 
-fn name() -> TopicPartition {
-    TopicPartition { topic: "t".to_owned(), partition: 0 }
-}
-
 /// Creates a partition with keyed records, and closes the directory.
 fn create_partition(work: &Work, root: &Path) {
     fs::create_dir_all(story::data(root)).unwrap();
@@ -126,7 +122,7 @@ fn upkeep(work: &Work, owned: &OwnedDirectory) -> Result<(), UpkeepError> {
 /// The records that a reader sees, and the base offsets of the segments.
 fn state(root: &Path) -> (Vec<ShownRecord>, BTreeSet<i64>) {
     let data = story::data(root);
-    let fs = shown::open(data.to_str().unwrap(), Options::default());
+    let fs = shown::open_default(&data);
     let records = shown::records(&shown::read(&fs, "t/0/log.jsonl"));
     let names = files(&data.join("t-0")).into_keys();
     let bases = names.filter_map(|name| name.strip_suffix(".log")?.parse().ok());

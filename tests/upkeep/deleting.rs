@@ -78,9 +78,8 @@ fn logs(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Runs topicfs. Returns the exit code, and standard output followed by standard error.
 fn run(words: &[&str], source: &Path, partitions: &[&str]) -> (i32, String) {
-    let output = topicfs().args(words).arg(source).args(partitions).output().unwrap();
-    let text = String::from_utf8(output.stdout).unwrap() + &String::from_utf8(output.stderr).unwrap();
-    (output.status.code().unwrap(), text)
+    let (code, output, said) = topicfs().args(words).arg(source).args(partitions).outcome();
+    (code, output + &said)
 }
 
 /// Checks that `clean` refuses to delete anything, prints these texts, and leaves all logs unchanged.
@@ -348,8 +347,7 @@ fn new_files_are_not_more_readable_than_their_source() {
     let to = |name: &str| root.path().join(name);
     let text = |path: &Path| path.to_str().unwrap().to_owned();
     let run = |words: &[&str]| {
-        let output = topicfs().args(words).output().unwrap();
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        topicfs().args(words).succeed();
     };
     run(&["salvage", "-o", &text(&to("salvaged")), &text(&data)]);
     check_closed(&to("salvaged"));

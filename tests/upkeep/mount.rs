@@ -8,6 +8,7 @@ use std::path::Path;
 
 use crate::common::exposition::Metrics;
 use crate::common::mounted::{Mounted, topicfs, wait_until};
+use crate::common::process::Run;
 use crate::common::salvaged::{files, scratch};
 
 const CONFIG: &str = "\
@@ -187,6 +188,5 @@ fn check(root: &Path) {
             .collect();
         assert!(left.is_empty(), "{left:?}");
     }
-    let output = topicfs().args(["verify", "-q"]).arg(&data).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    topicfs().args(["verify", "-q"]).arg(&data).succeed();
 }

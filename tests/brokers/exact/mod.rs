@@ -14,8 +14,9 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::common::kafka::{Brokers, Kafka};
-use crate::common::mounted::{Mounted, bash, can_mount, has, wait_until};
+use crate::common::mounted::{Mounted, can_mount, has, wait_until};
 use crate::common::readers::{Program, Reader};
+use crate::common::script::bash;
 
 /// Lines for `server.properties`. A busy machine must not cause elections.
 const PROPERTIES: &str = "broker.session.timeout.ms=20000\nlog.cleaner.backoff.ms=200\nlog.retention.ms=-1\n\

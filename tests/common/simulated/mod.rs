@@ -114,7 +114,7 @@ impl SimulatedCluster {
 /// A record whose value names its place, and has `padding` more bytes. Times grow with the offset.
 pub fn record(partition: usize, offset: i64, padding: usize) -> ShownRecord {
     let value = format!("{partition} {offset} {}", "x".repeat(padding)).into_bytes();
-    ShownRecord { offset, timestamp: FIRST_TIME + offset, key: None, value: Some(value), headers: Vec::new() }
+    ShownRecord::new(offset, FIRST_TIME + offset, value)
 }
 
 /// The line of a record in `.tsv`.

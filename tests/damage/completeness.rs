@@ -3,30 +3,24 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::batches::{self, Plan};
+use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::fixtures;
 use crate::common::model::Directory;
 use crate::common::mounted::{has, is_root, topicfs};
 use crate::common::process::Run;
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, open_default, text};
 use crate::common::users::{NOBODY, topicfs_as};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
 use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::Options;
 use topicfs::log::append::lock::DirectoryLock;
 
 /// The codecs that magic 0 and 1 support.
 const OLD_CODECS: [Compression; 3] = [Compression::Gzip, Compression::Snappy, Compression::Lz4];
 
 fn record(offset: i64) -> ShownRecord {
-    ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: Some(format!("k{offset}").into_bytes()),
-        value: Some(format!("value {offset}").into_bytes()),
-        headers: Vec::new(),
-    }
+    ShownRecord::new(offset, 1_700_000_000_000 + offset, format!("value {offset}"))
+        .with_key(format!("k{offset}"))
 }
 
 fn plan(offsets: impl Iterator<Item = i64>, magic: u8, codec: Compression) -> Plan {
@@ -35,20 +29,11 @@ fn plan(offsets: impl Iterator<Item = i64>, magic: u8, codec: Compression) -> Pl
 
 /// Encodes a batch of magic 2, or messages of an old format.
 fn batch(offsets: impl Iterator<Item = i64>, magic: u8, codec: Compression) -> Vec<u8> {
-    let entries = batches::encode(&plan(offsets, magic, codec));
-    entries.into_iter().flat_map(|entry| entry.bytes).collect()
+    plan(offsets, magic, codec).bytes()
 }
 
 fn plain(offsets: impl Iterator<Item = i64>) -> Vec<u8> {
     batch(offsets, 2, Compression::None)
-}
-
-fn open(source: &Path) -> Fs {
-    shown::open(source.to_str().unwrap(), Options::default())
-}
-
-fn text(fs: &Fs, path: &str) -> String {
-    String::from_utf8(shown::read(fs, path)).unwrap()
 }
 
 fn number(fs: &Fs, path: &str) -> i64 {
@@ -91,7 +76,7 @@ fn a_set_that_begins_below_the_first_segments_base_offset_is_read() {
             if let Some(start) = start {
                 directory.set_log_start(start);
             }
-            let fs = open(directory.path());
+            let fs = open_default(directory.path());
             let start = start.unwrap_or(1);
             assert_eq!(offsets(&fs, "t/0/log.jsonl"), (start..5).collect::<Vec<_>>(), "{what}");
             assert_eq!(number(&fs, "t/0/offsets/earliest"), start, "{what}");
@@ -117,7 +102,7 @@ fn a_set_that_begins_below_a_later_segments_base_offset_is_read() {
         let directory = Directory::default();
         directory.write_segment(0, &batch(0..3, magic, Compression::Gzip));
         directory.write_segment(5, &batch(3..8, magic, Compression::Gzip));
-        let fs = open(directory.path());
+        let fs = open_default(directory.path());
         assert_eq!(offsets(&fs, "t/0/log.jsonl"), (0..8).collect::<Vec<_>>());
         assert_eq!(offsets(&fs, "t/0/by-offset/2..5.jsonl"), [2, 3, 4]);
         assert_eq!(text(&fs, "t/0/by-offset/3"), "value 3");
@@ -135,7 +120,7 @@ fn a_swap_file_that_begins_below_its_base_offset_replaces_the_old_segments() {
         directory.write_segment(8, &batch(8..10, magic, Compression::Gzip));
         let compacted = [old, batch(9..10, magic, Compression::Gzip)].concat();
         std::fs::write(directory.file(5, "log.swap"), compacted).unwrap();
-        let fs = open(directory.path());
+        let fs = open_default(directory.path());
         assert_eq!(offsets(&fs, "t/0/log.jsonl"), [5, 6, 7, 9], "magic {magic}");
     }
 }
@@ -148,7 +133,7 @@ fn recovery_keeps_a_set_that_begins_below_its_segments_base_offset() {
     let (code, out, err) = run(&["recover"], directory.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(fs::read(directory.file(1, "log")).unwrap(), log, "{out}{err}");
-    assert_eq!(offsets(&open(directory.path()), "t/0/log.jsonl"), [1, 2]);
+    assert_eq!(offsets(&open_default(directory.path()), "t/0/log.jsonl"), [1, 2]);
 }
 
 /// The checksum of the set is valid, so the bad message was already in there when the set was written.
@@ -163,7 +148,7 @@ fn one_bad_message_does_not_hide_the_others_of_its_set() {
             let set = batches::spoiled_set(&plan(4..8, magic, codec), spoil);
             directory.write_segment(0, &[batch(0..4, magic, codec), set, batch(8..9, magic, codec)].concat());
             let what = format!("magic {magic}, {codec:?}, message {bad}");
-            let fs = open(directory.path());
+            let fs = open_default(directory.path());
             let expected: Vec<i64> = (0..9).filter(|offset| *offset != bad).collect();
             assert_eq!(offsets(&fs, "t/0/log.jsonl"), expected, "{what}");
             assert_eq!(text(&fs, "t/0/by-offset/6"), "value 6", "{what}");
@@ -186,7 +171,7 @@ fn a_log_start_beyond_the_end_is_ignored_and_reported() {
     directory.write_segment(5, &plain(5..10));
     for start in [11, 100] {
         directory.set_log_start(start);
-        let fs = open(directory.path());
+        let fs = open_default(directory.path());
         assert_eq!(offsets(&fs, "t/0/log.jsonl"), (0..10).collect::<Vec<_>>());
         assert_eq!((number(&fs, "t/0/offsets/earliest"), number(&fs, "t/0/offsets/latest")), (0, 10));
         let expected = "a broker would delete this partition's segments at its next start";
@@ -203,7 +188,7 @@ fn a_log_start_beyond_the_end_is_ignored_and_reported() {
     }
     // A log start offset at the end is valid. It means that all records were deleted.
     directory.set_log_start(10);
-    let fs = open(directory.path());
+    let fs = open_default(directory.path());
     assert_eq!(offsets(&fs, "t/0/log.jsonl"), [0; 0]);
     assert_eq!((number(&fs, "t/0/offsets/earliest"), number(&fs, "t/0/offsets/latest")), (10, 10));
     assert_eq!(run(&["verify", "-q"], directory.path()).0, 0);
@@ -217,7 +202,11 @@ fn the_high_watermark_lies_between_start_and_end() {
     for (stored, expected) in [(0, 4), (4, 4), (7, 7), (10, 10), (99, 10)] {
         let text = format!("0\n1\nt 0 {stored}\n");
         fs::write(directory.path().join("replication-offset-checkpoint"), text).unwrap();
-        assert_eq!(number(&open(directory.path()), "t/0/offsets/high-watermark"), expected, "{stored}");
+        assert_eq!(
+            number(&open_default(directory.path()), "t/0/offsets/high-watermark"),
+            expected,
+            "{stored}"
+        );
     }
 }
 
@@ -299,7 +288,7 @@ fn large_damaged() -> (Directory, i64) {
     let value = vec![b'x'; 100_000];
     let batches = (0..30).map(|offset| {
         let record = ShownRecord { value: Some(value.clone()), ..record(offset) };
-        batches::encode(&Plan::of(vec![record], Compression::None)).remove(0).bytes
+        plain_batch([record])
     });
     let mut batches: Vec<Vec<u8>> = batches.collect();
     *batches[20].last_mut().unwrap() ^= 1;
@@ -310,7 +299,7 @@ fn large_damaged() -> (Directory, i64) {
 #[test]
 fn unread_logs_are_not_reported_as_undamaged() {
     let (directory, end) = large_damaged();
-    let fs = open(directory.path());
+    let fs = open_default(directory.path());
     let problems = text(&fs, "t/0/problems");
     let fields: Vec<&str> = problems.trim_end().split('\t').collect();
     assert_eq!(fields[..5], ["t-0", "position 0", "length 0", "offset 0", "unread"], "{problems}");
@@ -359,7 +348,7 @@ fn a_torn_tail_is_only_ignored_while_a_broker_runs() {
         let directory = Directory::default();
         directory.write_segment(0, &[&plain(0..5), last].concat());
         let problems = || {
-            let fs = open(directory.path());
+            let fs = open_default(directory.path());
             shown::read(&fs, "t/0/log");
             text(&fs, "t/0/problems").lines().count()
         };

@@ -1,74 +1,50 @@
-//! Problems that users of other tools had with Kafka's files. The numbers are those of the project's list of
-//! cases, and each test names the original report.
+//! Valid logs that other tools have read wrongly: codecs, large or binary values, counts and sizes. Each test names
+//! the original report.
 
-use std::fs::OpenOptions;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use crate::common::batches::{self, Entry, Plan};
 use crate::common::fixtures::{self, Case, Partition};
 use crate::common::model::{Directory, Numbers};
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::{self, ShownRecord, info};
 use kafka_protocol::records::Compression;
 use serde_json::Value;
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
-use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::fs::options::{OnDamage, Options};
-use topicfs::log::append::lock::DirectoryLock;
+use topicfs::fs::options::Options;
 use topicfs::view::format::Formats;
 use topicfs::view::record_file::Effort;
 use topicfs::view::template::Template;
 
 fn record(offset: i64, value: &[u8]) -> ShownRecord {
-    ShownRecord {
-        offset,
-        timestamp: 1_700_000_000_000 + offset,
-        key: Some(format!("k{offset}").into_bytes()),
-        value: Some(value.to_vec()),
-        headers: Vec::new(),
-    }
+    ShownRecord::new(offset, 1_700_000_000_000 + offset, value.to_vec()).with_key(format!("k{offset}"))
 }
 
 /// A batch with the offsets `first` to `last`. The values are `v` and the offset.
-fn batch(first: i64, last: i64) -> Entry {
+pub fn batch(first: i64, last: i64) -> Entry {
     let records = (first..=last).map(|offset| record(offset, format!("v{offset}").as_bytes())).collect();
     batches::encode(&Plan::of(records, Compression::None)).remove(0)
 }
 
-fn concat(entries: &[Entry]) -> Vec<u8> {
+pub fn concat(entries: &[Entry]) -> Vec<u8> {
     entries.iter().flat_map(|entry| entry.bytes.clone()).collect()
 }
 
-fn lines(range: std::ops::RangeInclusive<i64>) -> Vec<u8> {
+pub fn lines(range: std::ops::RangeInclusive<i64>) -> Vec<u8> {
     range.flat_map(|offset| format!("v{offset}\n").into_bytes()).collect()
 }
 
-fn open(directory: &Directory) -> Fs {
-    shown::open(directory.spec(), Options::default())
+pub fn open(directory: &Directory) -> Fs {
+    shown::open_default(directory.spec())
 }
 
-fn problems(fs: &Fs) -> String {
-    String::from_utf8(shown::read(fs, "t/0/problems")).unwrap()
-}
-
-fn info(fs: &Fs, partition: &str) -> Value {
-    serde_json::from_slice(&shown::read(fs, &format!("{partition}/info.json"))).unwrap()
-}
-
-/// Sets the modification time to an hour ago, so that nobody seems to be writing to the segment.
-fn age(directory: &Directory, base: i64) {
-    let file = OpenOptions::new().append(true).open(directory.file(base, "log")).unwrap();
-    file.set_modified(SystemTime::now() - Duration::from_secs(3600)).unwrap();
-}
-
-fn set_len(directory: &Directory, base: i64, extension: &str, len: u64) {
-    let path = directory.file(base, extension);
-    OpenOptions::new().create(true).truncate(false).write(true).open(path).unwrap().set_len(len).unwrap();
+pub fn problems(fs: &Fs) -> String {
+    shown::text(fs, "t/0/problems")
 }
 
 /// Calls `check` for each partition of the case whose topic passes `is_wanted`.
 fn for_fixture(case: &Case, is_wanted: impl Fn(&str) -> bool, mut check: impl FnMut(&Fs, &Partition, &str)) {
-    let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(case.data());
     let mut checked = 0;
     for partition in case.partitions().iter().filter(|partition| is_wanted(&partition.topic)) {
         check(&fs, partition, &format!("{}/{}", partition.topic, partition.number));
@@ -89,7 +65,7 @@ fn assert_as_consumed(fs: &Fs, partition: &Partition, path: &str) {
 
 /// apache/kafka#4396: the dump tool hid the payloads of compressed topics unless it got a second option.
 #[test]
-fn case_05_records_of_compressed_batches_are_shown_without_an_option() {
+fn records_of_compressed_batches_are_shown_without_an_option() {
     for (version, name) in [("4.4.0", "codecs"), ("0.8.2.2", "codecs")] {
         for_fixture(
             &fixtures::case(version, name),
@@ -103,99 +79,9 @@ fn case_05_records_of_compressed_batches_are_shown_without_an_option() {
     }
 }
 
-/// aio-libs/aiokafka#321: a consumer got stuck at a batch with a wrong checksum.
-#[test]
-fn case_10_the_log_continues_after_a_batch_with_a_wrong_checksum() {
-    let entries = [batch(0, 2), batch(3, 5), batch(6, 8)];
-    let (first, second) = (entries[0].bytes.len(), entries[1].bytes.len());
-    let mut bytes = concat(&entries);
-    bytes[first + 80] ^= 1;
-    let directory = Directory::default();
-    directory.write_segment(0, &bytes);
-    let fs = open(&directory);
-    assert_eq!(shown::read(&fs, "t/0/log"), [lines(0..=2), lines(6..=8)].concat());
-    assert!(matches!(fs.resolve("t/0/by-offset/4"), Err(FsError::NotFound)));
-    let told = problems(&fs);
-    for words in
-        ["00000000000000000000.log\t", &format!("position {first}\tlength {second}\toffset 3\tdamaged\t")]
-    {
-        assert!(told.contains(words), "{told}");
-    }
-    let strict = shown::open(
-        directory.spec(),
-        TopicOptions { on_damage: OnDamage::Error, ..TopicOptions::default() }.into(),
-    );
-    assert!(shown::try_read(&strict, "t/0/log").is_err());
-}
-
-/// Graylog2/graylog2-server#9305: a truncated segment was taken for the end of the log, so the intact
-/// segments after it were never read.
-#[test]
-fn case_13_the_log_continues_after_a_truncated_segment_and_grows() {
-    let directory = Directory::default();
-    let first = concat(&[batch(0, 2), batch(3, 5)]);
-    directory.write_segment(0, &first[..first.len() - 7]);
-    directory.write_segment(6, &batch(6, 8).bytes);
-    directory.write_segment(9, &batch(9, 9).bytes);
-    let fs = open(&directory);
-    assert_eq!(shown::read(&fs, "t/0/log"), [lines(0..=2), lines(6..=9)].concat());
-    let position = batch(0, 2).bytes.len();
-    let told = problems(&fs);
-    assert!(told.contains(&format!("00000000000000000000.log\tposition {position}\t")), "{told}");
-    assert!(told.contains("\toffset 3\ttorn-tail\t"), "{told}");
-    let tail = fs.content(0, &fs.resolve("t/0/tail").unwrap()).unwrap();
-    directory.append(9, &batch(10, 10).bytes);
-    let mut read = Vec::new();
-    fs.read_content(&tail, 0, 1 << 20, &mut read).unwrap();
-    assert!(read.ends_with(b"v9\nv10\n"));
-}
-
-/// bitnami-docker-kafka#33: a killed broker leaves a preallocated index of 10 MiB that contains only zeros.
-#[test]
-fn case_16_a_preallocated_index_of_zeros_is_no_entry() {
-    check_preallocated("index", 10_485_760);
-}
-
-/// The same for the time index.
-#[test]
-fn case_17_a_preallocated_time_index_of_zeros_is_no_entry() {
-    check_preallocated("timeindex", 10_485_756);
-}
-
-fn check_preallocated(extension: &str, len: u64) {
-    let directory = Directory::default();
-    directory.write_segment(0, &concat(&[batch(0, 2), batch(3, 5), batch(6, 6)]));
-    set_len(&directory, 0, extension, len);
-    let fs = open(&directory);
-    assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=6));
-    assert_eq!(shown::read(&fs, "t/0/by-offset/5"), b"v5");
-    assert_eq!(shown::read(&fs, "t/0/by-offset/last-2...txt"), lines(5..=6));
-    assert_eq!(info(&fs, "t/0")["log_end_offset"], 7);
-    assert_eq!(problems(&fs), "");
-}
-
-/// KAFKA-7076, KAFKA-13603: an index whose last entry is the base offset, and an empty active segment without
-/// an index.
-#[test]
-fn case_20_an_index_of_the_base_offset_and_an_empty_segment_are_no_problems() {
-    let directory = Directory::default();
-    directory.write_segment(0, &concat(&[batch(0, 0), batch(1, 4)]));
-    std::fs::write(directory.file(0, "index"), [0; 8]).unwrap();
-    directory.write_segment(5, b"");
-    let fs = open(&directory);
-    assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=4));
-    assert_eq!((problems(&fs), info(&fs, "t/0")["log_end_offset"].clone()), (String::new(), 5.into()));
-    let alone = Directory::default();
-    alone.write_segment(5, b"");
-    let fs = open(&alone);
-    assert_eq!(shown::read(&fs, "t/0/log"), b"");
-    assert_eq!(info(&fs, "t/0")["log_start_offset"], 5);
-    assert_eq!((problems(&fs), info(&fs, "t/0")["log_end_offset"].clone()), (String::new(), 5.into()));
-}
-
 /// KAFKA-6834, KAFKA-5316: batches larger than `max.message.bytes`, or than a tool's own limit of 5 MiB.
 #[test]
-fn case_22_a_record_of_20_mib_is_read_without_an_option() {
+fn a_record_of_20_mib_is_read_without_an_option() {
     let value = Numbers::new(22).bytes(20 << 20);
     let large = Plan::of(vec![record(1, &value)], Compression::None);
     let directory = Directory::default();
@@ -206,22 +92,10 @@ fn case_22_a_record_of_20_mib_is_read_without_an_option() {
     assert_eq!(problems(&fs), "");
 }
 
-/// KAFKA-17076: compaction removed the last batch, and the log end offset went backwards.
-#[test]
-fn case_24_the_log_end_is_never_below_the_newest_segments_base() {
-    let directory = Directory::default();
-    directory.write_segment(0, &batch(0, 4).bytes);
-    directory.write_segment(862, b"");
-    let fs = open(&directory);
-    assert_eq!(info(&fs, "t/0")["log_end_offset"], 862);
-    assert_eq!(shown::read(&fs, "t/0/by-offset/last-1"), b"v4");
-    assert_eq!(shown::read(&fs, "t/0/by-offset/5...txt"), b"");
-}
-
 /// redpanda-data/kminion#56: in compacted or transactional topics, end offset minus start offset is not the
 /// number of records.
 #[test]
-fn case_25_info_counts_the_records_that_the_log_shows() {
+fn info_counts_the_records_that_the_log_shows() {
     for name in ["compacted", "txn", "deleted-records"] {
         for_fixture(
             &fixtures::case("4.4.0", name),
@@ -239,7 +113,7 @@ fn case_25_info_counts_the_records_that_the_log_shows() {
 
 /// twmb/kcl#10: a `read_committed` consumer was stuck at an open transaction, and no tool named the producer.
 #[test]
-fn case_61_info_names_the_open_transaction() {
+fn info_names_the_open_transaction() {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
     let since = i64::try_from(now.as_millis()).unwrap() - 3_600_000;
     let mut begun = Plan::of(vec![ShownRecord { timestamp: since, ..record(144, b"x") }], Compression::None);
@@ -258,7 +132,7 @@ fn case_61_info_names_the_open_transaction() {
         let said = ["producer_id", "producer_epoch", "first_offset", "since"].map(|name| open[name].as_i64());
         assert_eq!(said, [Some(2000), Some(0), Some(144), Some(since)]);
         assert_eq!(open["age"], "60 min");
-        let text = String::from_utf8(shown::read(&fs, &format!("{partition}/info"))).unwrap();
+        let text = shown::text(&fs, &format!("{partition}/info"));
         assert!(text.contains("producer 2000, epoch 0, from offset 144, since "), "{text}");
         assert!(text.contains(", for 60 min\n"), "{text}");
     }
@@ -266,7 +140,7 @@ fn case_61_info_names_the_open_transaction() {
 
 /// edenhill/kcat#219: reading the last ten records of a topic that holds three.
 #[test]
-fn case_26_the_last_ten_of_three_are_three() {
+fn the_last_ten_of_three_are_three() {
     let directory = Directory::default();
     directory.write_segment(0, &batch(0, 2).bytes);
     let fs = open(&directory);
@@ -282,7 +156,7 @@ fn case_26_the_last_ten_of_three_are_three() {
 /// zendesk/ruby-kafka#706: in topics with LogAppendTime, the client added each record's delta to the batch's
 /// time.
 #[test]
-fn case_33_log_append_time_is_the_time_of_the_whole_batch() {
+fn log_append_time_is_the_time_of_the_whole_batch() {
     for_fixture(&fixtures::case("4.4.0", "times"), |topic| topic.contains("append"), assert_as_consumed);
     for (magic, codec) in [(2, Compression::Gzip), (2, Compression::None), (1, Compression::Gzip)] {
         let mut plan = Plan::of((0..3).map(|offset| record(offset, b"x")).collect(), codec).with_magic(magic);
@@ -292,14 +166,14 @@ fn case_33_log_append_time_is_the_time_of_the_whole_batch() {
         let fs = open(&directory);
         let times = shown::records(&shown::read(&fs, "t/0/log.jsonl"));
         assert!(times.iter().all(|record| record.timestamp == 1_800_000_000_000), "{times:?}");
-        let json = String::from_utf8(shown::read(&fs, "t/0/by-offset/1.json")).unwrap();
+        let json = shown::text(&fs, "t/0/by-offset/1.json");
         assert!(json.contains("LogAppendTime"), "{json}");
     }
 }
 
 /// kafka-protocol-rs#79, #148: the check for the Java framing consumed the first bytes of raw snappy data.
 #[test]
-fn case_38_raw_and_framed_snappy_in_one_segment() {
+fn raw_and_framed_snappy_in_one_segment() {
     let mut entries = Vec::new();
     for len in [0, 1, 5, 15, 16, 40, 70_000] {
         for is_raw in [false, true] {
@@ -328,7 +202,7 @@ fn case_38_raw_and_framed_snappy_in_one_segment() {
 
 /// kafkaex/kafka_ex#38: only the first chunk of snappy sets over 32 KiB was decoded.
 #[test]
-fn case_40_all_chunks_of_large_snappy_sets() {
+fn all_chunks_of_large_snappy_sets() {
     for (version, name) in [("0.8.2.2", "codecs"), ("4.4.0", "codecs")] {
         for_fixture(&fixtures::case(version, name), |topic| topic.contains("snappy"), assert_as_consumed);
     }
@@ -345,14 +219,14 @@ fn case_40_all_chunks_of_large_snappy_sets() {
 
 /// kafka4beam/brod#628: Java producers write zstd frames without the size of their content.
 #[test]
-fn case_41_zstd_frames_without_a_content_size() {
+fn zstd_frames_without_a_content_size() {
     for_fixture(&fixtures::case("4.4.0", "codecs"), |topic| topic.contains("zstd"), assert_as_consumed);
     for_fixture(&fixtures::case("4.4.0", "big-batch"), |_| true, assert_as_consumed);
 }
 
 /// edenhill/kcat#29: null and empty values looked the same.
 #[test]
-fn case_46_null_is_not_empty() {
+fn null_is_not_empty() {
     let of = |offset: i64, field: Option<&[u8]>| ShownRecord {
         key: field.map(<[u8]>::to_vec),
         value: field.map(<[u8]>::to_vec),
@@ -370,7 +244,7 @@ fn case_46_null_is_not_empty() {
         shown::read(&fs, "t/0/log.tsv"),
         b"0\t5\t\\N\t\\N\n1\t5\t\t\n2\t5\tnull\tnull\n3\t5\t\\\\N\t\\\\N\n"
     );
-    let json = String::from_utf8(shown::read(&fs, "t/0/log.jsonl")).unwrap();
+    let json = shown::text(&fs, "t/0/log.jsonl");
     assert!(json.contains(r#""key":null,"value":null,"headers":[["h",null]]"#), "{json}");
     assert!(json.contains(r#""key":"","value":"","headers":[["h",""]]"#), "{json}");
     assert_eq!(shown::read(&fs, "t/0/by-offset/1"), b"");
@@ -387,7 +261,7 @@ fn case_46_null_is_not_empty() {
 
 /// apache/pinot#17899: binary keys and values were altered, truncated, or turned into JSON that jq refuses.
 #[test]
-fn case_47_binary_keys_values_and_headers_are_exact_and_json_is_valid() {
+fn binary_keys_values_and_headers_are_exact_and_json_is_valid() {
     let odd: &[&[u8]] =
         &[b"\0\0\0\x01\x02", b"\xc3\x28", b"\x1b[31m\x07", "\u{85}\u{9b}31m é \u{2028}".as_bytes(), b"\"\\/"];
     let records: Vec<_> = (0_i64..)
@@ -414,137 +288,11 @@ fn case_47_binary_keys_values_and_headers_are_exact_and_json_is_valid() {
     }
 }
 
-/// baidu/braft#436: after a power failure, a file ended in zeros.
-#[test]
-fn case_51_a_tail_of_zeros_is_reported_once_and_is_no_damage() {
-    let directory = Directory::default();
-    directory.write_segment(0, &concat(&[batch(0, 2), batch(3, 3)]));
-    directory.append(0, &[0; 4096]);
-    age(&directory, 0);
-    let fs = open(&directory);
-    assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=3));
-    let told = problems(&fs);
-    assert!(told.lines().count() == 1 && told.contains("\toffset 4\tzero-tail\t"), "{told}");
-    let info = info(&fs, "t/0");
-    assert_eq!((&info["log_end_offset"], &info["tail"]), (&4.into(), &"zeros".into()));
-    // Zeros at the end are no damage, so the file can be read even with `on_damage=error`.
-    let strict = shown::open(
-        directory.spec(),
-        TopicOptions { on_damage: OnDamage::Error, ..TopicOptions::default() }.into(),
-    );
-    assert_eq!(shown::read(&strict, "t/0/log"), lines(0..=3));
-}
-
-/// SOHU-Co/kafka-node#96: the last entry of a log is incomplete.
-#[test]
-fn case_52_a_torn_tail_is_no_damage_and_appears_when_it_is_complete() {
-    let directory = Directory::default();
-    directory.write_segment(0, &batch(0, 2).bytes);
-    let fs = open(&directory);
-    let log = fs.content(0, &fs.resolve("t/0/log").unwrap()).unwrap();
-    let read = || {
-        let mut out = Vec::new();
-        fs.read_content(&log, 0, 1 << 20, &mut out).unwrap();
-        out
-    };
-    let next = batch(3, 4).bytes;
-    let _running = DirectoryLock::acquire(directory.path()).unwrap();
-    directory.append(0, &next[..40]);
-    assert_eq!((read(), problems(&fs)), (lines(0..=2), String::new()));
-    directory.append(0, &next[40..]);
-    assert_eq!((read(), problems(&fs)), (lines(0..=4), String::new()));
-    // Nobody is writing to a segment whose last change was an hour ago.
-    directory.append(0, &batch(5, 6).bytes[..40]);
-    age(&directory, 0);
-    let fs = open(&directory);
-    assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=4));
-    assert!(problems(&fs).contains("\ttorn-tail\t"), "{}", problems(&fs));
-}
-
-/// KAFKA-5232: the directory name of a deleted topic with a dot was parsed wrongly.
-#[test]
-fn case_55_deleted_topics_with_dots() {
-    let directory = Directory::default();
-    let deleted = directory.path().join("my.topic-3.0123456789abcdef0123456789abcdef-delete");
-    std::fs::create_dir(&deleted).unwrap();
-    std::fs::write(deleted.join("00000000000000000000.log"), batch(0, 1).bytes).unwrap();
-    let fs = open(&directory);
-    assert_eq!(shown::labels(&fs, "my.topic"), ["3.delete"]);
-    assert_eq!(shown::read(&fs, "my.topic/3.delete/log"), lines(0..=1));
-}
-
-/// strimzi-kafka-operator#1307: data directories may contain `lost+found` and other foreign directories.
-#[test]
-fn case_57_foreign_directories_are_notes() {
-    let directory = Directory::default();
-    directory.write_segment(0, &batch(0, 0).bytes);
-    std::fs::create_dir(directory.path().join("lost+found")).unwrap();
-    std::fs::create_dir(directory.path().join("backup of monday")).unwrap();
-    let fs = open(&directory);
-    assert_eq!(
-        shown::names(&fs, ""),
-        [".ignore", ".topicfs", "README.txt", "t", "topics.jsonl", "topics.tsv"]
-    );
-    let notes = String::from_utf8(shown::read(&fs, ".topicfs/problems")).unwrap();
-    assert_eq!(notes.lines().count(), 2, "{notes}");
-    assert!(
-        notes.contains("lost+found\tposition 0\tlength 0\toffset -\tforeign\tnot a partition"),
-        "{notes}"
-    );
-}
-
-/// KAFKA-16814, KAFKA-12835: `partition.metadata` missing or empty.
-#[test]
-fn case_58_partition_metadata_missing_or_empty() {
-    let directory = Directory::default();
-    directory.write_segment(0, &batch(0, 1).bytes);
-    for content in [None, Some(""), Some("version: 0\n"), Some("version: 7\ntopic_id: x\n")] {
-        if let Some(content) = content {
-            std::fs::write(directory.path().join("t-0/partition.metadata"), content).unwrap();
-        }
-        let fs = open(&directory);
-        assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=1));
-        assert_eq!(info(&fs, "t/0")["topic_id"], Value::Null);
-        let text = String::from_utf8(shown::read(&fs, "t/0/info")).unwrap();
-        assert!(text.contains("topic id                unknown\n"), "{text}");
-    }
-}
-
-/// MaterializeInc/materialize#5456: a copied directory has the id of another cluster.
-#[test]
-fn case_59_cluster_ids_never_hinder_and_two_are_a_warning() {
-    let meta = |id: &str| format!("version=1\nnode.id=1\ncluster.id={id}\n");
-    let (one, two) = (Directory::default(), Directory::default());
-    one.write_segment(0, &batch(0, 1).bytes);
-    two.write_segment(0, &batch(0, 2).bytes);
-    let write = |directory: &Directory, text: &str| {
-        std::fs::write(directory.path().join("meta.properties"), text).unwrap();
-    };
-    let both = format!("{},{}", one.spec(), two.spec());
-    let notes = || {
-        let fs = shown::open(&both, Options::default());
-        assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=1));
-        assert_eq!(shown::read(&fs, "t/0.source-2/log"), lines(0..=2));
-        String::from_utf8(shown::read(&fs, ".topicfs/problems")).unwrap()
-    };
-    write(&one, &meta("abc"));
-    assert_eq!(notes(), "");
-    write(&two, &meta("abc"));
-    assert_eq!(notes(), "");
-    write(&two, &meta("xyz"));
-    let told = notes();
-    assert!(told.lines().count() == 1 && told.contains("abc") && told.contains("xyz"), "{told}");
-    for broken in ["", "garbage\u{0}", "version=9\n", "cluster.id=\n"] {
-        write(&two, broken);
-        notes();
-    }
-}
-
 /// ggreer/the_silver_searcher#446, uutils/coreutils#2935: files that report size 0 or a wrong size.
 #[test]
-fn case_63_the_size_of_a_file_equals_the_number_of_bytes_read() {
+fn the_size_of_a_file_equals_the_number_of_bytes_read() {
     let case = fixtures::case("4.4.0", "codecs");
-    let fs = shown::open(case.data().to_str().unwrap(), Options::default());
+    let fs = shown::open_default(case.data());
     let mut checked = 0;
     for partition in case.partitions() {
         let path = format!("{}/{}", partition.topic, partition.number);
@@ -565,7 +313,7 @@ fn case_63_the_size_of_a_file_equals_the_number_of_bytes_read() {
 
 /// libfuse/python-fuse#64: with invented sizes, `cat` never ended or printed 100 MiB of zeros.
 #[test]
-fn case_64_a_read_at_or_beyond_the_end_returns_nothing() {
+fn a_read_at_or_beyond_the_end_returns_nothing() {
     let directory = Directory::default();
     directory.write_segment(0, &concat(&[batch(0, 2), batch(3, 3)]));
     let names = [
@@ -600,7 +348,7 @@ fn case_64_a_read_at_or_beyond_the_end_returns_nothing() {
 
 /// A beginner with a hex dump could not match the bytes to the documentation. So `.json` shows the positions.
 #[test]
-fn case_75_the_positions_of_a_record_and_its_batch_are_shown() {
+fn the_positions_of_a_record_and_its_batch_are_shown() {
     let mut compared = 0;
     for (version, name) in [("0.8.2.2", "codecs"), ("0.10.2.2", "codecs"), ("4.4.0", "codecs")] {
         let is_wanted = |topic: &str| !topic.starts_with("__") && topic != "big" && !topic.contains("dots");
