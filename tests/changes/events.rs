@@ -782,55 +782,56 @@ fn a_source_that_is_unmounted_is_empty_until_it_is_mounted_again() {
 
 #[test]
 fn deleted_topics_release_memory_and_descriptors() {
-    let Some(mut case) = Case::new(&[3]) else { return };
-    let round = |case: &mut Case, number: usize| {
-        let topic = format!("passing{number}");
-        let mut passing = Log::new(case.data.path(), &format!("{topic}-0"));
+    let data = tempfile::tempdir().expect("temporary directory");
+    let mut log = Log::new(data.path(), "t-0");
+    log.fill(3, "record");
+    // By default glibc makes more arenas as threads come and go, and each keeps its own free memory.
+    let mut command = mounted::topicfs();
+    command.env("MALLOC_ARENA_MAX", "1");
+    let Some(mounted) = Mounted::by(command, data.path(), "tail_records=4") else { return };
+    let mut add_topic = |number: usize| {
+        let mut passing = Log::new(data.path(), &format!("passing{number}-0"));
         for _ in 0..4 {
             passing.fill(5, &"value".repeat(20));
             passing.roll();
         }
-        case.log.fill(3, "grown");
-        case.log.roll();
-        let path = |name: &str| case.mounted.path(&format!("{topic}/0/{name}"));
+        log.fill(3, "grown");
+        log.roll();
+        let path = |name: &str| mounted.path(&format!("passing{number}/{name}"));
         for name in [
-            "log",
-            "log.jsonl",
-            "tail",
-            "by-key/key",
-            "by-time/2023.jsonl",
-            "info",
-            "dump/00000000000000000000.log",
+            "0/log",
+            "0/log.jsonl",
+            "0/tail",
+            "0/by-key/key",
+            "0/by-time/2023.jsonl",
+            "0/info",
+            "0/dump/00000000000000000000.log",
+            "all/log",
         ] {
             now(&path(name));
         }
-        now(&case.mounted.path(&format!("{topic}/all/log")));
-        now(&case.path("log"));
-        let held = OpenFile::open(&path("by-segment/00000000000000000000"));
-        for path in case.log.retire(case.log.bases().len() - 2) {
+        now(&mounted.path("t/0/log"));
+        for path in log.retire(log.bases().len() - 2) {
             fs::remove_file(path).expect("segment can be removed");
         }
-        fs::remove_dir_all(passing.delete()).expect("partition can be removed");
-        held.assert_same();
-        wait_until("gone", || !case.mounted.path(&topic).exists());
+        (passing, OpenFile::open(&path("0/by-segment/00000000000000000000")))
     };
-    // Some caches take a while to fill up. Deleted partitions are dropped from memory every 2 s.
-    // They fill up later on a busy machine, but a leak exceeds the limit with every 100 topics.
-    let has_settled = |memory: &[u64]| matches!(memory, [_, .., before, _, last] if *last < before + 1024);
-    let mut memory = Vec::new();
-    for number in 0..400 {
-        round(&mut case, number);
-        if number % 50 == 49 {
-            std::thread::sleep(std::time::Duration::from_secs(4));
-            assert_descriptors_given_back(&case.mounted, case.data.path());
-            memory.push(case.mounted.memory_kib("VmRSS:"));
-            if has_settled(&memory) {
-                break;
-            }
+    // The heap keeps its largest size. All topics of a round exist together, so that this size doesn't depend on how
+    // many of them pass between two clean-ups of the mount.
+    let memory = [0, 50, 100, 150].map(|first| {
+        for (passing, held) in (first..first + 50).map(&mut add_topic).collect::<Vec<_>>() {
+            fs::remove_dir_all(passing.delete()).expect("partition can be removed");
+            held.assert_same();
         }
-    }
-    assert!(has_settled(&memory), "{memory:?} KiB after each 50 topics");
-    let problems = now(&case.mounted.path(".topicfs/problems"));
+        wait_until("the topics are forgotten", || mounted.metric("topicfs_known_partitions") == 1);
+        wait_until("their names are forgotten", || mounted.metric("topicfs_known_inodes") < 50);
+        assert_descriptors_given_back(&mounted, data.path());
+        // `VmRSS` would count the pages of the binary too, which come and go with the pressure on the page cache.
+        mounted.memory_kib("RssAnon:")
+    });
+    println!("{memory:?} KiB after 50, 100, 150 and 200 topics");
+    assert!(memory[3] < memory[1] + 1024, "{memory:?} KiB");
+    let problems = now(&mounted.path(".topicfs/problems"));
     assert!(!problems.contains("passing"), "{problems}");
 }
 

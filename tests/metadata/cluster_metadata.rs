@@ -362,11 +362,20 @@ fn invalid_config_values_are_reported_with_the_topic() {
 #[test]
 fn only_new_metadata_is_read_after_the_first_time() {
     let mut made = MetadataDirectory::new();
+    let log = made.path().join("__cluster_metadata-0/00000000000000000000.log");
+    let mut index = Vec::new();
     for batch in 0..100_u32 {
+        // A broker's offset index has the last offset and the position of each large batch.
+        if let Ok(file) = fs::metadata(&log) {
+            index.extend(
+                [200 * batch + 199, u32::try_from(file.len()).unwrap()].map(u32::to_be_bytes).concat(),
+            );
+        }
         let names: Vec<String> = (0..100).map(|number| format!("topic-{batch}-{number}")).collect();
         let records = names.iter().flat_map(|name| [topic(name, 1), config(2, name, NAME, SET)]);
         made.append(&records.collect::<Vec<_>>());
     }
+    fs::write(log.with_extension("index"), index).unwrap();
     let cluster = Cluster::new(made.path().to_str().unwrap(), OPTIONS);
     let bytes_read = || -> u64 {
         let counters = fs::read_to_string("/proc/thread-self/io").unwrap();

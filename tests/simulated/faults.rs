@@ -88,6 +88,5 @@ fn a_reader_of_all_partitions_waits_for_silent_brokers_only_once() {
     }
     // A reader that waits for each partition sends at least one request for each.
     let traffic = cluster.take_traffic();
-    eprintln!("DEBUG {traffic:?}");
     assert!(traffic.requests < PARTITIONS, "{traffic:?}");
 }
