@@ -104,25 +104,29 @@ fn lasting_errors_are_returned_at_once() {
 }
 
 #[test]
-fn a_throttled_client_waits_with_fetches_alone() {
-    let broker = leader(|request| match (request.api, request.earlier) {
-        (ApiKey::Fetch, 0) => request.answer(&FetchResponse::default().with_throttle_time_ms(700)),
-        (ApiKey::Fetch, _) => request.answer(&fetched(0, b"batches")),
-        _ => request.answer(&offsets(request, 5)),
+fn a_throttled_client_fetches_again_after_the_pause() {
+    let broker = leader(|request| match request.earlier {
+        0 => request.answer(&FetchResponse::default().with_throttle_time_ms(700)),
+        _ => request.answer(&fetched(0, b"batches")),
     });
     let cluster = cluster(&broker, LONG);
     let began = Instant::now();
-    std::thread::scope(|scope| {
-        let fetch = scope.spawn(|| fetch(&cluster));
-        while broker.count(ApiKey::Fetch) == 0 {
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        cluster.offset(&orders(0), At::End).unwrap();
-        assert!(!fetch.is_finished(), "{:?}", began.elapsed());
-        assert_eq!(fetch.join().unwrap().unwrap(), "batches");
-    });
+    assert_eq!(fetch(&cluster).unwrap(), "batches");
     assert!(began.elapsed() >= Duration::from_millis(700));
     assert_eq!(cluster.traffic().throttled, Duration::from_millis(700));
+}
+
+#[test]
+fn the_pause_of_a_quota_holds_back_only_fetches() {
+    let broker = leader(|request| match request.api {
+        ApiKey::Fetch => request.answer(&fetched(0, b"batches").with_throttle_time_ms(30_000)),
+        _ => request.answer(&offsets(request, 5)),
+    });
+    let cluster = cluster(&broker, LONG);
+    fetch(&cluster).unwrap();
+    let pause_end = cluster.last_heard(1).unwrap();
+    cluster.offset(&orders(0), At::End).unwrap();
+    assert!(Instant::now() < pause_end);
 }
 
 /// An answer to `ListOffsets` that has this offset for each partition.
@@ -153,7 +157,7 @@ fn a_silent_broker_fails_only_its_own_partitions() {
     let cluster = cluster(&broker, Duration::from_millis(600));
     let began = Instant::now();
     let found = cluster.offsets(&[orders(0), orders(1), orders(2)], At::End);
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    assert!(began.elapsed() < LONG, "{:?}", began.elapsed());
     let found: Vec<_> = found.iter().map(|one| one.as_ref().map(|one| one.unwrap().0)).collect();
     assert_eq!((&found[0], &found[2]), (&Ok(Offset(7)), &Ok(Offset(7))));
     let error = found[1].unwrap_err();
@@ -210,11 +214,17 @@ fn a_wrong_address_is_reported_at_once() {
 }
 
 #[test]
-fn a_session_that_ends_is_prolonged_on_the_same_connection() {
-    let broker = leader(|request| match request.api {
+fn a_session_is_prolonged_on_the_same_connection_when_it_ends() {
+    check_logins(3_600_000, 1);
+    check_logins(300, 2);
+}
+
+/// Fetches at least twice, and until the broker has seen so many logins.
+fn check_logins(lifetime_ms: i64, logins: usize) {
+    let broker = leader(move |request| match request.api {
         ApiKey::SaslHandshake => request.answer(&SaslHandshakeResponse::default()),
         ApiKey::SaslAuthenticate => {
-            request.answer(&SaslAuthenticateResponse::default().with_session_lifetime_ms(300))
+            request.answer(&SaslAuthenticateResponse::default().with_session_lifetime_ms(lifetime_ms))
         }
         _ => request.answer(&fetched(0, b"batches")),
     });
@@ -226,12 +236,12 @@ fn a_session_that_ends_is_prolonged_on_the_same_connection() {
     let settings = Settings::from_properties(&text, std::path::Path::new(".")).unwrap();
     assert!(!format!("{settings:?}").contains("secret"), "{settings:?}");
     let cluster = Cluster::new(settings);
-    fetch(&cluster).unwrap();
-    fetch(&cluster).unwrap();
-    assert_eq!((broker.count(ApiKey::ApiVersions), broker.count(ApiKey::SaslAuthenticate)), (1, 1));
-    std::thread::sleep(Duration::from_millis(300));
-    fetch(&cluster).unwrap();
-    assert_eq!((broker.count(ApiKey::ApiVersions), broker.count(ApiKey::SaslAuthenticate)), (1, 2));
+    let began = Instant::now();
+    while broker.count(ApiKey::Fetch) < 2 || broker.count(ApiKey::SaslAuthenticate) < logins {
+        assert!(began.elapsed() < LONG, "the session was not prolonged");
+        fetch(&cluster).unwrap();
+    }
+    assert_eq!((broker.count(ApiKey::ApiVersions), broker.count(ApiKey::SaslAuthenticate)), (1, logins));
 }
 
 #[test]

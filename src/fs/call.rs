@@ -260,12 +260,11 @@ impl Call<'_> {
 mod tests {
     use super::*;
     use crate::fs::mounted::Fs;
-    use crate::log::files::TIME_GRAIN;
+    use crate::log::files::wait_until_settled;
 
     fn add_segment(partition: &Path, base: i64) {
         std::fs::write(partition.join(format!("{base:020}.log")), "").unwrap();
-        // A change that follows too soon may not alter the directory's modification time.
-        std::thread::sleep(2 * TIME_GRAIN);
+        wait_until_settled(partition);
     }
 
     #[test]

@@ -557,8 +557,7 @@ mod tests {
         }
         let name = TopicPartition { topic: "t".to_owned(), partition: 0 };
         let partition = partition_at(directory, name, NonZeroUsize::new(8).unwrap(), Limits::default());
-        // A directory that was changed a moment ago is always listed again.
-        std::thread::sleep(2 * TIME_GRAIN);
+        crate::log::files::wait_until_settled(directory);
         for segment in partition.segments().unwrap().iter() {
             read(segment);
         }

@@ -189,6 +189,7 @@ mod tests {
         let make = |item: &usize| {
             begun.fetch_add(1, Ordering::SeqCst);
             if *item == 0 {
+                // The pause gives the other threads a chance to exceed the limit.
                 std::thread::sleep(Duration::from_millis(50));
                 most.store(begun.load(Ordering::SeqCst), Ordering::SeqCst);
             }

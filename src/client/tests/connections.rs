@@ -145,6 +145,7 @@ fn a_connection_is_not_used_after_its_idle_time() {
         let cluster = with_properties(&broker, &format!("connections.max.idle.ms={ms}"));
         let ask = || cluster.ask_at(&broker.address, &MetadataRequest::default(), &cluster.limit()).unwrap();
         ask();
+        // Requests would keep the connection from being idle, so there is nothing to poll.
         std::thread::sleep(Duration::from_millis(50));
         ask();
         assert_eq!(broker.count(ApiKey::ApiVersions), connections, "{ms}");

@@ -60,6 +60,15 @@ pub(in crate::log) const MAX_SMALL_BYTES: u64 = 64 * 1024 * 1024;
 /// A directory that was changed within this time may change again without getting another time of change.
 pub(crate) const TIME_GRAIN: Duration = Duration::from_millis(20);
 
+/// Waits until a directory is so old that its listing is kept, and that its next change gives it another time.
+#[cfg(test)]
+pub(crate) fn wait_until_settled(directory: &Path) {
+    let time = changed(&std::fs::metadata(directory).unwrap());
+    while !time.elapsed().is_ok_and(|age| age > TIME_GRAIN) {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
 /// Whether a file was written to so recently that its last batch may be incomplete.
 pub fn is_young(path: &Path) -> bool {
     const WRITE_TIME: Duration = Duration::from_secs(10);
