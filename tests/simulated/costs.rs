@@ -116,8 +116,9 @@ fn followers_share_their_connections_and_requests() {
     let follower = Reader::start(&["cat"], &mounted.path("t/all/follow.tsv"));
     wait_until("the follower waits", || follower.is_waiting());
     let mut expected = String::new();
-    for partition in [0, 1, 2, PARTITIONS - 1] {
-        expected += &cluster.fill(partition, RECORDS..RECORDS + 1, PADDING);
+    // Reads at the same place in several partitions would start a sweep, whose fetches could arrive in the idle time.
+    for (partition, count) in [(0, 1), (1, 2), (2, 3), (PARTITIONS - 1, 4)] {
+        expected += &cluster.fill(partition, RECORDS..RECORDS + count, PADDING);
         wait_until("the follower prints the record", || follower.has_printed(expected.as_bytes()));
     }
     let traffic = cluster.take_traffic();
