@@ -93,6 +93,12 @@ impl Period {
     pub fn overlaps(self, smallest: Timestamp, largest: Timestamp) -> bool {
         smallest < self.to && self.from <= largest
     }
+
+    #[doc(hidden)]
+    #[deprecated = "use `overlaps`"]
+    pub fn touches(self, smallest: Timestamp, largest: Timestamp) -> bool {
+        self.overlaps(smallest, largest)
+    }
 }
 
 /// The number of a leader's term (KIP-101). Batches store it since magic 2.

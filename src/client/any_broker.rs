@@ -10,8 +10,7 @@ use parking_lot::Mutex;
 
 use super::api::Api;
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode, ErrorKind};
-use super::groups::unanswered;
+use super::error::{ClientError, ErrorCode, ErrorKind, unanswered};
 use super::time_limit::TimeLimit;
 
 /// The wait before a second broker gets the request. It doubles for each further broker, so that a slow cluster gets

@@ -10,8 +10,7 @@ use parking_lot::Mutex;
 
 use super::api::Api;
 use super::context::Context;
-use super::error::{ClientError, ErrorCode, ErrorKind};
-use super::groups::unanswered;
+use super::error::{ClientError, ErrorCode, ErrorKind, unanswered};
 use super::metadata::{Broker, BrokerId, Metadata, Partition};
 use super::node::Node;
 use super::settings::Settings;

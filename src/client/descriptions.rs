@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{Attempt, Cluster};
-use super::error::{ClientError, ErrorKind};
-use super::groups::{ByGroup, Description, Group, Member, check, id_lists, unanswered};
+use super::error::{ClientError, ErrorKind, check, unanswered};
+use super::groups::{ByGroup, Description, Group, Member, id_lists};
 use super::metadata::BrokerId;
 use crate::units::{PartitionId, TopicPartition};
 

@@ -239,6 +239,15 @@ impl fmt::Display for ClientError {
 
 impl std::error::Error for ClientError {}
 
+/// Turns the error code of an answer into a result.
+pub(super) fn check(code: i16) -> Result<(), ClientError> {
+    ErrorCode::of(code).map_or(Ok(()), |code| Err(ClientError::of_code(code)))
+}
+
+pub(super) fn unanswered() -> ClientError {
+    ClientError::new(ErrorKind::Other, "the answer is empty")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,11 +10,10 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::api::Api;
 use super::cluster::{Attempt, Cluster};
-use super::error::{ClientError, ErrorKind};
-use super::groups::check;
+use super::error::{ClientError, ErrorKind, check};
 use super::metadata::BrokerId;
 use super::session::FetchSession;
-use super::targets::{Parts, Target, by_topic, check_part};
+use super::targets::{FetchPosition, Parts, Target, by_topic, check_part};
 use crate::units::{Offset, ProducerId, TopicPartition};
 
 /// How much to fetch, and how long to wait for it.
@@ -61,15 +60,6 @@ pub struct Fetched {
     /// The aborted transactions in these batches, with their first offsets. Empty unless
     /// the isolation is [`Isolation::ReadCommitted`].
     pub aborted: Vec<(ProducerId, Offset)>,
-}
-
-/// Where to fetch in one partition.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct FetchPosition<'a> {
-    pub(crate) target: Target<'a>,
-    pub(crate) from: Offset,
-    /// Only the first batch of the whole answer may be larger.
-    pub(crate) max_bytes: i32,
 }
 
 /// The answer to a fetch of several partitions.

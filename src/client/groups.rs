@@ -10,7 +10,7 @@ use kafka_protocol::messages::{GroupId, ListGroupsRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{Attempt, Cluster};
-use super::error::{ClientError, ErrorCode, ErrorKind};
+use super::error::{ClientError, ErrorKind, check, unanswered};
 use super::metadata::BrokerId;
 use super::partial::Partial;
 use crate::units::{LeaderEpoch, Offset, TopicPartition};
@@ -194,14 +194,6 @@ impl Cluster {
         });
         results.collect()
     }
-}
-
-pub(super) fn check(code: i16) -> Result<(), ClientError> {
-    ErrorCode::of(code).map_or(Ok(()), |code| Err(ClientError::of_code(code)))
-}
-
-pub(super) fn unanswered() -> ClientError {
-    ClientError::new(ErrorKind::Other, "the answer is empty")
 }
 
 /// Returns the ids of the groups, in a list for each request.

@@ -95,6 +95,5 @@ pub use transactions::{ActiveProducer, Transaction};
 
 pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
-pub(crate) use fetch::FetchPosition;
 pub(crate) use session::FetchSession;
-pub(crate) use targets::Target;
+pub(crate) use targets::{FetchPosition, Target};

@@ -8,8 +8,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceRes
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode};
-use super::groups::{check, unanswered};
+use super::error::{ClientError, ErrorCode, check, unanswered};
 use crate::units::{Offset, ProducerId, TopicPartition};
 
 /// The position of the base offset in a batch. It isn't under the checksum.

@@ -7,8 +7,7 @@ use std::collections::{HashMap, HashSet};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::ForgottenTopic;
 
-use super::fetch::FetchPosition;
-use super::targets::by_topic;
+use super::targets::{FetchPosition, by_topic};
 use crate::units::{Offset, TopicPartition};
 
 /// A broker keeps only a thousand sessions, and a request for fewer partitions than this is small anyway.

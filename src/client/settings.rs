@@ -1,10 +1,8 @@
 //! How to reach a cluster.
 
-use std::path::Path;
 use std::time::Duration;
 
 use super::metadata::BrokerId;
-use super::properties;
 use super::security::Security;
 use crate::format::properties::PropertiesError;
 
@@ -79,16 +77,6 @@ impl Settings {
     pub fn from_address(address: &str) -> Result<Self, SettingsError> {
         let brokers = address.strip_prefix("kafka://").ok_or(SettingsError::NoBroker)?;
         Self::with_bootstrap(brokers.trim_end_matches('/'))
-    }
-
-    /// Parses the text of a `client.properties` with Java's names, or of a `kcat.conf` with librdkafka's.
-    /// Relative paths in it start from `directory`. Certificates are read now, a file with a token each time
-    /// that it is needed.
-    ///
-    /// # Errors
-    /// If a value or a file can't be used, or if there is no `bootstrap.servers`.
-    pub fn from_properties(text: impl AsRef<[u8]>, directory: &Path) -> Result<Self, SettingsError> {
-        properties::settings(text.as_ref(), directory)
     }
 
     /// Returns an address for messages, without the parts that may contain a password.

@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::metadata::BrokerId;
-use crate::units::{LeaderEpoch, PartitionId, TopicPartition};
+use crate::units::{LeaderEpoch, Offset, PartitionId, TopicPartition};
 
 /// A partition in a request.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +22,15 @@ impl Target<'_> {
     pub(super) fn epoch_number(&self) -> i32 {
         self.epoch.map_or(-1, |epoch| epoch.0)
     }
+}
+
+/// Where to fetch in one partition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FetchPosition<'a> {
+    pub(crate) target: Target<'a>,
+    pub(crate) from: Offset,
+    /// Only the first batch of the whole answer may be larger.
+    pub(crate) max_bytes: i32,
 }
 
 impl Cluster {

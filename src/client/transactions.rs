@@ -9,8 +9,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode, ErrorKind};
-use super::groups::{check, unanswered};
+use super::error::{ClientError, ErrorCode, ErrorKind, check, unanswered};
 use super::metadata::BrokerId;
 use super::partial::Partial;
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};

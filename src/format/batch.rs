@@ -22,11 +22,10 @@
 //! In magic 2 the checksum doesn't cover the first 21 bytes. Damage there is only found if it contradicts
 //! other fields.
 
-use std::fmt;
-
 use zerocopy::byteorder::big_endian::{I16, I32, I64, U32};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
+pub use crate::format::codec::{Codec, Limits};
 pub use crate::format::compression::Decoder;
 use crate::format::compression::bound;
 use crate::format::crc32c::crc32c;
@@ -49,38 +48,6 @@ pub const MIN_SIZE: i32 = 14;
 /// Length of the smallest record of magic 2, in bytes: seven fields of one byte each.
 pub(super) const MIN_RECORD_LEN: usize = 7;
 
-/// How much memory one batch may take. The defaults are far above what a broker accepts (1 MiB by default,
-/// KIP-1030).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
-    /// The largest entry to read, in bytes.
-    pub max_batch_bytes: usize,
-    /// The largest size of a batch's decompressed records, in bytes.
-    pub max_decoded_bytes: usize,
-}
-
-/// 128 MiB for an entry, 256 MiB for its decompressed records.
-impl Default for Limits {
-    fn default() -> Self {
-        Self { max_batch_bytes: 128 << 20, max_decoded_bytes: 256 << 20 }
-    }
-}
-
-/// The codec of a batch (attribute bits 0 to 2).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Codec {
-    /// The records are not compressed.
-    None,
-    /// Gzip members (RFC 1952).
-    Gzip,
-    /// Snappy, in the framing of snappy-java (xerial) or as one raw block.
-    Snappy,
-    /// An LZ4 frame.
-    Lz4,
-    /// Zstandard frames (KIP-110).
-    Zstd,
-}
-
 impl Codec {
     /// The codec in the attributes of a batch of this magic.
     pub(super) fn of(magic: u8, attributes: u8) -> Result<Self, BatchError> {
@@ -92,34 +59,6 @@ impl Codec {
             4 if magic == 2 => Ok(Self::Zstd),
             got => Err(BatchError::Codec { magic, got }),
         }
-    }
-
-    /// The codec's number in the attributes.
-    pub(super) const fn number(self) -> u8 {
-        match self {
-            Self::None => 0,
-            Self::Gzip => 1,
-            Self::Snappy => 2,
-            Self::Lz4 => 3,
-            Self::Zstd => 4,
-        }
-    }
-
-    /// Kafka's name for the codec, as in `compression.type`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Gzip => "gzip",
-            Self::Snappy => "snappy",
-            Self::Lz4 => "lz4",
-            Self::Zstd => "zstd",
-        }
-    }
-}
-
-impl fmt::Display for Codec {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 
@@ -380,6 +319,12 @@ impl<'a> Batch<'a> {
         bytes
     }
 
+    #[doc(hidden)]
+    #[deprecated = "use `with_leader_epoch`"]
+    pub fn stamped(&self, epoch: LeaderEpoch) -> Vec<u8> {
+        self.with_leader_epoch(epoch)
+    }
+
     /// The batch's first offset. A compressed message set is decompressed to find it; `None` if that fails.
     pub fn first_offset(&self, decoder: &mut Decoder, limits: &Limits) -> Option<Offset> {
         if let Some(base) = self.header.base_offset {
@@ -404,6 +349,12 @@ impl<'a> Batch<'a> {
             _ => self.bytes.len().saturating_mul(OLD_RATIO),
         };
         most.min(limits.max_decoded_bytes)
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `max_decoded_len`"]
+    pub fn decoded_at_most(&self, limits: &Limits) -> usize {
+        self.max_decoded_len(limits)
     }
 
     /// Iterates over the batch's records. Compressed records are decompressed into the buffer of `decoder`.

@@ -6,7 +6,7 @@ use std::fmt;
 use flate2::Decompress;
 use zstd::zstd_safe::DCtx;
 
-use crate::format::batch::{Codec, Limits};
+use crate::format::codec::{Codec, Limits};
 use crate::format::error::BatchError;
 
 pub(in crate::format) mod bound;
@@ -19,7 +19,7 @@ mod snappy;
 mod tests;
 mod zstandard;
 
-use output::Output;
+use output::{Output, Stop};
 
 /// [`Decoder::shrink`] frees buffers that are larger than this.
 const SHRINK_ABOVE_BYTES: usize = 4 << 20;
@@ -115,15 +115,4 @@ impl fmt::Debug for Decoder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Decoder").field("buffer", &self.output.capacity()).finish_non_exhaustive()
     }
-}
-
-/// The reason why decompression stopped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stop {
-    /// The output reached the limit.
-    Full,
-    /// The output could not grow to this number of bytes.
-    NoMemory(usize),
-    /// The data is damaged, with a description for people.
-    Bad(&'static str),
 }

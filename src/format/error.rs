@@ -2,7 +2,7 @@
 //!
 //! The errors own no memory, so that a log full of damaged records costs no more than a sound one.
 
-use crate::format::batch::Codec;
+use crate::format::codec::Codec;
 use crate::units::Offset;
 
 /// The reason why bytes are not a valid batch, or why the records of a batch can't be read.

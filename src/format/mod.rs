@@ -11,6 +11,7 @@
 //! | [`message_set`] | the differences of magic 0 and 1 (before KIP-98) |
 //! | [`record`] | one record and its headers |
 //! | [`unchecked`] | reads entries and records without validation, for dumps of damaged logs |
+//! | `codec` | the names of the codecs, and the limits for decoding |
 //! | [`compression`] | gzip, snappy, lz4 and zstd in the framings that Kafka and its clients write |
 //! | [`crc32c`] | the checksum of magic 2 and of producer snapshots |
 //! | [`control`], [`kraft_control`] | control records: transaction markers and those of KRaft |
@@ -59,6 +60,7 @@ pub mod snapshot;
 pub mod unchecked;
 pub mod uuid;
 
+mod codec;
 mod cursor;
 mod error;
 mod records;

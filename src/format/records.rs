@@ -57,9 +57,7 @@ impl<'s> Records<'s> {
             Kind::Set(messages) => messages.last_message(),
         }
     }
-}
 
-impl Records<'_> {
     /// The size of the entry without compression, in bytes. For magic 0 and 1 this is the size of the
     /// messages in it. Only valid before the first record is read.
     pub fn uncompressed_len(&self) -> usize {
@@ -67,6 +65,12 @@ impl Records<'_> {
             Kind::Batch(records) => HEADER_V2_LEN.saturating_add(records.rest.rest().len()),
             Kind::Set(messages) => messages.uncompressed_len(),
         }
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "use `uncompressed_len`"]
+    pub fn unpacked_len(&self) -> usize {
+        self.uncompressed_len()
     }
 }
 

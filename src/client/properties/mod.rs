@@ -37,25 +37,32 @@ struct Keys<'a> {
     directory: &'a Path,
 }
 
-/// Reads a whole file.
-pub(super) fn settings(text: &[u8], directory: &Path) -> Result<Settings, SettingsError> {
-    let keys = Keys::parse(text, directory)?;
-    let brokers = keys.get("bootstrap.servers").or_else(|| keys.get("metadata.broker.list"));
-    let mut settings = Settings::with_bootstrap(brokers.unwrap_or_default())?;
-    if let Some(id) = keys.get("client.id") {
-        id.clone_into(&mut settings.client_id);
-    }
-    settings.rack = keys.get("client.rack").map(str::to_owned);
-    for key in ["request.timeout.ms", "socket.timeout.ms"] {
-        if let Some(text) = keys.get(key) {
-            let ms = text.parse().map_err(|_| value(key, "it is not a number of milliseconds"))?;
-            settings.timeout = Duration::from_millis(ms);
+impl Settings {
+    /// Parses the text of a `client.properties` with Java's names, or of a `kcat.conf` with librdkafka's.
+    /// Relative paths in it start from `directory`. Certificates are read now, a file with a token each time
+    /// that it is needed.
+    ///
+    /// # Errors
+    /// If a value or a file can't be used, or if there is no `bootstrap.servers`.
+    pub fn from_properties(text: impl AsRef<[u8]>, directory: &Path) -> Result<Self, SettingsError> {
+        let keys = Keys::parse(text.as_ref(), directory)?;
+        let brokers = keys.get("bootstrap.servers").or_else(|| keys.get("metadata.broker.list"));
+        let mut settings = Self::with_bootstrap(brokers.unwrap_or_default())?;
+        if let Some(id) = keys.get("client.id") {
+            id.clone_into(&mut settings.client_id);
         }
+        settings.rack = keys.get("client.rack").map(str::to_owned);
+        for key in ["request.timeout.ms", "socket.timeout.ms"] {
+            if let Some(text) = keys.get(key) {
+                let ms = text.parse().map_err(|_| value(key, "it is not a number of milliseconds"))?;
+                settings.timeout = Duration::from_millis(ms);
+            }
+        }
+        settings.max_idle = keys.max_idle()?.unwrap_or(settings.max_idle);
+        settings.is_idempotent = keys.is_idempotent()?;
+        settings.security = keys.security()?;
+        Ok(settings)
     }
-    settings.max_idle = keys.max_idle()?.unwrap_or(settings.max_idle);
-    settings.is_idempotent = keys.is_idempotent()?;
-    settings.security = keys.security()?;
-    Ok(settings)
 }
 
 fn value(key: &'static str, reason: impl Into<String>) -> SettingsError {
@@ -233,7 +240,7 @@ mod tests {
 
     fn sasl(text: &str) -> Result<Option<Sasl>, SettingsError> {
         let text = format!("bootstrap.servers=a\nsecurity.protocol=SASL_PLAINTEXT\n{text}");
-        settings(text.as_bytes(), Path::new("/etc/kafka")).map(|settings| settings.security.sasl)
+        Settings::from_properties(text, Path::new("/etc/kafka")).map(|settings| settings.security.sasl)
     }
 
     #[test]
@@ -298,7 +305,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("trust.jks"), b"\xfe\xed\xfe\xed\0\0\0\x02").unwrap();
         let text = "bootstrap.servers=a\nsecurity.protocol=SSL\nssl.truststore.location=trust.jks";
-        let error = settings(text.as_bytes(), directory.path()).unwrap_err().to_string();
+        let error = Settings::from_properties(text, directory.path()).unwrap_err().to_string();
         assert!(error.contains("keytool -importkeystore -srckeystore "), "{error}");
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! Damaged data ends the count. Decompression stops there, too.
 
-use crate::format::batch::Codec;
+use crate::format::codec::Codec;
 use crate::format::compression::{lz4, snappy};
 
 /// The largest size of a decompressed zstd block.

@@ -15,7 +15,7 @@ use lz4_flex::block::{compress_into, get_maximum_output_size};
 use twox_hash::XxHash32;
 use zstd::zstd_safe::{CCtx, CParameter};
 
-use crate::format::batch::Codec;
+use crate::format::codec::Codec;
 use crate::format::compression::lz4;
 use crate::format::compression::snappy::XERIAL_MAGIC;
 

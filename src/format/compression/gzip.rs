@@ -2,8 +2,7 @@
 
 use flate2::{Decompress, FlushDecompress, Status};
 
-use crate::format::compression::Stop;
-use crate::format::compression::output::{Output, STEP_BYTES};
+use crate::format::compression::output::{Output, STEP_BYTES, Stop};
 
 const CUT: Stop = Stop::Bad("it is cut short");
 /// Length of a member's trailer in bytes: CRC-32 and length, little-endian.

@@ -18,8 +18,7 @@
 use lz4_flex::block::{DecompressError, decompress_into};
 use twox_hash::XxHash32;
 
-use crate::format::compression::Stop;
-use crate::format::compression::output::Output;
+use crate::format::compression::output::{Output, Stop};
 
 pub(super) const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// The bit in a block's length that marks uncompressed data.

@@ -2,12 +2,21 @@
 
 use zerocopy::FromZeros;
 
-use crate::format::compression::Stop;
-
 /// The smallest size of the buffer. Most batches need no more.
 const FIRST_BYTES: usize = 64 << 10;
 /// The buffer doubles up to this size, and then grows in steps of it. So a large batch takes little more than its size.
 pub(super) const STEP_BYTES: usize = 4 << 20;
+
+/// The reason why decompression stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// The output reached the limit.
+    Full,
+    /// The output could not grow to this number of bytes.
+    NoMemory(usize),
+    /// The data is damaged, with a description for people.
+    Bad(&'static str),
+}
 
 #[derive(Default)]
 pub(super) struct Output {

@@ -5,8 +5,7 @@
 //! length and a raw block of 32 KiB of data, or 1 KiB (KAFKA-5236). Another header may appear in place of a
 //! chunk.
 
-use crate::format::compression::Stop;
-use crate::format::compression::output::Output;
+use crate::format::compression::output::{Output, Stop};
 
 pub(super) const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 

@@ -6,9 +6,8 @@
 
 use zstd::zstd_safe::{DCtx, get_error_name, get_frame_content_size};
 
-use crate::format::compression::Stop;
 use crate::format::compression::bound;
-use crate::format::compression::output::Output;
+use crate::format::compression::output::{Output, Stop};
 
 /// The negated number of `ZSTD_error_dstSize_tooSmall`. zstd guarantees that its error numbers don't change.
 const OUTPUT_TOO_SMALL: usize = 70_usize.wrapping_neg();

@@ -1,8 +1,8 @@
 //! Decodes keys and values of internal topics by the table of schemas.
 
 use super::members;
-use super::table::{self, Field, Kind, Part, Schema};
-use super::{InternalTopic, Value};
+use super::table::{self, Field, InternalTopic, Kind, Part, Schema};
+use super::value::Value;
 use crate::format::cursor::Cursor;
 use crate::format::error::RecordFault;
 
@@ -65,7 +65,7 @@ pub fn decode_value(topic: InternalTopic, number: i16, value: &[u8]) -> Result<D
     let schema = table::schema(topic, Part::Value, number).ok_or(SchemaFault::Type(number.into()))?;
     let mut decoded = read(schema, number, version, cursor)?;
     match topic {
-        InternalTopic::Offsets => members::expand(&mut decoded.data),
+        InternalTopic::Offsets => members::expand(&mut decoded.data, decode_member_field),
         InternalTopic::Transactions => members::name_state(&mut decoded.data),
         _ => {}
     }
@@ -89,7 +89,14 @@ pub fn decode_framed(topic: InternalTopic, value: &[u8]) -> Result<Decoded<'_>, 
     read(schema, id, i16::try_from(version).map_err(|_| unknown)?, cursor)
 }
 
-pub(super) fn read<'a>(
+/// Decodes the subscription or the assignment of a group's member, which begins with its own version.
+fn decode_member_field<'a>(schema: &str, bytes: &'a [u8]) -> Option<Value<'a>> {
+    let mut cursor = Cursor::new(bytes);
+    let version = cursor.i16().ok()?;
+    read(table::consumer_schema(schema)?, -1, version, cursor).ok().map(|decoded| decoded.data)
+}
+
+fn read<'a>(
     schema: &'static Schema,
     number: i16,
     version: i16,

@@ -1,10 +1,7 @@
 //! Decodes fields that contain more than the schema says: the subscriptions of classic consumer groups, and
 //! the names of transaction states.
 
-use super::Value;
-use super::decode::read;
-use super::table::consumer_schema;
-use crate::format::cursor::Cursor;
+use super::value::Value;
 
 /// The states of a transaction, by their number.
 const TRANSACTION_STATES: [&str; 8] = [
@@ -20,7 +17,7 @@ const TRANSACTION_STATES: [&str; 8] = [
 
 /// Decodes the subscription and the assignment of each member of a consumer group. If that fails, the field
 /// keeps its bytes.
-pub(super) fn expand(group: &mut Value<'_>) {
+pub(super) fn expand<'a>(group: &mut Value<'a>, decode: fn(&str, &'a [u8]) -> Option<Value<'a>>) {
     if group.text("protocolType") != Some(b"consumer") {
         return;
     }
@@ -37,12 +34,6 @@ pub(super) fn expand(group: &mut Value<'_>) {
             }
         }
     }
-}
-
-fn decode<'a>(schema: &str, bytes: &'a [u8]) -> Option<Value<'a>> {
-    let mut cursor = Cursor::new(bytes);
-    let version = cursor.i16().ok()?;
-    read(consumer_schema(schema)?, -1, version, cursor).ok().map(|decoded| decoded.data)
 }
 
 /// Replaces the number of a transaction's state by its name.

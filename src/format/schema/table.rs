@@ -3,7 +3,50 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use super::InternalTopic;
+/// An internal topic whose records can be decoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum InternalTopic {
+    /// `__consumer_offsets`, with committed offsets and the state of groups.
+    Offsets,
+    /// `__transaction_state`, with the state of each `transactional.id`.
+    Transactions,
+    /// `__share_group_state`, with the state of share groups (KIP-932).
+    ShareState,
+    /// `__cluster_metadata`, KRaft's metadata log.
+    ClusterMetadata,
+    /// `__remote_log_metadata`, which lists the segments in tiered storage.
+    RemoteLog,
+}
+
+impl InternalTopic {
+    /// Returns the topic with this name.
+    pub fn of_name(name: &str) -> Option<Self> {
+        Some(match name {
+            "__consumer_offsets" => Self::Offsets,
+            "__transaction_state" => Self::Transactions,
+            "__share_group_state" => Self::ShareState,
+            "__cluster_metadata" => Self::ClusterMetadata,
+            "__remote_log_metadata" => Self::RemoteLog,
+            _ => return None,
+        })
+    }
+
+    /// Whether the topic's records have keys.
+    pub const fn has_keys(self) -> bool {
+        matches!(self, Self::Offsets | Self::Transactions | Self::ShareState)
+    }
+
+    /// The topic's name in `table.txt`.
+    const fn word(self) -> &'static str {
+        match self {
+            Self::Offsets => "offsets",
+            Self::Transactions => "transactions",
+            Self::ShareState => "share",
+            Self::ClusterMetadata => "metadata",
+            Self::RemoteLog => "remote",
+        }
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Part {
