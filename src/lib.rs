@@ -3,7 +3,7 @@
 //! The layers. Each imports only from the layers to its right, which `tests/tidy.rs` checks:
 //!
 //! ```text
-//! main -> cli -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> format -> units
+//! main -> cli -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> net -> format -> units
 //! ```
 
 pub mod cli;
@@ -16,5 +16,6 @@ pub mod fs;
 pub mod fuse;
 pub mod log;
 pub mod mount;
+mod net;
 pub mod units;
 pub mod view;

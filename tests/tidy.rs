@@ -5,14 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 11] =
-    ["cli", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "format", "units"];
+const LAYERS: [&str; 12] =
+    ["cli", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "net", "format", "units"];
 
 /// Layers at the same level, which may not import from each other.
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
 
 /// The only files that may contain unsafe code.
-const UNSAFE_FILES: [&str; 4] = ["log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "view/json_string.rs"];
+const UNSAFE_FILES: [&str; 5] =
+    ["log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "net/sys.rs", "view/json_string.rs"];
 
 /// The maximum number of lines in a file, without its tests.
 const MAX_LINES: usize = 600;

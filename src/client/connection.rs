@@ -17,8 +17,9 @@ use super::context::Context;
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::frames::{Frames, Ticket, decoded};
 use super::sasl;
-use super::stream::Stream;
-use super::time_limit::{TimeLimit, uptime};
+use super::time_limit::TimeLimit;
+use crate::net::socket::uptime;
+use crate::net::stream::Stream;
 
 /// How many bytes of requests may be without an answer, unless they are one request. A broker reads nothing while it
 /// sends an answer, so they have to fit into the buffers of the two sockets. Otherwise both sides would wait.
@@ -79,7 +80,8 @@ pub(super) struct Answer<T> {
 impl Connection {
     pub(super) fn open(address: &str, context: Arc<Context>, deadline: Instant) -> Result<Self, ClientError> {
         let began = Instant::now();
-        let stream = Stream::connect(address, context.settings.security.tls.as_ref(), deadline)?;
+        let stream = Stream::connect(address, context.settings.security.tls.as_ref(), deadline);
+        let stream = stream.map_err(|error| ClientError::of_io(&error))?;
         let mut connection = Self {
             frames: Frames::new(stream, &context.settings.client_id),
             context,

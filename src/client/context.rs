@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 
 use super::error::{ClientError, ErrorCode};
 use super::settings::Settings;
-use super::time_limit::uptime;
 use super::traffic::Traffic;
+use crate::net::socket::uptime;
 
 #[derive(Debug)]
 pub(super) struct Context {

@@ -5,6 +5,8 @@ use std::io;
 
 use kafka_protocol::error::ResponseError;
 
+use crate::net::tls;
+
 /// The error code of an answer, displayed by Kafka's name: `OFFSET_OUT_OF_RANGE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ErrorCode(pub i16);
@@ -172,9 +174,8 @@ impl ClientError {
     }
 
     pub(super) fn of_io(error: &io::Error) -> Self {
-        // The only errors with an inner error of this type are those of the handshake.
-        if let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-            return Self::new(ErrorKind::Authentication, format!("TLS: {}", super::tls::explain(tls)));
+        if let Some(explanation) = tls::explain(error) {
+            return Self::new(ErrorKind::Authentication, format!("TLS: {explanation}"));
         }
         match error.kind() {
             io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => {

@@ -13,7 +13,7 @@ use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorKind, check};
 use super::metadata::BrokerId;
 use super::session::FetchSession;
-use super::targets::{FetchPosition, Parts, Target, by_topic, check_part};
+use super::targets::{FetchPosition, Parts, by_topic, check_part};
 use crate::units::{Offset, ProducerId, TopicPartition};
 
 /// How much to fetch, and how long to wait for it.

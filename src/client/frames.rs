@@ -13,7 +13,7 @@ use super::api::Api;
 use super::buffers::{share_buffer, take_buffer};
 use super::decode::decode;
 use super::error::{ClientError, ErrorKind};
-use super::stream::Stream;
+use crate::net::stream::Stream;
 
 /// The largest answer that is accepted. An answer is larger than requested only if a single batch is.
 const MAX_FRAME: usize = 256 * 1024 * 1024;

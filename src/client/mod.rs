@@ -15,10 +15,9 @@
 //! |---|---|
 //! | `settings` | addresses and time limits |
 //! | `properties` | reads `client.properties` and `kcat.conf` |
-//! | `security` | what protects a connection; secrets |
+//! | `security` | what protects a connection |
 //! | `sasl` | the messages that say who the client is |
-//! | `token`, `http` | tokens for `OAUTHBEARER`, and the request to an identity provider |
-//! | `tls`, `ec_key` | certificates, keys, and the check of the broker's certificate |
+//! | `token` | tokens for `OAUTHBEARER`, and the request to an identity provider |
 //! | `cluster` | [`Cluster`]: which broker gets a request, and when it is repeated |
 //! | `metadata` | brokers, topics and partitions |
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
@@ -36,8 +35,6 @@
 //! | `connection` | one connection: versions, logins, its check, and requests that follow each other |
 //! | `buffers` | reuses the memory of large answers |
 //! | `frames`, `decode` | requests and answers as bytes; bounds on the lengths in answers |
-//! | `stream` | TCP with or without TLS |
-//! | `socket` | reads and writes that end in time |
 
 mod admin;
 mod any_broker;
@@ -48,7 +45,6 @@ mod connection;
 mod context;
 mod decode;
 mod descriptions;
-mod ec_key;
 mod epochs;
 mod error;
 #[cfg(test)]
@@ -56,7 +52,6 @@ pub(crate) mod fake_broker;
 mod fetch;
 mod frames;
 mod groups;
-mod http;
 mod metadata;
 mod node;
 mod offsets;
@@ -68,13 +63,10 @@ mod sasl;
 mod security;
 mod session;
 mod settings;
-mod socket;
-mod stream;
 mod targets;
 #[cfg(test)]
 mod tests;
 mod time_limit;
-mod tls;
 mod token;
 mod traffic;
 mod transactions;

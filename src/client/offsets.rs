@@ -8,9 +8,9 @@ use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use super::api::{Api, MAX_TIMESTAMP};
 use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorKind};
-use super::fetch::{FetchOptions, FetchPosition, Isolation};
+use super::fetch::{FetchOptions, Isolation};
 use super::metadata::BrokerId;
-use super::targets::{Parts, Target, by_topic, check_part, missing_part};
+use super::targets::{FetchPosition, Parts, Target, by_topic, check_part, missing_part};
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// A place in a partition whose offset the leader knows.

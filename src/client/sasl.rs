@@ -11,8 +11,9 @@ use rsasl::prelude::{Mechname, MessageSent, SASLClient, SASLConfig, Session, Ses
 use rsasl::property::{AuthId, OAuthBearerKV, OAuthBearerToken, Password};
 
 use super::error::{ClientError, ErrorKind};
-use super::security::{Sasl, Secret};
+use super::security::Sasl;
 use super::token;
+use crate::net::secret::Secret;
 
 const UNUSABLE: &str = "the credentials are empty, or have characters that this mechanism doesn't allow";
 const UNVERIFIED: &str = "the password has characters that this mechanism doesn't allow, or the broker's answer doesn't \
@@ -115,9 +116,10 @@ fn shown<'a>(explanation: &'a str, secret: &Secret) -> &'a str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::security::{PasswordMechanism, SecretFile};
+    use super::super::security::PasswordMechanism;
     use super::super::token::Token;
     use super::*;
+    use crate::net::secret::SecretFile;
 
     fn password(mechanism: PasswordMechanism) -> Sasl {
         Sasl::Password { mechanism, username: "user".to_owned(), password: Secret::new("pencil") }

@@ -93,8 +93,3 @@ impl Pauses {
         true
     }
 }
-
-/// The time since the machine has started. Unlike [`Instant`], it goes on while the machine sleeps.
-pub(super) fn uptime() -> Duration {
-    rustix::time::clock_gettime(rustix::time::ClockId::Boottime).try_into().unwrap_or_default()
-}

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::error::{ClientError, ErrorKind};
-use super::http::Endpoint;
-use super::security::{Secret, SecretFile};
+use crate::net::http::{Endpoint, HttpError};
+use crate::net::secret::{Secret, SecretFile};
 
 /// The part of its lifetime for which a token is used, as in Java's client.
 const USED_LIFETIME: f64 = 0.8;
@@ -106,7 +106,12 @@ impl Provider {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("grant_type", "client_credentials");
         form.extend_pairs(self.scope.iter().map(|scope| ("scope", scope)));
-        let (status, body) = self.endpoint.post(&self.authorization, &form.finish(), deadline)?;
+        let (status, body) = self.endpoint.post(&self.authorization, &form.finish(), deadline).map_err(
+            |error| match error {
+                HttpError::Io(error) => ClientError::of_io(&error),
+                HttpError::Lasting(reason) => ClientError::new(ErrorKind::Other, reason),
+            },
+        )?;
         let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
         if let Some(token) = answer["access_token"].as_str().filter(|_| status == 200) {
             // Some providers write the number as a string.
@@ -123,29 +128,19 @@ impl Provider {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read, Write};
-    use std::net::TcpListener;
     use std::path::Path;
-    use std::sync::mpsc::{Receiver, channel};
+    use std::sync::mpsc::Receiver;
 
     use super::*;
     use crate::client::Settings;
     use crate::client::security::Sasl;
+    use crate::net::fake_server;
 
     /// Starts a provider that gives these statuses and bodies in turn. Returns its URL and the requests.
-    fn provider(answers: &'static [(u16, &str)]) -> (String, Receiver<String>) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (url, (sender, requests)) =
-            (format!("http://{}/token", listener.local_addr().unwrap()), channel());
-        std::thread::spawn(move || {
-            for (status, body) in answers {
-                let (mut stream, mut request) = (listener.accept().unwrap().0, [0; 4096]);
-                let len = stream.read(&mut request).unwrap();
-                sender.send(String::from_utf8_lossy(&request[..len]).into_owned()).unwrap();
-                write!(stream, "HTTP/1.1 {status} Status\r\n\r\n{body}").unwrap();
-            }
-        });
-        (url, requests)
+    fn provider(answers: &[(u16, &str)]) -> (String, Receiver<String>) {
+        let answers = answers.iter().map(|(status, body)| format!("HTTP/1.1 {status} Status\r\n\r\n{body}"));
+        let (port, requests) = fake_server::start(answers.collect(), None);
+        (format!("http://127.0.0.1:{port}/token"), requests)
     }
 
     fn token_of(settings: &str) -> (Token, Vec<(String, String)>) {
@@ -182,7 +177,7 @@ mod tests {
             // Kafka's Java client sends this header, too. It leaves the blank in the form unencoded.
             let request = requests.recv().unwrap();
             assert!(request.starts_with("POST /token HTTP/1.1\r\n"), "{request}");
-            assert!(request.contains("\r\nAuthorization: Basic b3BzOmh1bnRlcisy\r\n"), "{request}");
+            assert!(request.contains("\r\nauthorization: Basic b3BzOmh1bnRlcisy\r\n"), "{request}");
             assert!(request.ends_with("\r\n\r\ngrant_type=client_credentials&scope=a+b"), "{request}");
         }
     }

@@ -2,15 +2,14 @@
 //! clients say.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::common::kafka::{Broker, Kafka, classes, free_ports};
 use crate::common::mounted::{has, wait_until};
-use crate::common::shown;
+use crate::common::{fake_server, shown};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use topicfs::client::{
@@ -307,16 +306,10 @@ fn check_hidden_transaction(boot: &str, unrestricted: &Fs, restricted: &Fs) {
 
 /// Starts a server that gives one unsigned token for alice, valid until 2100. Returns its URL.
 fn identity_provider() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/token", listener.local_addr().unwrap());
     let [header, claims] =
         [r#"{"alg":"none"}"#, r#"{"sub":"alice","exp":4102444800}"#].map(|json| URL_SAFE_NO_PAD.encode(json));
-    std::thread::spawn(move || {
-        let mut stream = listener.accept().unwrap().0;
-        assert!(stream.read(&mut [0; 4096]).unwrap() > 0);
-        write!(stream, "HTTP/1.1 200 OK\r\n\r\n{{\"access_token\":\"{header}.{claims}.\"}}").unwrap();
-    });
-    url
+    let answer = format!("HTTP/1.1 200 OK\r\n\r\n{{\"access_token\":\"{header}.{claims}.\"}}");
+    format!("http://127.0.0.1:{}/token", fake_server::start(vec![answer], None).0)
 }
 
 #[test]

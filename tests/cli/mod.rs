@@ -9,3 +9,4 @@ mod lost_output;
 mod packages;
 mod readme;
 mod sources;
+mod static_binary;

@@ -16,6 +16,8 @@ pub mod exposition;
 #[path = "../../src/client/fake_broker.rs"]
 pub mod fake_broker;
 pub mod fake_cluster;
+#[path = "../../src/net/fake_server.rs"]
+pub mod fake_server;
 pub mod fixtures;
 pub mod growing;
 pub mod kafka;

@@ -4,5 +4,6 @@ mod access;
 mod access_times;
 mod created_rights;
 mod printable;
+pub mod provider;
 mod rights;
 mod secrets;

@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use super::security::{PasswordMechanism, Sasl, Secret, SecretFile, Security};
+use super::security::{PasswordMechanism, Sasl, Security};
 use super::settings::{Settings, SettingsError};
-use super::tls::{Check, Store, TlsFiles};
 use crate::format::properties::Properties;
+use crate::net::secret::{Secret, SecretFile};
+use crate::net::tls::{Check, Store, TlsFiles};
 
 /// Keys that only librdkafka knows. A file with one of them is read by librdkafka's rules.
 const OF_LIBRDKAFKA: [&str; 11] = [

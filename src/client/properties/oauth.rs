@@ -6,11 +6,11 @@ use std::sync::Arc;
 use rustls::ClientConfig;
 
 use super::{Keys, value};
-use crate::client::http::Endpoint;
-use crate::client::security::{Secret, SecretFile};
 use crate::client::settings::SettingsError;
-use crate::client::tls::{Store, TlsFiles};
 use crate::client::token::{Provider, Token};
+use crate::net::http::Endpoint;
+use crate::net::secret::{Secret, SecretFile};
+use crate::net::tls::{Store, TlsFiles};
 
 const ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_ID: &str = "sasl.oauthbearer.client.id";

@@ -5,6 +5,7 @@
 //!
 //! The errors of the libraries that parse keys and stores can quote their input. So no text of theirs is shown.
 
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
@@ -13,27 +14,30 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    StreamOwned,
+};
 
 use super::ec_key;
-use super::security::{Secret, SecretFile};
+use super::secret::{Secret, SecretFile};
 
 /// The first bytes of a JKS and of a JCEKS key store.
 const JAVA_STORES: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce, 0xce, 0xce, 0xce]];
 
 /// The content of a file with certificates or a key. It has no `Debug`, which would print the key.
-pub(super) struct Store {
+pub(crate) struct Store {
     /// For messages: the file, or the key of the setting that has the content.
-    pub(super) name: String,
-    pub(super) bytes: Vec<u8>,
+    pub(crate) name: String,
+    pub(crate) bytes: Vec<u8>,
     /// Only key stores need one.
-    pub(super) password: Option<Secret>,
+    pub(crate) password: Option<Secret>,
 }
 
-/// How much of the broker's certificate is checked.
+/// How much of the server's certificate is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Check {
-    /// The signatures up to a trusted certificate, and the broker's name.
+pub(crate) enum Check {
+    /// The signatures up to a trusted certificate, and the server's name.
     #[default]
     Name,
     /// Only the signatures (`ssl.endpoint.identification.algorithm=`).
@@ -44,12 +48,12 @@ pub(super) enum Check {
 
 /// What the settings say about TLS.
 #[derive(Default)]
-pub(super) struct TlsFiles {
+pub(crate) struct TlsFiles {
     /// Without any, the system's certificates are trusted.
-    pub(super) trusted: Vec<Store>,
+    pub(crate) trusted: Vec<Store>,
     /// The client's certificates and its key, in one file or in two.
-    pub(super) identity: Vec<Store>,
-    pub(super) check: Check,
+    pub(crate) identity: Vec<Store>,
+    pub(crate) check: Check,
 }
 
 /// Certificates and keys of a file.
@@ -64,7 +68,7 @@ impl TlsFiles {
     ///
     /// # Errors
     /// A message for the user if a file can't be used. It contains no password and no key.
-    pub(super) fn config(&self) -> Result<Arc<ClientConfig>, String> {
+    pub(crate) fn config(&self) -> Result<Arc<ClientConfig>, String> {
         #[expect(deprecated, reason = "the other provider is larger, and needs CMake and a C compiler")]
         let provider = Arc::new(ring::default_provider());
         let verifier = Arc::new(Verifier {
@@ -127,9 +131,27 @@ impl TlsFiles {
     }
 }
 
-/// Describes an error of a handshake. It concerns the peer's certificate or the protocol, so it has no secret.
-pub(super) fn explain(error: &rustls::Error) -> String {
-    certificate_hint(error).map_or_else(|| error.to_string(), |hint| format!("{error}. {hint}"))
+/// Starts TLS on a connection to `host`, which is a name or an address.
+pub(super) fn handshake<S: Read + Write>(
+    mut socket: S,
+    host: &str,
+    config: &Arc<ClientConfig>,
+) -> io::Result<StreamOwned<ClientConnection, S>> {
+    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+    let name = name.map_err(|error| rustls::Error::General(error.to_string()));
+    let mut session =
+        name.and_then(|name| ClientConnection::new(Arc::clone(config), name)).map_err(io::Error::other)?;
+    // Without this the handshake would fail in the first request, and the server's reason would be lost.
+    while session.is_handshaking() {
+        session.complete_io(&mut socket)?;
+    }
+    Ok(StreamOwned::new(session, socket))
+}
+
+/// Describes `error` if it is one of TLS. It concerns the server's certificate or the protocol, so it has no secret.
+pub(crate) fn explain(error: &io::Error) -> Option<String> {
+    let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+    Some(certificate_hint(error).map_or_else(|| error.to_string(), |hint| format!("{error}. {hint}")))
 }
 
 /// Java and OpenSSL accept some certificates that the library refuses. Says what to do about them.
@@ -188,7 +210,7 @@ const fn key_store_fault(error: &p12_keystore::error::Error) -> &'static str {
 
 impl Store {
     /// Reads a file, or the PEM certificates in a directory such as `/etc/ssl/certs`.
-    pub(super) fn read(file: &SecretFile, password: Option<Secret>) -> Result<Self, String> {
+    pub(crate) fn read(file: &SecretFile, password: Option<Secret>) -> Result<Self, String> {
         let bytes = match std::fs::read_dir(&file.path) {
             Ok(entries) => {
                 let files = entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file());
@@ -253,7 +275,7 @@ impl Contents {
     }
 }
 
-/// Checks as much of the broker's certificate as the settings say.
+/// Checks as much of the server's certificate as the settings say.
 #[derive(Debug)]
 struct Verifier {
     /// `None` if nothing is checked.

@@ -4,14 +4,14 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use super::time_limit::uptime;
+use super::sys;
 
 /// A socket's timeout doesn't count the time that the machine sleeps, so a long wait looks at the clock this often.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A TCP connection with a time limit for the request that uses it.
 #[derive(Debug)]
-pub(super) struct Socket {
+pub(crate) struct Socket {
     stream: TcpStream,
     limit: Limit,
 }
@@ -30,6 +30,7 @@ impl Socket {
     ///
     /// Resolving the name takes as long as the system's resolver lets it, which is 10 s by default.
     pub(super) fn connect(address: &str, deadline: Instant) -> io::Result<Self> {
+        sys::prepare_look_up();
         let addresses: Vec<_> = address.to_socket_addrs()?.collect();
         let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
         for (index, address) in addresses.iter().enumerate() {
@@ -93,11 +94,16 @@ impl Socket {
 ///
 /// # Errors
 /// `TimedOut` if it is over.
-fn remaining(deadline: Instant) -> io::Result<Duration> {
+pub(super) fn remaining(deadline: Instant) -> io::Result<Duration> {
     match deadline.saturating_duration_since(Instant::now()) {
         Duration::ZERO => Err(io::ErrorKind::TimedOut.into()),
         remaining => Ok(remaining),
     }
+}
+
+/// The time since the machine has started. Unlike [`Instant`], it goes on while the machine sleeps.
+pub(crate) fn uptime() -> Duration {
+    rustix::time::clock_gettime(rustix::time::ClockId::Boottime).try_into().unwrap_or_default()
 }
 
 impl Read for Socket {
