@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode, ErrorKind};
+use super::error::{ClientError, ErrorCode, ErrorKind, check_explained, unanswered};
 use super::metadata::BrokerId;
 use crate::units::TopicPartition;
 
@@ -69,13 +69,10 @@ impl Cluster {
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let configs = |answer: DescribeConfigsResponse| {
-            let result = answer.results.into_iter().next();
-            let result = result.ok_or_else(|| ClientError::new(ErrorKind::Other, "the answer is empty"))?;
-            if let Some(code) = ErrorCode::of(result.error_code) {
-                // Every broker knows all topics, so a missing one isn't a matter of time.
-                let reason = result.error_message.unwrap_or_default();
-                return Err(ClientError::of_code(code).because(&reason).lasting());
-            }
+            let result = answer.results.into_iter().next().ok_or_else(unanswered)?;
+            // Every broker knows all topics, so a missing one isn't a matter of time.
+            check_explained(result.error_code, result.error_message.as_deref())
+                .map_err(ClientError::lasting)?;
             let configs = result.configs.into_iter().map(|config| Config {
                 name: config.name.to_string(),
                 value: config.value.map(|value| value.to_string()),
@@ -124,16 +121,10 @@ impl Cluster {
         let created = self.repeat(self.deadline(), |attempt| {
             let any = attempt.metadata.brokers.first().map_or(-1, |broker| broker.id);
             let answer = self.ask(attempt, attempt.metadata.controller.unwrap_or(any), &request)?;
-            let result = answer.topics.into_iter().next();
-            let result = result.ok_or_else(|| ClientError::new(ErrorKind::Other, "the answer is empty"))?;
-            match ErrorCode::of(result.error_code) {
-                Some(code) => {
-                    let error = ClientError::of_code(code).because(&result.error_message.unwrap_or_default());
-                    // After a time-out the controller goes on creating the topic, and would refuse a second request.
-                    Err(if error.kind() == ErrorKind::TimedOut { error.lasting() } else { error })
-                }
-                None => Ok(()),
-            }
+            let result = answer.topics.first().ok_or_else(unanswered)?;
+            // After a time-out the controller goes on creating the topic, and would refuse a second request.
+            check_explained(result.error_code, result.error_message.as_deref())
+                .map_err(|error| if error.kind() == ErrorKind::TimedOut { error.lasting() } else { error })
         });
         created.map_err(|error| error.in_request("CreateTopics", Some(&topic)))
     }

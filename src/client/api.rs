@@ -29,7 +29,7 @@ pub(super) trait Api: Encodable + HeaderVersion {
     const NEWEST: i16;
     /// The first version after whose answer the client has to wait (KIP-219). In older ones the broker delays
     /// the answer itself.
-    const THROTTLED_FROM: i16;
+    const THROTTLED_FROM: i16 = i16::MAX;
 
     /// The versions that can say what this request asks for.
     fn versions(&self) -> RangeInclusive<i16> {
@@ -42,18 +42,19 @@ pub(super) trait Api: Encodable + HeaderVersion {
     }
 
     /// How long the broker will read no further request from this connection.
-    fn throttle_ms(answer: &Self::Answer) -> i32;
+    fn throttle_ms(_: &Self::Answer) -> i32 {
+        0
+    }
 }
 
 macro_rules! apis {
-    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr, $throttled_from:literal $(, versions by $narrowed:ident)? $(, cluster in $id:ident)?;)*) => {$(
+    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr $(, $throttled_from:literal)? $(, versions by $narrowed:ident)? $(, cluster in $id:ident)?;)*) => {$(
         impl Api for $request {
             type Answer = $answer;
             const NAME: &'static str = $name;
             const KEY: i16 = $key;
             const OLDEST: i16 = *$versions.start();
             const NEWEST: i16 = *$versions.end();
-            const THROTTLED_FROM: i16 = $throttled_from;
 
             $(fn versions(&self) -> RangeInclusive<i16> {
                 $narrowed(self)
@@ -63,9 +64,11 @@ macro_rules! apis {
                 answer.$id.as_deref()
             })?
 
+            $(const THROTTLED_FROM: i16 = $throttled_from;
+
             fn throttle_ms(answer: &$answer) -> i32 {
                 answer.throttle_time_ms
-            }
+            })?
         }
     )*};
 }
@@ -93,28 +96,7 @@ apis! {
     ListTransactionsRequest => ListTransactionsResponse: "ListTransactions", 66, 0..=2, 0;
     ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse: "ConsumerGroupDescribe", 69, 0..=1, 0;
     ShareGroupDescribeRequest => ShareGroupDescribeResponse: "ShareGroupDescribe", 77, 1..=1, 0;
-}
-
-/// Requests of the authentication. Brokers don't throttle them.
-macro_rules! sasl_apis {
-    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr;)*) => {$(
-        impl Api for $request {
-            type Answer = $answer;
-            const NAME: &'static str = $name;
-            const KEY: i16 = $key;
-            const OLDEST: i16 = *$versions.start();
-            const NEWEST: i16 = *$versions.end();
-            const THROTTLED_FROM: i16 = i16::MAX;
-
-            fn throttle_ms(_: &$answer) -> i32 {
-                0
-            }
-        }
-    )*};
-}
-
-sasl_apis! {
-    // After version 0 the mechanism's messages would have no request of their own.
+    // Brokers don't throttle these two. After version 0 of the handshake, the mechanism's messages would have no request.
     SaslHandshakeRequest => SaslHandshakeResponse: "SaslHandshake", 17, 1..=1;
     SaslAuthenticateRequest => SaslAuthenticateResponse: "SaslAuthenticate", 36, 0..=2;
 }

@@ -5,13 +5,13 @@ use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest,
     consumer_group_describe_response, describe_groups_response, share_group_describe_response,
 };
-use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorKind, check, unanswered};
 use super::groups::{ByGroup, Description, Group, Member, id_lists};
 use super::metadata::BrokerId;
-use crate::units::{PartitionId, TopicPartition};
+use super::targets::partitions;
+use crate::units::TopicPartition;
 
 impl Cluster {
     /// The members of a group with their partitions, and what they have agreed on.
@@ -51,29 +51,21 @@ impl Cluster {
         coordinator: BrokerId,
         groups: &[&Group],
     ) -> Result<ByGroup<Description>, ClientError> {
-        let ids = id_lists(groups);
+        // The requests and answers of all kinds have the same shape, but no common trait.
+        macro_rules! describe {
+            ($request:expr, $convert:ident) => {{
+                let requests: Vec<_> = id_lists(groups).map($request).collect();
+                let groups =
+                    self.ask_all(attempt, coordinator, &requests)?.into_iter().flat_map(|one| one.groups);
+                Ok(groups.map(|group| (group.group_id.to_string(), $convert(group))).collect())
+            }};
+        }
         match groups.first().map_or("", |group| &group.kind) {
-            "classic" => {
-                let requests: Vec<_> =
-                    ids.map(|ids| DescribeGroupsRequest::default().with_groups(ids)).collect();
-                let groups =
-                    self.ask_all(attempt, coordinator, &requests)?.into_iter().flat_map(|one| one.groups);
-                Ok(groups.map(|group| (group.group_id.to_string(), of_classic(group))).collect())
-            }
+            "classic" => describe!(|ids| DescribeGroupsRequest::default().with_groups(ids), of_classic),
             "consumer" => {
-                let requests: Vec<_> =
-                    ids.map(|ids| ConsumerGroupDescribeRequest::default().with_group_ids(ids)).collect();
-                let groups =
-                    self.ask_all(attempt, coordinator, &requests)?.into_iter().flat_map(|one| one.groups);
-                Ok(groups.map(|group| (group.group_id.to_string(), of_consumer(group))).collect())
+                describe!(|ids| ConsumerGroupDescribeRequest::default().with_group_ids(ids), of_consumer)
             }
-            "share" => {
-                let requests: Vec<_> =
-                    ids.map(|ids| ShareGroupDescribeRequest::default().with_group_ids(ids)).collect();
-                let groups =
-                    self.ask_all(attempt, coordinator, &requests)?.into_iter().flat_map(|one| one.groups);
-                Ok(groups.map(|group| (group.group_id.to_string(), of_share(group))).collect())
-            }
+            "share" => describe!(|ids| ShareGroupDescribeRequest::default().with_group_ids(ids), of_share),
             kind => {
                 Err(ClientError::new(ErrorKind::Unsupported, format!("{kind} groups can't be described")))
             }
@@ -125,11 +117,6 @@ fn of_share(described: share_group_describe_response::DescribedGroup) -> Result<
     });
     let members = members.collect();
     Ok(Description { epoch: Some(described.group_epoch), assignor: None, members })
-}
-
-fn partitions<'a>(topics: impl Iterator<Item = (&'a StrBytes, &'a Vec<PartitionId>)>) -> Vec<TopicPartition> {
-    let one = |topic: &StrBytes, partition| TopicPartition { topic: topic.to_string(), partition };
-    topics.flat_map(|(topic, numbers)| numbers.iter().map(move |number| one(topic, *number))).collect()
 }
 
 /// Reads the assignment of a member of a classic group: a version, then topics with their partitions. Consumers

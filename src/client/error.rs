@@ -245,6 +245,11 @@ pub(super) fn check(code: i16) -> Result<(), ClientError> {
     ErrorCode::of(code).map_or(Ok(()), |code| Err(ClientError::of_code(code)))
 }
 
+/// Like [`check`], for answers that explain their error.
+pub(super) fn check_explained(code: i16, explanation: Option<&str>) -> Result<(), ClientError> {
+    check(code).map_err(|error| error.because(explanation.unwrap_or_default()))
+}
+
 pub(super) fn unanswered() -> ClientError {
     ClientError::new(ErrorKind::Other, "the answer is empty")
 }

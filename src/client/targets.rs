@@ -59,6 +59,14 @@ pub(super) fn by_topic<'a, P>(
     topics
 }
 
+/// Lists the partitions of an answer that groups their numbers by topic.
+pub(super) fn partitions<'a>(
+    topics: impl Iterator<Item = (&'a StrBytes, &'a Vec<PartitionId>)>,
+) -> Vec<TopicPartition> {
+    let one = |topic: &StrBytes, partition| TopicPartition { topic: topic.to_string(), partition };
+    topics.flat_map(|(topic, numbers)| numbers.iter().map(move |number| one(topic, *number))).collect()
+}
+
 /// The parts of an answer, by partition.
 pub(super) struct Parts<'a, P>(HashMap<(&'a str, PartitionId), &'a P>);
 

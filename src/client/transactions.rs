@@ -9,9 +9,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode, ErrorKind, check, unanswered};
+use super::error::{ClientError, ErrorKind, check, check_explained, unanswered};
 use super::metadata::BrokerId;
 use super::partial::Partial;
+use super::targets::partitions;
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 
 /// A transactional id with its newest transaction.
@@ -77,17 +78,7 @@ impl Cluster {
                 started: (one.transaction_start_time_ms >= 0)
                     .then_some(Timestamp(one.transaction_start_time_ms)),
                 timeout_ms: one.transaction_timeout_ms,
-                partitions: one
-                    .topics
-                    .iter()
-                    .flat_map(|topic| {
-                        let name = topic.topic.to_string();
-                        topic
-                            .partitions
-                            .iter()
-                            .map(move |number| TopicPartition { topic: name.clone(), partition: *number })
-                    })
-                    .collect(),
+                partitions: partitions(one.topics.iter().map(|topic| (&*topic.topic, &topic.partitions))),
                 coordinator: broker,
             });
             Ok(transactions.collect())
@@ -147,9 +138,7 @@ impl Cluster {
             let answer = self.ask(attempt, leader, &request)?;
             let one = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
             let one = one.ok_or_else(unanswered)?;
-            if let Some(code) = ErrorCode::of(one.error_code) {
-                return Err(ClientError::of_code(code).because(&one.error_message.unwrap_or_default()));
-            }
+            check_explained(one.error_code, one.error_message.as_deref())?;
             let producers = one.active_producers.iter().map(|producer| ActiveProducer {
                 id: ProducerId(producer.producer_id.0),
                 epoch: producer.producer_epoch,

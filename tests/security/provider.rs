@@ -51,7 +51,9 @@ pub fn certificate(directory: &Path, name: &str, alternative_name: &str) -> Arc<
     assert!(made.as_ref().unwrap().status.success(), "{made:?}");
     let certificate = CertificateDer::from_pem_file(directory.join(format!("{name}.pem"))).unwrap();
     let key = PrivateKeyDer::from_pem_file(directory.join(format!("{name}.key"))).unwrap();
-    Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate], key).unwrap())
+    #[expect(deprecated, reason = "topicfs is built with the provider ring")]
+    let builder = ServerConfig::builder();
+    Arc::new(builder.with_no_client_auth().with_single_cert(vec![certificate], key).unwrap())
 }
 
 /// Lists the topics. Returns the messages, which are empty after a success.
