@@ -53,33 +53,27 @@ fn add_identity(fs: &Fs, text: &mut Exposition) {
     let mode = if fs.is_writable() { "append" } else { "read" };
     text.gauge("topicfs_build_info", "The version that runs, always 1.")
         .add(&[("version", env!("CARGO_PKG_VERSION"))], 1);
-    text.gauge("topicfs_mount_info", "The source, and what it is mounted for, always 1.")
+    text.gauge("topicfs_mount_info", "The source and the mode of the mount, always 1.")
         .add(&[("source", &fs.source.spec), ("mode", mode)], 1);
     let started = fs.started.duration_since(UNIX_EPOCH).unwrap_or_default();
-    text.gauge("topicfs_start_time_seconds", "When the mount began, since 1970.").one(started.as_secs_f64());
+    text.gauge("topicfs_start_time_seconds", "Start of the mount in Unix time.").one(started.as_secs_f64());
 }
 
 fn add_requests(requests: &Requests, text: &mut Exposition) {
     text.counter("topicfs_requests_total", "Requests of the kernel.")
         .each("operation", requests.request_counts());
     let mut errors =
-        text.counter("topicfs_request_errors_total", "Requests that the file system refused or failed at.");
+        text.counter("topicfs_request_errors_total", "Requests that were refused or have failed.");
     for (operation, error, count) in requests.errors() {
         errors.add(&[("operation", operation), ("error", error)], count);
     }
     let waits: Vec<_> = requests.wait_counts().collect();
-    text.counter("topicfs_request_waits_total", "Requests that had to wait, by what for.")
+    text.counter("topicfs_request_waits_total", "Requests that had to wait, by reason.")
         .each("for", waits.iter().map(|(name, begun, ..)| (name, begun)));
-    text.counter(
-        "topicfs_request_wait_seconds_total",
-        "How long those requests waited that are not waiting any more.",
-    )
-    .each("for", waits.iter().map(|(name, _, seconds, _)| (name, seconds)));
-    text.gauge(
-        "topicfs_requests_waiting",
-        "Requests that wait now; those for records are readers of follow.",
-    )
-    .each("for", waits.iter().map(|(name, .., now)| (name, now)));
+    text.counter("topicfs_request_wait_seconds_total", "Total duration of the waits that have ended.")
+        .each("for", waits.iter().map(|(name, _, seconds, _)| (name, seconds)));
+    text.gauge("topicfs_requests_waiting", "Requests that are waiting now.")
+        .each("for", waits.iter().map(|(name, .., now)| (name, now)));
     text.counter("topicfs_panics_total", "Panics that were caught: each is a bug.").one(requests.panics());
 }
 
@@ -93,7 +87,7 @@ fn add_topics(fs: &Fs, text: &mut Exposition) {
     add(family, &topics, |counts| counts.read_bytes.get());
     let family = text.counter("topicfs_appended_records_total", "Records appended.");
     add(family, written, |counts| counts.appended_records.get());
-    let family = text.counter("topicfs_appended_bytes_total", "Bytes taken from writers of append files.");
+    let family = text.counter("topicfs_appended_bytes_total", "Bytes written to append files.");
     add(family, written, |counts| counts.appended_bytes.get());
 }
 
@@ -111,10 +105,10 @@ fn add_reading(fs: &Fs, text: &mut Exposition) {
         ("topicfs_rendered_blocks_total", "Blocks of records that were rendered.", &counts.rendered_blocks),
         (
             "topicfs_rendered_block_hits_total",
-            "Blocks that were there when they were wanted: rendered ahead of their reader, or for another read.",
+            "Blocks that were already rendered when a reader needed them.",
             &counts.rendered_hits,
         ),
-        ("topicfs_rendered_bytes_total", "Bytes that records were rendered to.", &counts.rendered_bytes),
+        ("topicfs_rendered_bytes_total", "Bytes of rendered output.", &counts.rendered_bytes),
         ("topicfs_measured_bytes_total", "Bytes of the source that were measured.", &counts.measured_bytes),
         (
             "topicfs_measurements_loaded_total",
@@ -141,44 +135,35 @@ fn add_state(fs: &Fs, text: &mut Exposition) {
         .one(fs.names.inodes.count());
     let tree = fs.source.tree();
     text.gauge("topicfs_topics", "Topics of the source.").one(tree.topics.len());
-    text.gauge("topicfs_partitions", "Partitions of the source, a broker's leftovers too.")
+    text.gauge("topicfs_partitions", "Partitions, including a broker's leftovers.")
         .one(tree.topics.values().map(Vec::len).sum::<usize>());
     let views = fs.views.all();
-    text.gauge("topicfs_known_partitions", "Partitions that were looked at.").one(views.len());
+    text.gauge("topicfs_known_partitions", "Partitions that were accessed.").one(views.len());
     text.gauge("topicfs_key_index_builds", "Indexes for by-key that are being built.")
         .one(views.iter().filter(|(_, view)| view.key_progress().is_some()).count());
     text.gauge("topicfs_watched_directories", "Directories of the source that are watched.")
         .one(fs.watch.count());
     let (held, limit) = PageCache::of_process().held_and_limit();
-    text.gauge("topicfs_page_cache_bytes", "What the mount has brought into the system's page cache.")
-        .one(held);
-    text.gauge(
-        "topicfs_page_cache_limit_bytes",
-        "How much of the page cache the mount may fill: the option page_cache.",
-    )
-    .one(limit);
+    text.gauge("topicfs_page_cache_bytes", "Bytes that the mount has loaded into the page cache.").one(held);
+    text.gauge("topicfs_page_cache_limit_bytes", "The value of the option page_cache.").one(limit);
 }
 
 fn add_process(text: &mut Exposition) {
     let status = Status::now();
     for (name, help, value) in [
-        ("topicfs_resident_memory_bytes", "Memory that the mount has resident.", status.resident_bytes),
+        ("topicfs_resident_memory_bytes", "Resident memory of the mount.", status.resident_bytes),
         (
             "topicfs_peak_resident_memory_bytes",
-            "The most memory that the mount has had resident.",
+            "Peak resident memory of the mount.",
             status.peak_resident_bytes,
         ),
-        (
-            "topicfs_anonymous_memory_bytes",
-            "Resident memory that is the mount's own, of no mapped file.",
-            status.anonymous_bytes,
-        ),
+        ("topicfs_anonymous_memory_bytes", "Resident memory without mapped files.", status.anonymous_bytes),
         ("topicfs_threads", "Threads of the mount.", status.threads),
         ("topicfs_open_fds", "Descriptors that the mount has open.", process::open_descriptors()),
     ] {
         text.gauge(name, help).maybe(value);
     }
-    text.counter("topicfs_cpu_seconds_total", "The processor's time that the mount has taken.")
+    text.counter("topicfs_cpu_seconds_total", "Processor time used by the mount.")
         .one(process::cpu_seconds());
 }
 
@@ -189,19 +174,15 @@ fn add_appending(fs: &Fs, text: &mut Exposition) {
         .one(fs.writing.get().map_or(0, |writing| writing.refusals.count()));
     for (name, help, counter) in [
         ("topicfs_syncs_total", "Files and directories of the source that were made durable.", &disk::SYNCS),
-        ("topicfs_retention_segments_total", "Segments that retention took.", &removed.retention_segments),
+        ("topicfs_retention_segments_total", "Segments that retention deleted.", &removed.retention_segments),
         (
             "topicfs_retention_bytes_total",
-            "Bytes of the logs of segments that retention took.",
+            "Bytes of log files that retention deleted.",
             &removed.retention_bytes,
         ),
         ("topicfs_compactions_total", "Compactions of logs.", &removed.compactions),
-        ("topicfs_compaction_records_total", "Records that compactions took.", &removed.compaction_records),
-        (
-            "topicfs_compaction_bytes_total",
-            "Bytes by which compactions made logs shorter.",
-            &removed.compaction_bytes,
-        ),
+        ("topicfs_compaction_records_total", "Records that compaction deleted.", &removed.compaction_records),
+        ("topicfs_compaction_bytes_total", "Bytes that compaction freed.", &removed.compaction_bytes),
     ] {
         text.counter(name, help).one(counter.get());
     }
@@ -217,7 +198,7 @@ fn add_problems(fs: &Fs, text: &mut Exposition) {
     for (_, view) in fs.views.all() {
         view.problems.count(&mut counts);
     }
-    let mut problems = text.gauge("topicfs_problems", "Places of damage and oddities that reading has met.");
+    let mut problems = text.gauge("topicfs_problems", "Damage and oddities found while reading.");
     for (kind, count) in counts {
         problems.add(&[("kind", kind.name()), ("severity", kind.severity().name())], count);
     }
