@@ -13,7 +13,7 @@ const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")]
 
 /// The only files that may contain unsafe code.
 const UNSAFE_FILES: [&str; 5] =
-    ["log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "net/sys.rs", "view/json_string.rs"];
+    ["log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "net/sys.rs", "view/formats/json_string.rs"];
 
 /// The maximum number of lines in a file, without its tests.
 const MAX_LINES: usize = 600;

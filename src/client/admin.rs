@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorCode, ErrorKind, check_explained, unanswered};
+use super::error::{ClientError, ErrorKind, check, check_explained, unanswered};
 use super::metadata::BrokerId;
 use crate::units::TopicPartition;
 
@@ -145,9 +145,7 @@ impl ConfigSource {
 
 fn replicas(answer: DescribeLogDirsResponse) -> Result<Vec<Replica>, ClientError> {
     let mut replicas = Vec::new();
-    if let Some(code) = ErrorCode::of(answer.error_code) {
-        return Err(ClientError::of_code(code));
-    }
+    check(answer.error_code)?;
     for directory in answer.results {
         for topic in directory.topics {
             replicas.extend(topic.partitions.iter().map(|one| Replica {

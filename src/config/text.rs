@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::format::properties::Properties;
+use crate::format::properties::{Properties, has_utf16_mark};
 
 /// The largest accepted file. A file with a rule for each of 100,000 topics is smaller.
 const MAX_BYTES: u64 = 16 * 1024 * 1024;
@@ -23,7 +23,7 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
     if bytes.len() as u64 > MAX_BYTES {
         return Err(io::Error::other("more than 16 MiB: this is no configuration file"));
     }
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
+    if has_utf16_mark(&bytes) {
         return Err(io::Error::other("the text is UTF-16; save it as UTF-8"));
     }
     let not_text = |_| io::Error::other("the text is not UTF-8; save it as UTF-8");

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::security::{PasswordMechanism, Sasl, Security};
 use super::settings::{Settings, SettingsError};
-use crate::format::properties::Properties;
+use crate::format::properties::{Properties, has_utf16_mark};
 use crate::net::secret::{Secret, SecretFile};
 use crate::net::tls::{Check, Store, TlsFiles};
 
@@ -72,7 +72,7 @@ fn value(key: &'static str, reason: impl Into<String>) -> SettingsError {
 
 impl<'a> Keys<'a> {
     fn parse(text: &[u8], directory: &'a Path) -> Result<Self, SettingsError> {
-        if text.starts_with(&[0xff, 0xfe]) || text.starts_with(&[0xfe, 0xff]) {
+        if has_utf16_mark(text) {
             return Err(SettingsError::Utf16);
         }
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);

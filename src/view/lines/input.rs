@@ -10,6 +10,7 @@
 
 use std::fmt;
 
+use crate::format::properties::has_utf16_mark;
 use crate::units::Timestamp;
 use crate::view::lines::LineFormat;
 use crate::view::lines::error::LineError;
@@ -48,12 +49,11 @@ pub(super) fn check_first(format: LineFormat, line: &[u8]) -> Result<(), LineErr
 /// have one), or each pair of bytes has exactly one NUL, always in the same place. The last pair may be
 /// incomplete, because lines are split in the middle of the newline's pair.
 fn is_utf16(line: &[u8]) -> bool {
-    let has_mark = line.starts_with(b"\xff\xfe") || line.starts_with(b"\xfe\xff");
     let pairs = || line.chunks_exact(2);
     let all_ascii = |nul: usize, other: usize| {
         pairs().len() > 0 && pairs().all(|pair| pair.get(nul) == Some(&0) && pair.get(other) != Some(&0))
     };
-    has_mark && line.contains(&0) || all_ascii(0, 1) || all_ascii(1, 0)
+    has_utf16_mark(line) && line.contains(&0) || all_ascii(0, 1) || all_ascii(1, 0)
 }
 
 /// A probable mistake in lines that are still appended.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::client::{BrokerId, Settings, SettingsError};
-use crate::format::properties::Properties;
+use crate::format::properties::{Properties, has_utf16_mark};
 use crate::log::LogError;
 use crate::log::files;
 use crate::log::source::spec::{CLUSTER_SCHEME, MAX_PROPERTIES_BYTES, not_a_source};
@@ -53,9 +53,8 @@ fn settings_of_cluster(spec: &str) -> Result<Option<Settings>, LogError> {
 
 /// Tells a client's settings from a broker's configuration and from a segment.
 fn is_client_file(bytes: &[u8]) -> bool {
-    let is_utf16 = bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]);
     // Every segment has zero bytes, and its records may contain any text.
-    if bytes.contains(&0) && !is_utf16 {
+    if bytes.contains(&0) && !has_utf16_mark(bytes) {
         return false;
     }
     // Only the keys matter here. Dropping byte-order marks, zeros and backslashes lets any such file be parsed.
