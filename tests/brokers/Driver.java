@@ -26,6 +26,7 @@
 //   format PROPERTIES CLUSTER_ID        formats a broker's directories
 //   start NAME PROPERTIES               starts a broker: one that is its own controller, or a member of a cluster
 //   stop NAME                           stops it in order
+//   idle                                returns true if no broker and no background client runs, so that another test can use this JVM
 //
 // Clients. BOOT is the value of bootstrap.servers. Commands without a PARTITION use partition 0.
 //
@@ -84,6 +85,8 @@ import org.apache.kafka.storage.log.metrics.BrokerTopicStats;
 import org.apache.kafka.tools.DumpLogSegments;
 
 public class Driver {
+    /** Only guards against hanging. */
+    static final long PATIENCE_MS = 120_000;
     static final PrintStream out = System.out;
     static final Map<String, KafkaRaftServer> servers = new HashMap<>();
     static KafkaScheduler scheduler;
@@ -117,6 +120,7 @@ public class Driver {
             case "format" -> format(w[1], w[2]);
             case "start" -> start(w[1], w[2]);
             case "stop" -> stop(w[1]);
+            case "idle" -> String.valueOf(servers.isEmpty() && Member.all.isEmpty() && Witness.all.isEmpty() && Load.all.isEmpty());
             case "create" -> create(w[1], w[2], w[3], Arrays.copyOfRange(w, 4, w.length));
             case "records" -> records(w[1], w[2], w[3]);
             case "produce" -> produce(w[1], w[2], Integer.parseInt(w[3]));
@@ -548,7 +552,7 @@ public class Driver {
         try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.assign(List.of(tp));
             consumer.seekToBeginning(List.of(tp));
-            long end = consumer.endOffsets(List.of(tp)).get(tp), until = System.currentTimeMillis() + 20_000;
+            long end = consumer.endOffsets(List.of(tp)).get(tp), until = System.currentTimeMillis() + PATIENCE_MS;
             while (consumer.position(tp) < end) {
                 if (System.currentTimeMillis() > until) throw new IllegalStateException("at " + consumer.position(tp) + " of " + end);
                 for (var r : consumer.poll(Duration.ofMillis(100)))
@@ -626,9 +630,9 @@ public class Driver {
         var tp = new TopicPartition(topic, 0);
         try (var admin = admin(boot)) {
             admin.alterPartitionReassignments(Map.of(tp, Optional.of(new NewPartitionReassignment(ids(replicas))))).all().get();
-            long until = System.currentTimeMillis() + 15_000;
+            long until = System.currentTimeMillis() + PATIENCE_MS;
             while (!admin.listPartitionReassignments(Set.of(tp)).reassignments().get().isEmpty()) {
-                if (System.currentTimeMillis() > until) throw new IllegalStateException("not in sync after 15 s");
+                if (System.currentTimeMillis() > until) throw new IllegalStateException("the replicas don't get in sync");
                 Thread.sleep(100);
             }
         }
@@ -637,7 +641,7 @@ public class Driver {
 
     static String elect(String boot, String topic, String replicas) throws Exception {
         try (var admin = admin(boot)) {
-            for (long until = System.currentTimeMillis() + 20_000; System.currentTimeMillis() < until; Thread.sleep(50)) {
+            for (long until = System.currentTimeMillis() + PATIENCE_MS; System.currentTimeMillis() < until; Thread.sleep(50)) {
                 var moves = new HashMap<TopicPartition, Optional<NewPartitionReassignment>>();
                 for (var p : admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions()) {
                     if (p.leader() != null && p.leader().id() == ids(replicas).get(0)) continue;
@@ -649,7 +653,7 @@ public class Driver {
                 admin.electLeaders(org.apache.kafka.common.ElectionType.PREFERRED, moves.keySet()).partitions().get();
             }
         }
-        throw new IllegalStateException("not elected after 20 s");
+        throw new IllegalStateException("the replica doesn't become leader");
     }
 
     /** A consumer in the background that writes each record to a file. */
@@ -691,6 +695,7 @@ public class Driver {
                 if (witness.failure != null) throw new IllegalStateException(witness.tp + ": " + witness.failure, witness.failure);
                 counts.add(q(witness.file) + ":" + witness.count);
             }
+            all.clear();
             return "{" + String.join(",", counts) + "}";
         }
 
@@ -796,6 +801,7 @@ public class Driver {
                 if (load.failure != null) throw new IllegalStateException(load.name + ": " + load.failure, load.failure);
                 counts.merge(load.topic, load.acknowledged.get(), Long::sum);
             }
+            all.clear();
             return "{" + counts.entrySet().stream().map(e -> q(e.getKey()) + ":" + e.getValue()).collect(Collectors.joining(",")) + "}";
         }
 
@@ -911,7 +917,7 @@ public class Driver {
 
     static String awaitLeader(String boot, String topic, int leader, String isr) throws Exception {
         Object seen = null;
-        for (long until = System.currentTimeMillis() + 20_000; System.currentTimeMillis() < until; Thread.sleep(50)) {
+        for (long until = System.currentTimeMillis() + PATIENCE_MS; System.currentTimeMillis() < until; Thread.sleep(50)) {
             try (var admin = admin(boot)) {
                 var partition = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().get(0);
                 seen = partition;

@@ -5,9 +5,10 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use crate::common::kafka::{Broker, Kafka, classes, free_ports};
+use crate::common::kafka::{Broker, JVM_OPTIONS, Kafka, classes, free_ports};
 use crate::common::mounted::{has, wait_until};
 use crate::common::{fake_server, shown};
 use base64::Engine;
@@ -97,9 +98,9 @@ fn fetched_batches_equal_the_brokers_files() {
     assert!(metadata.topic("__transaction_state").unwrap().is_internal);
 
     // The broker writes the last marker after it has confirmed the transaction.
-    while cluster.offset(&orders, At::Committed) != cluster.offset(&orders, At::End) {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("the transaction ends", || {
+        cluster.offset(&orders, At::Committed) == cluster.offset(&orders, At::End)
+    });
     let stored = segments(&broker.data().join("orders-0"));
     for max_bytes in [1, 300, 1_000_000] {
         let read = read_all(&cluster, &orders, max_bytes);
@@ -132,15 +133,22 @@ fn fetched_batches_equal_the_brokers_files() {
     let unknown = cluster.fetch(&partition("nothing", 0), Offset(0), FetchOptions::default()).unwrap_err();
     assert_eq!(unknown.to_string(), "Fetch of nothing-0: UNKNOWN_TOPIC_OR_PARTITION");
 
-    let wait = Duration::from_secs(20);
+    // A fetch that waits at the broker holds up no other request, and ends with the next record.
+    let wait = Duration::from_secs(120);
     let waiting = FetchOptions { wait, min_bytes: 1, ..FetchOptions::default() };
     let end = Offset(expected["latest"].as_i64().unwrap());
+    let task = OnceLock::new();
     std::thread::scope(|scope| {
         let began = Instant::now();
-        let fetch = scope.spawn(|| cluster.fetch(&orders, end, waiting).unwrap());
-        std::thread::sleep(Duration::from_millis(300));
+        let fetch = scope.spawn(|| {
+            task.set(Path::new("/proc").join(fs::read_link("/proc/thread-self").unwrap())).unwrap();
+            cluster.fetch(&orders, end, waiting).unwrap()
+        });
+        wait_until("the fetch waits", || {
+            fs::read_to_string(task.wait().join("stat")).unwrap().contains(") S ")
+        });
         cluster.offset(&orders, At::End).unwrap();
-        assert!(began.elapsed() < Duration::from_secs(5) && !fetch.is_finished());
+        assert!(!fetch.is_finished());
         kafka.run(&["produce", &boot, "orders", "1"]);
         assert_eq!(complete_batches(&fetch.join().unwrap().records, end).1, end.next());
         assert!(began.elapsed() < wait);
@@ -207,7 +215,7 @@ fn kafkas_mechanisms_and_certificates_are_accepted() {
         let user = format!("{mechanism}=[password=a secret]");
         let alter = ["--alter", "--entity-type", "users", "--entity-name", "alice", "--add-config", &user];
         let command = ["-cp", &jars, "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server", &boot];
-        run("java", directory, &[&command[..], &alter].concat());
+        run("java", directory, &[&JVM_OPTIONS[..], &command, &alter].concat());
     }
 
     let connect = |port: u16, text: &str| {
@@ -265,7 +273,7 @@ fn kafkas_mechanisms_and_certificates_are_accepted() {
     let allow_bob = |operation: &str| {
         let command = ["-cp", &jars, "org.apache.kafka.tools.AclCommand", "--bootstrap-server", &boot];
         let acl = ["--add", "--allow-principal", "User:bob", "--operation", operation, "--topic", "orders"];
-        run("java", directory, &[&command[..], &acl].concat());
+        run("java", directory, &[&JVM_OPTIONS[..], &command, &acl].concat());
     };
     let open = |user: &str| {
         let file = directory.join("client.properties");

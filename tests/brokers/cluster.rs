@@ -3,9 +3,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use crate::common::kafka::{Broker, Kafka};
+use crate::common::mounted::wait_until;
 use crate::common::shown;
 use serde_json::Value;
 use topicfs::fs::mounted::Fs;
@@ -19,9 +19,6 @@ const PROPERTIES: &str = "metadata.log.max.record.bytes.between.snapshots=3000\n
 
 /// Configs that `server.properties` sets in hours. The broker uses these values, but reports them as defaults.
 const IN_HOURS: [&str; 3] = ["retention.ms", "segment.ms", "segment.jitter.ms"];
-
-/// Longer than the time for which topicfs caches the cluster's metadata.
-const CACHE_TIME: Duration = Duration::from_millis(1_100);
 
 #[test]
 fn topic_configs_equal_those_that_the_broker_reports() {
@@ -51,7 +48,7 @@ fn topic_configs_equal_those_that_the_broker_reports() {
     ]);
     kafka.run(&["create", &boot, "plain", "1"]);
     let source = Source::of(&broker);
-    source.check(&mut kafka, &boot);
+    source.check(&mut kafka, &boot, ["plain", "retention.ms", "360000000"]);
 
     kafka.run(&[
         "configure",
@@ -71,24 +68,22 @@ fn topic_configs_equal_those_that_the_broker_reports() {
         "log.cleaner.min.compaction.lag.ms=9",
         "message.max.bytes=2222221",
     ]);
-    source.check(&mut kafka, &boot);
+    source.check(&mut kafka, &boot, ["plain", "max.message.bytes", "2222221"]);
 
     kafka.run(&["configure-broker", &boot, "1", "message.max.bytes="]);
     for number in 0..60 {
         kafka.run(&["configure", &boot, "plain", &format!("segment.ms={}", 100_000 + number)]);
     }
-    source.check(&mut kafka, &boot);
+    source.check(&mut kafka, &boot, ["plain", "segment.ms", "100059"]);
     assert!(snapshots(&broker) > 1, "{}", snapshots(&broker));
 
     kafka.run(&["delete-topic", &boot, "many"]);
-    let id = loop {
-        // The broker deletes the old topic in the background, and refuses the name until then.
-        match kafka.try_run(&["create", &boot, "many", "1", "segment.jitter.ms=3"]) {
-            answer if answer.get("thrown").is_none() => break answer["id"].clone(),
-            _ => std::thread::sleep(Duration::from_millis(100)),
-        }
-    };
-    source.check(&mut kafka, &boot);
+    let mut id = Value::Null;
+    wait_until("the broker has deleted the old topic, and takes its name again", || {
+        id = kafka.try_run(&["create", &boot, "many", "1", "segment.jitter.ms=3"])["id"].clone();
+        !id.is_null()
+    });
+    source.check(&mut kafka, &boot, ["many", "segment.jitter.ms", "3"]);
     assert_eq!(source.info("many")["cluster_topic_id"], id);
     assert_eq!(source.info("many")["topic_id"], id);
 
@@ -124,11 +119,15 @@ impl Source {
         serde_json::from_slice(&shown::read(&self.fs, &format!("{topic}/info.json"))).unwrap()
     }
 
-    fn check(&self, kafka: &mut Kafka, boot: &str) {
-        std::thread::sleep(CACHE_TIME);
+    /// Waits until the broker reports the latest change, and then until topicfs shows all that the broker reports.
+    fn check(&self, kafka: &mut Kafka, boot: &str, [changed, name, value]: [&str; 3]) {
+        wait_until(name, || kafka.try_run(&["configs", boot, changed])[name][0] == value);
         for topic in ["many", "plain"] {
             let expected = kafka.run(&["configs", boot, topic]);
-            self.compare(topic, &expected);
+            wait_until(&format!("{topic} has the broker's configs"), || {
+                let wrong = wrong_config(&self.info(topic), &expected);
+                wrong.inspect(|wrong| eprintln!("{topic}: {wrong}")).is_none()
+            });
         }
     }
 
@@ -139,25 +138,25 @@ impl Source {
 
 /// Compares the configs in a topic's `info.json` with those that the broker reports.
 pub(super) fn compare_configs(topic: &str, info: &Value, expected: &Value) {
+    assert_eq!(wrong_config(info, expected), None, "{topic}");
+}
+
+/// Describes the first config that an `info.json` lacks, or shows differently from the broker.
+fn wrong_config(info: &Value, expected: &Value) -> Option<String> {
     let configs = info["configs"].as_object().unwrap();
-    for name in CONFIGS {
-        assert!(configs.contains_key(*name), "{topic}: {name}");
+    // Every config that was set anywhere must be listed.
+    let set = expected.as_object().unwrap().iter().filter(|(_, said)| said[1] != "DEFAULT_CONFIG");
+    let mut required = CONFIGS.iter().copied().chain(set.map(|(name, _)| name.as_str()));
+    if let Some(name) = required.find(|name| !configs.contains_key(*name)) {
+        return Some(format!("{name} is missing"));
     }
-    let mut wrong = Vec::new();
-    for (name, row) in configs {
+    configs.iter().find_map(|(name, row)| {
         let ours = (row["value"].as_str(), row["source"].as_str().unwrap());
         let theirs = (expected[name][0].as_str(), source_name(expected[name][1].as_str().unwrap()));
         let is_in_hours = IN_HOURS.contains(&name.as_str()) && ours.1 == "server.properties";
         let is_same = if is_in_hours { (ours.0, "default") == theirs } else { ours == theirs };
-        if !is_same {
-            wrong.push((name, ours, theirs));
-        }
-    }
-    assert!(wrong.is_empty(), "{topic}: name, ours, the broker's: {wrong:#?}");
-    // Every config that was set anywhere must be listed.
-    for (name, said) in expected.as_object().unwrap() {
-        assert!(said[1] == "DEFAULT_CONFIG" || configs.contains_key(name), "{topic}: {name} is {said}");
-    }
+        (!is_same).then(|| format!("{name} is {ours:?}, but the broker says {theirs:?}"))
+    })
 }
 
 /// The name that topicfs uses for the broker's config source.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use super::cluster::compare_configs;
+use super::groups::compare_group;
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::{Mounted, topicfs};
 use crate::common::shown;
@@ -20,15 +20,6 @@ const PROPERTIES: &str = "offsets.topic.num.partitions=3\noffsets.topic.replicat
                           transaction.state.log.min.isr=1\nshare.coordinator.state.topic.num.partitions=2\n\
                           share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n\
                           group.initial.rebalance.delay.ms=0\nlog.retention.hours=100\n";
-
-/// The lines of a table: its header, then its rows in order. Kafka prints partitions of several topics in the order of a hash table.
-fn rows(text: &str) -> Vec<String> {
-    let mut lines = text.lines().filter(|line| !line.is_empty()).map(str::to_owned);
-    let header = lines.next();
-    let mut rows: Vec<String> = lines.collect();
-    rows.sort();
-    header.into_iter().chain(rows).collect()
-}
 
 /// The columns of a file's lines.
 fn table(source: &str, path: &str) -> Vec<Vec<String>> {
@@ -49,21 +40,7 @@ fn a_live_cluster_reports_its_groups() {
     kafka.run(&["produce", &boot, "orders", "40"]);
     kafka.run(&["produce", &boot, "payments", "15"]);
     let compare = |kafka: &mut Kafka, kind: &str, group: &str, rows_at_least: usize| {
-        let deadline = Instant::now() + Duration::from_secs(90);
-        loop {
-            let said =
-                kafka.run(&["describe", &boot, kind, group])["text"].as_str().expect("a text").to_owned();
-            let output = topicfs().args(["groups", &source, group]).output().expect("topicfs runs");
-            let own = rows(&String::from_utf8(output.stdout).expect("UTF-8"));
-            let expected = rows(&said);
-            if own == expected && own.len() > rows_at_least {
-                return;
-            }
-            // A rebalance may be under way.
-            let (own, expected) = (own.join("\n"), expected.join("\n"));
-            assert!(Instant::now() < deadline, "{group}\ntopicfs:\n{own}\nKafka:\n{expected}");
-            std::thread::sleep(Duration::from_millis(200));
-        }
+        compare_group(kafka, &["describe", &boot, kind, group], &source, group, rows_at_least);
     };
     for (group, protocol) in [("classic-group", "classic"), ("new-group", "consumer")] {
         kafka.run(&["join", &boot, group, protocol, "orders", "10"]);

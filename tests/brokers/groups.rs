@@ -22,6 +22,29 @@ fn rows(text: &str) -> Vec<String> {
     header.into_iter().chain(rows).collect()
 }
 
+/// Waits until `topicfs groups` prints the same table for `source` as a command of the driver, with `rows_at_least` rows.
+pub(super) fn compare_group(
+    kafka: &mut Kafka,
+    command: &[&str],
+    source: &str,
+    group: &str,
+    rows_at_least: usize,
+) {
+    let deadline = Instant::now() + Duration::from_secs(90);
+    loop {
+        let expected = rows(kafka.run(command)["text"].as_str().expect("a text"));
+        let output = topicfs().args(["groups", source, group]).output().expect("topicfs runs");
+        let own = rows(&String::from_utf8(output.stdout).expect("UTF-8"));
+        if own == expected && own.len() > rows_at_least {
+            return;
+        }
+        // A rebalance may be under way.
+        let (own, expected) = (own.join("\n"), expected.join("\n"));
+        assert!(Instant::now() < deadline, "{group}\ntopicfs:\n{own}\nKafka:\n{expected}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+}
+
 #[test]
 fn groups_are_described_as_kafkas_tools_do() {
     let Some(mut kafka) = Kafka::start() else { return };
@@ -35,31 +58,12 @@ fn groups_are_described_as_kafkas_tools_do() {
         }
         kafka.run(&["produce", &boot, topic, count]);
     }
-    let shown = |group: &str| {
-        let output = topicfs().arg("groups").arg(broker.data()).arg(group).output().expect("topicfs runs");
-        String::from_utf8(output.stdout).expect("UTF-8")
-    };
     let compare = |kafka: &mut Kafka, kind: &str, group: &str, rows_at_least: usize| {
-        let deadline = Instant::now() + Duration::from_secs(90);
-        loop {
-            let mut words = vec!["describe", &boot, kind, group];
-            if kind == "streams" {
-                words.push("--verbose");
-            }
-            let said = kafka.run(&words)["text"].as_str().expect("a text").to_owned();
-            let (own, expected) = (rows(&shown(group)), rows(&said));
-            if own == expected && own.len() > rows_at_least {
-                return;
-            }
-            // A rebalance may be under way.
-            assert!(
-                Instant::now() < deadline,
-                "{group}\ntopicfs:\n{}\nKafka:\n{}",
-                own.join("\n"),
-                expected.join("\n")
-            );
-            std::thread::sleep(Duration::from_millis(200));
+        let mut words = vec!["describe", &boot, kind, group];
+        if kind == "streams" {
+            words.push("--verbose");
         }
+        compare_group(kafka, &words, broker.data().to_str().unwrap(), group, rows_at_least);
     };
     for (group, protocol) in [("classic-group", "classic"), ("new-group", "consumer")] {
         kafka.run(&["join", &boot, group, protocol, "orders", "10"]);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use topicfs::fs::options::Options;
 
 use super::live::{compare, send};
-use crate::common::kafka::{fetched_jars, free_ports};
+use crate::common::kafka::{JVM_OPTIONS, fetched_jars, free_ports};
 use crate::common::mounted::{has, run, topicfs};
 use crate::common::shown;
 
@@ -22,7 +22,7 @@ impl Server {
         let file = directory.join(class);
         std::fs::write(&file, config).unwrap();
         let mut java = Command::new("java");
-        java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(jars.join("*"));
+        java.args(JVM_OPTIONS).arg("-cp").arg(jars.join("*"));
         let mut server = Self(java.arg(class).arg(file).stderr(Stdio::null()).spawn().unwrap());
         let deadline = Instant::now() + Duration::from_secs(120);
         while TcpStream::connect(("127.0.0.1", port)).is_err() {

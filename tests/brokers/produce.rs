@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{self, Write};
-use std::net::{TcpListener, TcpStream};
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
@@ -24,8 +24,9 @@ use topicfs::view::lines::LineFormat;
 use topicfs::view::lines::writer::LineWriter;
 
 use crate::common::kafka::{Broker, Kafka, dump, reported_damage};
-use crate::common::mounted::{Mounted, has, interruptible, names, topicfs, wait_until};
-use crate::common::relay::read_frame;
+use crate::common::mounted::{Mounted, has, names, topicfs, wait_until};
+use crate::common::reader::Reader;
+use crate::common::relay::Relay;
 
 /// A record as a consumer of Kafka reads it: timestamp, key and value.
 type Consumed = (i64, Option<String>, Option<String>);
@@ -188,61 +189,10 @@ fn a_restart_of_the_broker_neither_loses_nor_doubles_a_record() {
     }
 }
 
-/// Stands between clients and a broker, and can lose the broker's answers to `Produce`.
-struct Proxy {
-    listener: TcpListener,
-    /// How many answers will be lost.
-    to_lose: Arc<AtomicUsize>,
-}
-
-impl Proxy {
-    fn new() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        Self { listener, to_lose: Arc::default() }
-    }
-
-    fn address(&self) -> String {
-        self.listener.local_addr().unwrap().to_string()
-    }
-
-    /// Begins to pass on requests to the broker. The threads end with the tests.
-    fn serve(&self, broker: &str) {
-        let (listener, broker) = (self.listener.try_clone().unwrap(), broker.to_owned());
-        let to_lose = Arc::clone(&self.to_lose);
-        std::thread::spawn(move || {
-            for client in listener.incoming() {
-                let (broker, to_lose) = (broker.clone(), Arc::clone(&to_lose));
-                // An error means that one side has closed the connection.
-                std::thread::spawn(move || pass_on(&client?, &TcpStream::connect(broker)?, &to_lose));
-            }
-        });
-    }
-
-    fn lose(&self, answers: usize) {
-        self.to_lose.store(answers, Ordering::Release);
-    }
-}
-
-/// Passes on one request after the other. Closes the connection instead of passing on an answer that is to be lost.
-fn pass_on(mut client: &TcpStream, mut broker: &TcpStream, to_lose: &AtomicUsize) -> io::Result<()> {
-    const PRODUCE: [u8; 2] = [0, 0];
-    loop {
-        let request = read_frame(client)?;
-        broker.write_all(&request)?;
-        let answer = read_frame(broker)?;
-        let lose = |left: usize| left.checked_sub(1);
-        if request[4..6] == PRODUCE && to_lose.fetch_update(Ordering::AcqRel, Ordering::Acquire, lose).is_ok()
-        {
-            return Ok(());
-        }
-        client.write_all(&answer)?;
-    }
-}
-
-/// A cluster whose calls end after a short time.
-fn impatient(address: &str) -> RemoteCluster {
+/// A cluster whose calls fail after `timeout`.
+fn cluster(address: &str, timeout: Duration) -> RemoteCluster {
     let mut settings = Settings::from_address(&format!("kafka://{address}")).unwrap();
-    settings.timeout = Duration::from_secs(3);
+    settings.timeout = timeout;
     RemoteCluster::new(topicfs::client::Cluster::new(settings))
 }
 
@@ -271,34 +221,35 @@ fn write(writer: &mut LineWriter, lines: &str) -> Result<(), (i32, String)> {
 #[test]
 fn a_lost_answer_doubles_no_record() {
     let Some(mut kafka) = Kafka::start() else { return };
-    let proxy = Proxy::new();
-    let broker = Broker::with(&mut kafka, &format!("advertised.listeners=PLAINTEXT://{}\n", proxy.address()));
-    proxy.serve(&broker.boot);
+    let relay = Relay::to("");
+    let broker = Broker::with(&mut kafka, &format!("advertised.listeners=PLAINTEXT://{}\n", relay.address));
+    relay.redirect(&broker.boot);
     broker.start(&mut kafka);
     let boot = broker.boot.clone();
     kafka.run(&["create", &boot, "lines", "1"]);
-    let cluster = impatient(&proxy.address());
-    let mut lines = writer(&cluster, "lines");
+    let mut lines = writer(&cluster(&relay.address, Duration::from_secs(120)), "lines");
     for number in 0..4 {
-        proxy.lose(number);
+        relay.lose_answers(number);
         write(&mut lines, &format!("retried {number}\n")).unwrap();
     }
-    assert_eq!(proxy.to_lose.load(Ordering::Acquire), 0);
+    assert_eq!(relay.lose_answers(0), 0);
 
     // No answer arrives in time. The program repeats its write, with another line behind.
-    proxy.lose(usize::MAX);
+    let cluster = cluster(&relay.address, Duration::from_secs(3));
+    let mut lines = writer(&cluster, "lines");
+    relay.lose_answers(usize::MAX);
     let begun = Instant::now();
     let (errno, text) = write(&mut lines, "repeated 1\nrepeated 2\n").unwrap_err();
     assert_eq!(errno, libc::ETIMEDOUT, "{text}");
-    assert!(text.contains(&proxy.address()) && text.contains(": Produce: "), "{text}");
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
-    proxy.lose(0);
+    assert!(text.contains(&relay.address) && text.contains(": Produce: "), "{text}");
+    assert!(begun.elapsed() < Duration::from_secs(30), "the default timeout was used");
+    relay.lose_answers(0);
     write(&mut lines, "repeated 1\nrepeated 2\nmore\n").unwrap();
 
     // The program gives up, and another one goes on.
-    proxy.lose(usize::MAX);
+    relay.lose_answers(usize::MAX);
     write(&mut lines, "given up\n").unwrap_err();
-    proxy.lose(0);
+    relay.lose_answers(0);
     let mut others = writer(&cluster, "lines");
     write(&mut others, "other\n").unwrap();
     write(&mut others, "other\n").unwrap();
@@ -328,7 +279,7 @@ fn appending_goes_on_after_the_log_has_lost_records() {
     broker.start(&mut kafka);
     let boot = broker.boot.clone();
     kafka.run(&["create", &boot, "cut", "1"]);
-    let cluster = impatient(&boot);
+    let cluster = cluster(&boot, Duration::from_secs(120));
     let mut lines = writer(&cluster, "cut");
     for number in 0..5 {
         write(&mut lines, &format!("{number}\n")).unwrap();
@@ -403,7 +354,9 @@ fn a_live_cluster_refuses_what_a_directory_refuses() {
     assert_eq!(by_command.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&by_command.stderr).contains("allow_create"));
 
-    let Some(mount) = Mounted::with(&source, "append,allow_create,allow_delete") else { return };
+    let Some(mount) = Mounted::with(&source, "append,allow_create,allow_delete,cluster_timeout=10m") else {
+        return;
+    };
     fs::create_dir(mount.path("new")).unwrap();
     append(&mount.path("new/0/append"), "first\n").unwrap();
     assert_eq!(fs::remove_dir(mount.path("new")).unwrap_err().raw_os_error(), Some(libc::EPERM));
@@ -413,16 +366,15 @@ fn a_live_cluster_refuses_what_a_directory_refuses() {
     assert_eq!(values(&mut kafka, &boot, "made"), ["x"]);
     assert_eq!(values(&mut kafka, &boot, "small"), ["more 0", "fits", "fits too"]);
 
-    // A writer that waits for a stopped broker can be ended.
+    // A writer that waits for a stopped broker can be ended. Without the signal it would wait for ten minutes.
+    let script = r#"exec 3>>"$f" && echo opened && kill -STOP $$ && echo continued && exec echo waits >&3"#;
+    let mut writer = Reader::script(script, &mount.path("small/0/append"));
+    wait_until("the file is open", || writer.has_printed(b"opened\n"));
     broker.stop(&mut kafka);
-    let mut tee = interruptible("tee");
-    tee.arg("-a").arg(mount.path("small/0/append")).stdin(Stdio::piped()).stdout(Stdio::null());
-    let mut waiting = tee.spawn().unwrap();
-    waiting.stdin.take().unwrap().write_all(b"waits\n").unwrap();
-    std::thread::sleep(Duration::from_millis(500));
-    assert!(waiting.try_wait().unwrap().is_none(), "the write has to wait");
-    let begun = Instant::now();
-    crate::common::mounted::signal(&waiting.id().to_string(), "INT");
-    waiting.wait().unwrap();
-    assert!(begun.elapsed() < Duration::from_secs(3), "{:?}", begun.elapsed());
+    wait_until("the write waits", || {
+        writer.signal("CONT");
+        writer.has_printed(b"opened\ncontinued\n") && writer.is_waiting()
+    });
+    writer.signal("INT");
+    assert_eq!(writer.end().signal(), Some(libc::SIGINT));
 }

@@ -1,16 +1,19 @@
-//! The real Kafka 4.4. Maven downloads its jars to `target/tmp`, and one JVM runs the commands of
+//! The real Kafka 4.4. Maven downloads its jars to `target/tmp`, and JVMs run the commands of
 //! `tests/brokers/*.java`.
 //!
 //! Tests are skipped with a message if `javac` or `mvn` is missing or Maven can't download. With `CI=true`
 //! they fail instead.
 
-use std::fs;
+use std::env;
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::OnceLock;
 
+use parking_lot::Mutex;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -20,83 +23,107 @@ use super::relay::Relay;
 /// The same version as the newest fixtures in `tests/data`.
 const VERSION: &str = "4.4.0";
 
-/// A JVM with Kafka's classes. It ends when this value is dropped.
+/// Optimising compilers and parallel collectors cost more than they save in a JVM that runs as briefly as these.
+pub const JVM_OPTIONS: [&str; 4] = ["-Xmx768m", "-Xms256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+
+/// JVMs that tests have finished with. A new JVM spends several seconds on loading and compiling Kafka's classes.
+/// They end with this program, since that closes their standard input.
+static IDLE: Mutex<Vec<Jvm>> = Mutex::new(Vec::new());
+
+/// The exclusive use of a JVM with Kafka's classes. If a test leaves a broker or a client running, the JVM is killed.
 #[derive(Debug)]
 pub struct Kafka {
-    child: Child,
-    stdin: Option<ChildStdin>,
-    stdout: BufReader<ChildStdout>,
-    scratch: TempDir,
+    /// `None` only while this value is dropped.
+    jvm: Option<Jvm>,
 }
 
 impl Kafka {
     /// Returns `None` if Kafka is not available here.
     pub fn start() -> Option<Self> {
         let classes = if has("javac") && has("mvn") { classes() } else { None }?;
-        let scratch = tempfile::tempdir().expect("temporary directory");
-        let log = fs::File::create(scratch.path().join("log")).expect("a log can be made");
-        let make = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/make/log4j2.xml");
-        let mut child = Command::new("java")
-            // The JVM runs for a few seconds only, so optimising compilers don't pay off.
-            .args(["-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8"])
-            .arg(format!("-Dlog4j2.configurationFile={}", make.display()))
-            .args(["-cp", &classes, "Driver"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(log)
-            .spawn()
-            .expect("java can be started");
-        let stdin = child.stdin.take();
-        let stdout = BufReader::new(child.stdout.take().expect("its output"));
-        Some(Self { child, stdin, stdout, scratch })
+        let idle = IDLE.lock().pop();
+        Some(Self { jvm: Some(idle.unwrap_or_else(|| Jvm::start(&classes))) })
     }
 
     /// Runs a command of the driver. Panics if the command throws an exception.
     pub fn run(&mut self, words: &[&str]) -> Value {
         let answer = self.try_run(words);
-        assert!(answer.get("thrown").is_none(), "{words:?}: {}\n{}", answer["thrown"], self.log());
+        assert!(answer.get("thrown").is_none(), "{words:?}: {}", answer["thrown"]);
         answer
     }
 
     /// The same, but returns exceptions as `{"thrown": ..}`.
     pub fn try_run(&mut self, words: &[&str]) -> Value {
-        let stdin = self.stdin.as_mut().expect("it runs");
-        writeln!(stdin, "{}", words.join("\t")).expect("it listens");
-        let mut line = String::new();
-        self.stdout.read_line(&mut line).expect("it answers");
-        serde_json::from_str(&line)
-            .unwrap_or_else(|error| panic!("{words:?}: {error}: {line}\n{}", self.log()))
+        let line = self.jvm.as_mut().expect("it runs").ask(words);
+        serde_json::from_str(&line).unwrap_or_else(|error| panic!("{words:?}: {error}: {line}"))
     }
 
     /// Runs a command that may end the JVM, as a broker does that can't start. Returns the output and the
     /// log.
     pub fn run_until_exit(mut self, words: &[&str]) -> String {
-        let stdin = self.stdin.as_mut().expect("it runs");
-        writeln!(stdin, "{}", words.join("\t")).expect("it listens");
-        let mut line = String::new();
-        let _ = self.stdout.read_line(&mut line);
-        line + &self.log()
+        let mut jvm = self.jvm.take().expect("it runs");
+        jvm.ask(words) + &jvm.log()
     }
 
     /// Kills the JVM, as in a crash.
     pub fn kill(mut self) {
-        self.stdin = None;
-        self.child.kill().expect("it can be killed");
-    }
-
-    fn log(&self) -> String {
-        fs::read_to_string(self.scratch.path().join("log")).unwrap_or_default()
+        self.jvm = None;
     }
 }
 
 impl Drop for Kafka {
     fn drop(&mut self) {
-        // The driver ends when its standard input is closed.
-        self.stdin = None;
+        let Some(mut jvm) = self.jvm.take() else { return };
         if std::thread::panicking() {
-            eprintln!("what Kafka said:\n{}", self.log());
-            let _ = self.child.kill();
+            eprintln!("what Kafka said:\n{}", jvm.log());
+        } else if jvm.ask(&["idle"]) == "true\n" && jvm.log.set_len(0).is_ok() {
+            IDLE.lock().push(jvm);
         }
+    }
+}
+
+/// A process that runs the driver. It is killed when this value is dropped.
+#[derive(Debug)]
+struct Jvm {
+    child: Child,
+    stdout: BufReader<ChildStdout>,
+    /// A file without a name, so that an idle JVM leaves nothing behind.
+    log: File,
+}
+
+impl Jvm {
+    fn start(classes: &str) -> Self {
+        let log = tempfile::Builder::new().append(true).tempfile().expect("a log can be made").into_file();
+        let logging = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/make/log4j2.xml");
+        let mut child = Command::new("java")
+            .args(JVM_OPTIONS)
+            .arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
+            .args(["-Dfile.encoding=UTF-8", "-cp", classes, "Driver"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log.try_clone().expect("a descriptor"))
+            .spawn()
+            .expect("java can be started");
+        let stdout = BufReader::new(child.stdout.take().expect("its output"));
+        Self { child, stdout, log }
+    }
+
+    /// Sends a command. The answer is empty if the JVM has ended.
+    fn ask(&mut self, words: &[&str]) -> String {
+        let mut line = String::new();
+        let sent = writeln!(self.child.stdin.as_mut().expect("a pipe"), "{}", words.join("\t"));
+        let _ = sent.and_then(|()| self.stdout.read_line(&mut line));
+        line
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(format!("/proc/self/fd/{}", self.log.as_raw_fd())).unwrap_or_default()
+    }
+}
+
+impl Drop for Jvm {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
@@ -281,7 +308,7 @@ fn move_finished(part: TempDir, path: &Path) {
 /// Returns a directory with the jars that `pom` names for a version of Kafka. `None` if they can't be downloaded.
 pub fn fetched_jars(pom: &str, version: &str) -> Option<PathBuf> {
     // Two Maven processes at the same time would damage Maven's local repository.
-    static MAVEN: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    static MAVEN: Mutex<()> = Mutex::new(());
     let _one_at_a_time = MAVEN.lock();
     let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join(pom);
@@ -291,10 +318,17 @@ pub fn fetched_jars(pom: &str, version: &str) -> Option<PathBuf> {
         return Some(jars);
     }
     let part = tempfile::tempdir_in(target).expect("temporary directory");
+    let has_settings = env::home_dir().is_some_and(|home| home.join(".m2/settings.xml").exists());
+    let settings = concat!("--settings=", env!("CARGO_MANIFEST_DIR"), "/tests/brokers/maven-settings.xml");
     let output = Command::new("mvn")
         .args(["-B", "-q", "dependency:copy-dependencies"])
         .arg(format!("-Dkv={version}"))
         .arg(format!("-DoutputDirectory={}", part.path().display()))
+        .args((!has_settings).then_some(settings))
+        .env(
+            "MAVEN_OPTS",
+            format!("{} {}", JVM_OPTIONS.join(" "), env::var("MAVEN_OPTS").unwrap_or_default()),
+        )
         .arg("-f")
         .arg(pom)
         .output()

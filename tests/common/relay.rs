@@ -1,4 +1,4 @@
-//! Stands between Kafka's clients and a broker. It can hold their traffic back, or lead to another broker.
+//! Stands between Kafka's clients and a broker. It can hold their traffic back, lose answers, or lead to another broker.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -25,6 +25,7 @@ struct Shared {
     target: Mutex<String>,
     held: Mutex<Held>,
     released: Condvar,
+    answers_to_lose: Mutex<usize>,
 }
 
 impl Relay {
@@ -32,7 +33,8 @@ impl Relay {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address").to_string();
         let (target, held) = (Mutex::new(target.to_owned()), Mutex::new(Held::Nothing));
-        let shared = Arc::new(Shared { target, held, released: Condvar::new() });
+        let shared =
+            Arc::new(Shared { target, held, released: Condvar::new(), answers_to_lose: Mutex::new(0) });
         let serving = shared.clone();
         std::thread::spawn(move || {
             for client in listener.incoming() {
@@ -47,6 +49,11 @@ impl Relay {
     pub fn hold(&self, held: Held) {
         *self.shared.held.lock() = held;
         self.shared.released.notify_all();
+    }
+
+    /// Closes the connection in place of each of the next `count` answers to `Produce`. Returns the rest of the former count.
+    pub fn lose_answers(&self, count: usize) -> usize {
+        std::mem::replace(&mut self.shared.answers_to_lose.lock(), count)
     }
 
     /// Leads new connections to another address. Returns the former one.
@@ -66,19 +73,29 @@ impl Shared {
             broker.write_all(&request)?;
             let answer = read_frame(&broker)?;
             self.wait_while_held(&request);
+            if has_key(&request, ApiKey::Produce)
+                && let count @ 1.. = &mut *self.answers_to_lose.lock()
+            {
+                *count -= 1;
+                return Ok(());
+            }
             client.write_all(&answer)?;
         }
     }
 
     fn wait_while_held(&self, request: &[u8]) {
-        let is_fetch = request[4..6] == (ApiKey::Fetch as i16).to_be_bytes();
+        let is_fetch = has_key(request, ApiKey::Fetch);
         let is_held = |held: &mut Held| *held == Held::Everything || *held == Held::Fetches && is_fetch;
         self.released.wait_while(&mut self.held.lock(), is_held);
     }
 }
 
+fn has_key(request: &[u8], key: ApiKey) -> bool {
+    request[4..6] == (key as i16).to_be_bytes()
+}
+
 /// Reads a request or an answer, with its length in front.
-pub fn read_frame(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
+fn read_frame(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
     let mut frame = vec![0; 4];
     stream.read_exact(&mut frame)?;
     let len = u32::from_be_bytes(frame[..4].try_into().unwrap());

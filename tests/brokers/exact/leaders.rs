@@ -99,7 +99,7 @@ pub(super) fn an_address_of_another_cluster_is_refused(cluster: &Cluster) {
         "no address or cluster id: {errors}"
     );
     assert_eq!(other.take_traffic().batch_bytes, 0);
-    assert_eq!(client.cat("t/0/log"), (0, cluster.consume("t", 0), String::new()));
+    assert_eq!(client.cat("-o cluster_timeout=2m t/0/log"), (0, cluster.consume("t", 0), String::new()));
 }
 
 pub(super) fn an_unclean_election_ends_only_the_readers_of_replaced_records(cluster: &Cluster) {
