@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 export CARGO_INCREMENTAL=0
 exec cargo bench --quiet --locked --profile dev --bench instructions \
     --config 'profile.dev.package.topicfs.opt-level = 3' \
-    --config 'profile.dev.package.topicfs.codegen-units = 1' \
+    --config 'profile.dev.package.topicfs.codegen-units = 4' \
     --config 'profile.dev.package.topicfs.debug-assertions = false' \
     --config 'profile.dev.package.topicfs.overflow-checks = false' \
     -- "$@"
