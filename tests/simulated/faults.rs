@@ -6,8 +6,8 @@ use topicfs::fs::options::Options;
 
 use super::{open, text};
 use crate::common::clock::outlast;
-use crate::common::shown::{self, ReadError};
-use crate::common::simulated::{Damage, Fault, SimulatedCluster};
+use crate::common::shown::{self, ReadError, ShownRecord};
+use crate::common::simulated::{Damage, Fault, SimulatedCluster, record};
 
 #[test]
 fn a_batch_that_was_damaged_on_its_way_is_fetched_again_and_not_cached() {
@@ -39,6 +39,36 @@ fn a_log_that_ends_in_offsets_without_a_batch_can_be_read() {
     assert_eq!(text(&fs, "t/0/offsets/latest"), "5\n");
     let more = cluster.fill(0, 5..7, 10);
     assert_eq!(text(&open(&cluster, cache.path()), "t/0/log.tsv"), expected + &more);
+}
+
+#[test]
+fn a_reader_that_begins_behind_the_last_batch_gets_no_error() {
+    // With 0, compaction leaves no batch at all.
+    for kept in [0, 3] {
+        let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+        cluster.fill(0, 0..50, 10);
+        cluster.with(|state| state.logs[0].compact(|record| record.offset >= kept));
+        assert_eq!(text(&open(&cluster, cache.path()), "t/0/by-offset/40...tsv"), "");
+    }
+}
+
+#[test]
+fn empty_answers_skip_no_records_that_a_search_by_time_cannot_find() {
+    let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    // The first record has the largest timestamp.
+    let first = ShownRecord { timestamp: record(0, 1000, 0).timestamp, ..record(0, 0, 10) };
+    cluster.with(|state| state.logs[0].append(vec![first]));
+    let expected = cluster.fill(0, 1..5, 10);
+    cluster.with(|state| state.faults = vec![Fault::EmptyAnswer; 10_000]);
+    let (cache_dir, cluster_timeout) = (Some(cache.path().to_owned()), Some(Duration::from_secs(6)));
+    let fs = shown::open(&cluster.spec(), Options { cache_dir, cluster_timeout, ..Options::default() });
+    let path = "t/0/by-offset/1...tsv";
+    let read = || shown::try_read(&fs, path);
+    let error = read().unwrap_err().to_string();
+    assert!(error.contains("the broker has records, but doesn't send them"), "{error}");
+    cluster.with(|state| state.faults.clear());
+    crate::common::mounted::wait_until("the broker is asked again", || read().is_ok());
+    assert_eq!(text(&fs, path), expected);
 }
 
 #[test]

@@ -53,7 +53,11 @@ impl Log {
 
     /// Appends one batch. Offsets between the log's end and the first record become a gap.
     pub fn append(&mut self, records: Vec<ShownRecord>) {
-        let plan = Plan::of(records, Compression::None);
+        self.append_batch(Plan::of(records, Compression::None));
+    }
+
+    /// Like [`Self::append`], for any kind of batch.
+    pub fn append_batch(&mut self, plan: Plan) {
         self.has_gaps |= plan.base > self.end;
         self.end = plan.last + 1;
         self.batches.push(Batch::new(plan, self.epoch));
