@@ -1,4 +1,4 @@
-//! Saves complete segment maps in the cache directory, and loads them.
+//! Saves complete segment maps in the cache directory, and loads them. An entry has both summaries of a map, and then its layout.
 //!
 //! Formats that depend on schemas have an entry of their own: the number of schemas that the segment's records name (8 bytes), their
 //! ids (16 bytes each), and the layout. Its fingerprints include those of the schemas. So a schema that arrives later renews only these
@@ -25,14 +25,13 @@ impl SegmentMap {
         let Some((file, len)) = open_if_saved(&self.segment) else { return };
         let Ok(kind) = self.kind(snapshot) else { return };
         let Some(payload) = sidecars.load(&file, &kind) else { return };
-        let fingerprints = snapshot.renderer.fingerprints_without_schemas();
-        let Some((layout, source_len)) = Layout::decode(payload.bytes(), &fingerprints) else { return };
-        let summaries = sidecars.load(&file, &format!("summary-{kind}"));
-        let Some((summary, last)) = summaries.and_then(|payload| decode_summaries(payload.bytes(), len))
-        else {
-            return;
-        };
-        if source_len != len {
+        let Some((summary, rest)) = Summary::decode(payload.bytes()) else { return };
+        let Some((last, rest)) = Summary::decode(rest) else { return };
+        let layout = Layout::decode(rest, &snapshot.renderer.fingerprints_without_schemas());
+        let Some((layout, _)) = layout.filter(|(_, saved_len)| *saved_len == len) else { return };
+        // Another thread may have begun to measure, and would add its blocks to the loaded ones.
+        let _turn = self.work.lock();
+        if self.measured.read().at.is_some() {
             return;
         }
         snapshot.shared.counts.measurements_loaded.add(1);
@@ -65,9 +64,7 @@ impl SegmentMap {
 
     /// Loads the map just before it is measured, if the name of its entry takes a scan. That would be too slow for a `stat`.
     pub(super) fn load_late(&self, snapshot: &Snapshot) {
-        let is_due = || snapshot.scans_nearby() && self.is_whole() && self.measured.read().at.is_none();
-        let turn = is_due().then(|| self.work.lock());
-        if turn.is_some() && is_due() {
+        if snapshot.scans_nearby() && self.is_whole() && self.measured.read().at.is_none() {
             self.load(snapshot);
         }
     }
@@ -76,7 +73,7 @@ impl SegmentMap {
     pub(in crate::view) fn save(&self, snapshot: &Snapshot) {
         let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| self.is_whole()) else { return };
         let Some((file, len)) = open_if_saved(&self.segment) else { return };
-        let (payload, summaries, decoded) = {
+        let (plain, decoded) = {
             let mut measured = self.measured.write();
             let complete = measured.ended.is_some_and(|ended| {
                 ended.len == len && !ended.unreadable && ended.bound > self.last(&measured)
@@ -88,17 +85,14 @@ impl SegmentMap {
                 return;
             }
             measured.saved_columns = Some(columns);
-            let summaries = encode_summaries(&measured.summary, &measured.last, len);
-            let plain = measured.layout.encode(len, &snapshot.renderer.fingerprints_without_schemas());
-            (plain, summaries, self.encode_decoded(snapshot, &measured.layout, len))
+            let layout = measured.layout.encode(len, &snapshot.renderer.fingerprints_without_schemas());
+            let plain = [measured.summary.encode(), measured.last.encode(), layout].concat();
+            (plain, self.encode_decoded(snapshot, &measured.layout, len))
         };
         let Ok(kind) = self.kind(snapshot) else { return };
-        let saved = sidecars
-            .save(&file, &format!("summary-{kind}"), &summaries)
-            .and_then(|()| sidecars.save(&file, &kind, &payload))
-            .and_then(|()| {
-                decoded.map_or(Ok(()), |bytes| sidecars.save(&file, &format!("decoded-{kind}"), &bytes))
-            });
+        let saved = sidecars.save(&file, &kind, &plain).and_then(|()| {
+            decoded.map_or(Ok(()), |bytes| sidecars.save(&file, &format!("decoded-{kind}"), &bytes))
+        });
         match saved {
             Ok(()) => snapshot.shared.counts.measurements_saved.add(1),
             Err(error) => {
@@ -171,19 +165,6 @@ impl SegmentMap {
             }
         })
     }
-}
-
-/// Returns the bytes to save: the length of the file, then both summaries.
-fn encode_summaries(summary: &Summary, last: &Summary, len: u64) -> Vec<u8> {
-    [len.to_be_bytes().as_slice(), &summary.encode(), &last.encode()].concat()
-}
-
-/// Reads the result of [`encode_summaries`]. `None` if the file had another length.
-fn decode_summaries(bytes: &[u8], len: u64) -> Option<(Summary, Summary)> {
-    let (saved, bytes) = bytes.split_first_chunk()?;
-    let (summary, bytes) = Summary::decode(bytes).filter(|_| u64::from_be_bytes(*saved) == len)?;
-    let (last, rest) = Summary::decode(bytes)?;
-    rest.is_empty().then_some((summary, last))
 }
 
 /// Splits the result of [`SegmentMap::encode_decoded`] into the ids and the layout.
