@@ -1,6 +1,7 @@
-//! Rules for the source code that the compiler doesn't check: import directions, files with unsafe code,
+//! Rules for the source code that the compiler doesn't check: import directions and circles, files with unsafe code,
 //! module documentation, and file sizes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +11,15 @@ const LAYERS: [&str; 12] =
 
 /// Layers at the same level, which may not import from each other.
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
+
+/// The parts of `view`. Each may only import from itself and the ones before it.
+const VIEW: [&str; 11] = [
+    "formats", "error", "scope", "lines", "caches", "dump", "records", "files", "find", "reports", "released",
+];
+
+/// The most files that may import each other in one circle, and in all circles together.
+const MAX_CIRCLE: usize = 12;
+const MAX_IN_CIRCLES: usize = 60;
 
 /// The only files that may contain unsafe code.
 const UNSAFE_FILES: [&str; 5] =
@@ -60,6 +70,107 @@ fn a_module_imports_only_from_modules_to_its_right() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Splits `a::{b, c::{d, e}}` into whole paths.
+fn expand(tree: &str) -> Vec<String> {
+    let Some((prefix, list)) = tree.split_once('{') else { return vec![tree.trim().to_owned()] };
+    let mut depth = 0;
+    let is_separator = |letter| {
+        depth += i32::from(letter == '{') - i32::from(letter == '}');
+        letter == ',' && depth == 0
+    };
+    let items = list
+        .rsplit_once('}')
+        .expect("a closing brace")
+        .0
+        .split(is_separator)
+        .filter(|item| !item.trim().is_empty());
+    items.flat_map(expand).map(|item| format!("{}{item}", prefix.trim())).collect()
+}
+
+/// Returns the modules that each module imports from. Tests and hidden re-exports of released paths don't count.
+fn imports() -> BTreeMap<String, BTreeSet<String>> {
+    let name = |path: &Path| {
+        path.to_string_lossy().trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::")
+    };
+    let modules: BTreeMap<_, _> = sources().into_iter().map(|(path, text)| (name(&path), text)).collect();
+    let imports_of = |module: &str, text: &str| {
+        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+        let lines: Vec<_> =
+            code.lines().map(|line| line.split("//").next().unwrap_or_default().trim()).collect();
+        let code = lines.join("\n").replace("(in crate", "(").replace("#[doc(hidden)]\npub use crate", "");
+        let statements = code
+            .split("use ")
+            .skip(1)
+            .filter_map(|rest| rest.split_once(';'))
+            .filter(|(tree, _)| !tree.contains(['(', '"']));
+        let words = code.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
+        let paths = statements
+            .flat_map(|(tree, _)| expand(tree))
+            .chain(words.filter(|word| word.contains("::")).map(str::to_owned));
+        let resolve = |path: String| {
+            let parent = module.rsplit_once("::").map_or("", |(parent, _)| parent);
+            let mut path = match path.split_once("::")? {
+                ("crate", rest) => rest.to_owned(),
+                ("super", rest) => format!("{parent}::{rest}"),
+                _ => format!("{module}::{}", path.trim_start_matches("self::")),
+            };
+            while !modules.contains_key(&path) {
+                path.truncate(path.rfind("::")?);
+            }
+            (path != module).then_some(path)
+        };
+        paths.filter_map(resolve).collect()
+    };
+    let kept = modules.iter().filter(|(module, _)| !module.split("::").any(|part| part == "tests"));
+    kept.map(|(module, text)| (module.clone(), imports_of(module, text))).collect()
+}
+
+#[test]
+fn a_folder_of_view_imports_only_from_those_before_it() {
+    let rank = |module: &str| {
+        VIEW.iter().position(|folder| {
+            module.strip_prefix("view::").and_then(|rest| rest.split("::").next()) == Some(folder)
+        })
+    };
+    for (module, imported) in imports().iter().filter(|(module, _)| module.starts_with("view::")) {
+        for other in imported.iter().filter(|other| other.starts_with("view")) {
+            assert!(rank(other).is_some() && rank(other) <= rank(module), "{module} imports {other}");
+        }
+    }
+}
+
+#[test]
+fn few_files_import_each_other_in_circles() {
+    let imports = imports();
+    let reach = |start| {
+        let (mut reached, mut next) = (BTreeSet::new(), vec![start]);
+        while let Some(module) = next.pop() {
+            next.extend(imports.get(module).into_iter().flatten().filter(|other| reached.insert(*other)));
+        }
+        (start, reached)
+    };
+    let reached: BTreeMap<&String, BTreeSet<&String>> = imports.keys().map(reach).collect();
+    let leads_to = |from: &String, to: &String| reached.get(from).is_some_and(|all| all.contains(to));
+    let circle_of = |(module, all): (&&String, &BTreeSet<&String>)| {
+        all.iter().filter(|other| leads_to(other, module)).map(|other| (*other).clone()).collect()
+    };
+    let circles: BTreeSet<Vec<String>> = reached.iter().map(circle_of).collect();
+    assert!(reached.values().any(|all| all.len() > 100), "the imports were not understood");
+    assert!(circles.iter().all(|circle| circle.len() <= MAX_CIRCLE), "{circles:#?}");
+    assert!(circles.iter().map(Vec::len).sum::<usize>() <= MAX_IN_CIRCLES, "{circles:#?}");
+}
+
+#[test]
+fn nothing_above_the_sources_asks_for_a_cluster() {
+    for (path, text) in sources().iter().filter(|(path, _)| !path.starts_with("log/source")) {
+        // The deprecated methods themselves stand at the end of their files.
+        let code = text.split("#[deprecated").next().unwrap_or_default();
+        for call in [".live_cluster()", ".has_loose_bounds()", ".is_live()"] {
+            assert!(!code.contains(call), "{} calls {call}", path.display());
+        }
+    }
 }
 
 #[test]

@@ -4,9 +4,9 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`error`], [`scope`] | errors; which records a reader sees, and how much it may read |
 //! | [`formats`] | one record as bytes |
-//! | [`lines`] | the reverse: lines of append files as records |
+//! | [`error`], [`scope`] | errors; which records a reader sees, and how much it may read |
+//! | [`lines`] | lines of append files as records |
 //! | [`caches`] | memory and measurements that outlive a request |
 //! | [`dump`] | Kafka's files as kafka-dump-log shows them |
 //! | [`records`] | a partition as one request sees it, and the visible records of its batches |
