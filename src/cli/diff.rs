@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
+use super::messages::counted;
 use super::named::{self, Partitions};
 use super::output::Stdout;
 use super::{COULD_NOT_RUN, FOUND_WRONG, progress};
@@ -188,10 +189,9 @@ fn headline(compared: &Comparison) -> String {
 }
 
 fn count(count: &Count) -> String {
-    let of = |number, what| if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") };
-    let mut text = of(count.records, "record");
+    let mut text = counted(count.records, "record");
     if count.control_records > 0 {
-        text = format!("{text} and {}", of(count.control_records, "control record"));
+        text = format!("{text} and {}", counted(count.control_records, "control record"));
     }
     match count.offsets {
         Some((first, last)) if first == last => format!("{text}, offset {first}"),

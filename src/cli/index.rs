@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use super::args::IndexArgs;
+use super::messages::counted;
 use super::mount::open;
 use super::progress;
 use super::report_path_error;
@@ -61,8 +62,7 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     for (path, error) in failed {
         code = report_path_error(&path, &error);
     }
-    let plural = if partitions.len() == 1 { "" } else { "s" };
-    println!("{} partition{plural}, {bytes} bytes measured", partitions.len());
+    println!("{}, {bytes} bytes measured", counted(partitions.len(), "partition"));
     Ok(code)
 }
 

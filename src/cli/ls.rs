@@ -165,18 +165,8 @@ fn human(size: u64) -> String {
 
 /// Formats a mode, for example as `r--------`.
 fn permissions(mode: u16) -> String {
-    let bits = [
-        (0o400, 'r'),
-        (0o200, 'w'),
-        (0o100, 'x'),
-        (0o40, 'r'),
-        (0o20, 'w'),
-        (0o10, 'x'),
-        (4, 'r'),
-        (2, 'w'),
-        (1, 'x'),
-    ];
-    bits.into_iter().map(|(bit, letter)| if mode & bit != 0 { letter } else { '-' }).collect()
+    let letter = |(index, letter): (usize, char)| if mode & (0o400 >> index) != 0 { letter } else { '-' };
+    "rwxrwxrwx".chars().enumerate().map(letter).collect()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! They return no errors, since a command that changes files must finish its work. If its output could not be
 //! written, it fails afterwards (see `output`).
 
-use std::fmt::Arguments;
+use std::fmt::{Arguments, Display};
 use std::io::{self, Write};
 
 use super::output::Stdout;
@@ -40,6 +40,11 @@ pub(super) fn with_causes(error: &anyhow::Error) -> String {
 /// newline always ends a line here.
 pub(super) fn result_text(text: Arguments<'_>) {
     result_bytes(escape_lines(&text.to_string()));
+}
+
+/// Returns a number with its noun, such as `1 segment` or `2 segments`.
+pub(super) fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
 }
 
 #[cfg(test)]

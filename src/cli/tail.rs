@@ -48,7 +48,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             writeln!(out, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
         match open_at_lines(&fs, file, lines) {
-            Ok((content, start)) => match copy(&fs, (&file.node, &content), start, &mut out) {
+            Ok((content, start)) => match copy(&fs, (&file.node, &content), start, None, &mut out) {
                 Ok(end) => followed.push((file, content, end)),
                 Err(ReadError::Fs(error)) => code = report_path_error(&file.path, &error),
                 Err(ReadError::Write(error)) => return Err(error.into()),
@@ -106,7 +106,7 @@ fn follow(
                 return true;
             }
             let is_other = titled && last.as_ref() != Some(&file.path);
-            let printed = print_new(fs, (&file.node, content), *end, is_other.then_some(&file.path), out);
+            let printed = copy(fs, (&file.node, content), *end, is_other.then_some(&file.path), out);
             match printed {
                 Ok(new_end) if new_end > *end => (*end, last) = (new_end, Some(file.path.clone())),
                 Ok(_) => {}
@@ -124,27 +124,6 @@ fn follow(
         fs.signal.wait_beyond(count, Some(limit));
     }
     Ok(())
-}
-
-/// Prints the lines behind position `at`, below a title if there is one, and returns the new end.
-fn print_new(
-    fs: &Fs,
-    (node, content): (&Node, &Content),
-    at: u64,
-    title: Option<&String>,
-    out: &mut impl Write,
-) -> Result<u64, ReadError> {
-    let mut piece = Vec::new();
-    fs.read_content(content, at, PIECE, &mut piece)?;
-    if piece.is_empty() {
-        return Ok(at);
-    }
-    if let Some(title) = title {
-        writeln!(out, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
-    }
-    fs.check_text(node, content, at, std::iter::once(&piece[..]));
-    out.write_all(&piece).map_err(ReadError::Write)?;
-    copy(fs, (node, content), at + piece.len() as u64, out)
 }
 
 /// Opens a file and finds the position at which the requested lines begin.
@@ -212,11 +191,12 @@ fn line_start(fs: &Fs, content: &Content, line: u64) -> Result<u64, FsError> {
     Ok(at)
 }
 
-/// Prints the file from position `at` to its end, and returns the position of the end.
+/// Prints the file from position `at` to its end, below a title if there are new lines. Returns the position of the end.
 fn copy(
     fs: &Fs,
     (node, content): (&Node, &Content),
     mut at: u64,
+    mut title: Option<&String>,
     out: &mut impl Write,
 ) -> Result<u64, ReadError> {
     let mut piece = Vec::new();
@@ -225,6 +205,9 @@ fn copy(
         fs.read_content(content, at, PIECE, &mut piece)?;
         if piece.is_empty() {
             return Ok(at);
+        }
+        if let Some(title) = title.take() {
+            writeln!(out, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
         }
         fs.check_text(node, content, at, std::iter::once(&piece[..]));
         out.write_all(&piece).map_err(ReadError::Write)?;

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::FOUND_WRONG;
 use super::args::{ReportFormat, VerifyArgs};
+use super::messages::counted;
 use super::output::Stdout;
 use super::progress;
 use crate::config::Caller;
@@ -122,15 +123,15 @@ fn summary(format: ReportFormat, counts: &Counts) -> String {
         let summary = Summary { partitions, segments, batches, records, bytes, problems, notes };
         return serde_json::to_string(&summary).unwrap_or_default();
     }
-    let of = |count: u64, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
+
     format!(
         "{}, {}, {} with {}, {}: {}, {}",
-        of(partitions, "partition"),
-        of(segments, "segment"),
+        counted(partitions, "partition"),
+        counted(segments, "segment"),
         if batches == 1 { "1 batch".to_owned() } else { format!("{batches} batches") },
-        of(records, "record"),
-        of(bytes, "byte"),
-        of(problems, "problem"),
-        of(notes, "note"),
+        counted(records, "record"),
+        counted(bytes, "byte"),
+        counted(problems, "problem"),
+        counted(notes, "note"),
     )
 }

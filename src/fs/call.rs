@@ -209,6 +209,12 @@ impl Call<'_> {
         Clock::now(fixed.map_or_else(configured, UtcOffset::to_time_zone))
     }
 
+    /// Parses `log` or `tail` in any format. Returns the first of `kinds` for `log`, and the second for `tail`.
+    pub(super) fn growing_format<T>(&self, name: &str, kinds: [T; 2]) -> Option<(T, Format)> {
+        let mut stems = ["log", "tail"].into_iter().zip(kinds);
+        stems.find_map(|(stem, kind)| Some((kind, grammar::format_of(name, stem, self.formats())?)))
+    }
+
     /// Returns the format of `follow` or `follow.EXTENSION`.
     pub(super) fn follow_format(&self, name: &str) -> Option<Format> {
         grammar::format_of(name, "follow", self.formats())

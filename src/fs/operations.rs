@@ -13,6 +13,7 @@ use crate::fs::attributes::sizes::Copied;
 use crate::fs::attributes::{Attributes, Owner, exact, stat, xattrs};
 use crate::fs::call::Call;
 use crate::fs::content::opening;
+use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::inodes::Entry;
@@ -288,18 +289,8 @@ impl Fs {
     /// [`FsError::NoAttribute`] if the file has no such attribute, [`FsError::NoAttributes`] if the mount has none at
     /// all, or if the source can't be read.
     pub fn xattr(&self, ino: u64, name: &OsStr) -> Result<Vec<u8>, FsError> {
-        if self.options.noxattr {
-            return Err(FsError::NoAttributes);
-        }
-        if !name.as_bytes().starts_with(xattrs::PREFIX.as_bytes()) {
-            return Err(FsError::NoAttribute);
-        }
-        let node = self.names.inodes.get(ino)?;
-        if !matches!(&*node, Node::Of(_, Item::Record(..))) {
-            return Err(FsError::NoAttribute);
-        }
-        let content = self.contents.record_content(&self.call(), &node)?;
-        content.xattrs.get(name).map(<[u8]>::to_vec).ok_or(FsError::NoAttribute)
+        let record = self.record_with_xattrs(ino, name.as_bytes().starts_with(xattrs::PREFIX.as_bytes()))?;
+        record.and_then(|record| record.xattrs.get(name).map(<[u8]>::to_vec)).ok_or(FsError::NoAttribute)
     }
 
     /// Returns the names of a file's extended attributes, each followed by a NUL.
@@ -307,16 +298,17 @@ impl Fs {
     /// # Errors
     /// [`FsError::NoAttributes`] if the mount has none, or if the source can't be read.
     pub fn xattr_names(&self, ino: u64) -> Result<Vec<u8>, FsError> {
+        Ok(self.record_with_xattrs(ino, true)?.map(|record| record.xattrs.names()).unwrap_or_default())
+    }
+
+    /// Returns the record of a file that has extended attributes; `None` for other files, or unless `is_needed`.
+    fn record_with_xattrs(&self, ino: u64, is_needed: bool) -> Result<Option<Arc<RecordContent>>, FsError> {
         if self.options.noxattr {
             return Err(FsError::NoAttributes);
         }
-        let node = self.names.inodes.get(ino)?;
-        match &*node {
-            Node::Of(_, Item::Record(..)) => {
-                Ok(self.contents.record_content(&self.call(), &node)?.xattrs.names())
-            }
-            _ => Ok(Vec::new()),
-        }
+        let node = is_needed.then(|| self.names.inodes.get(ino)).transpose()?;
+        let record = node.filter(|node| matches!(**node, Node::Of(_, Item::Record(..))));
+        record.map(|node| self.contents.record_content(&self.call(), &node)).transpose()
     }
 
     /// Whether `ino` is an append file.

@@ -25,6 +25,12 @@ pub(super) fn count_error(operation: Operation, errno: Errno) -> Errno {
     errno
 }
 
+/// Counts a request that is refused at once, and returns its error.
+pub(super) fn count_refusal(operation: Operation, errno: Errno) -> Errno {
+    count_request(operation);
+    count_error(operation, errno)
+}
+
 /// Calls the file system. An error is logged at its own level and becomes an errno, a panic becomes EIO.
 pub(super) fn call<T>(
     name: &'static str,

@@ -140,47 +140,35 @@ impl Shared {
         }
     }
 
+    /// Answers a follower if it has new records. Returns it if it has to wait on.
     fn answer(&self, follower: Follower) -> Option<Follower> {
-        let Follower { request, file, source, .. } = follower;
+        let Follower { request, file, .. } = &follower;
         match request {
-            FollowRequest::Read { answer, .. } if !answer.is_wanted() => None,
-            FollowRequest::Read { answer, len, _wait } => {
-                match call("read", 0, || self.fs.read_follow(&file, len)) {
-                    Ok(FollowRead::Bytes(bytes)) => {
-                        if let Some(reply) = answer.take() {
-                            reply.data(&bytes);
-                        }
-                        None
-                    }
-                    Ok(FollowRead::Nothing(changes)) => Some(Follower {
-                        request: FollowRequest::Read { answer, len, _wait },
-                        file,
-                        changes,
-                        source,
-                    }),
-                    Err(errno) => {
-                        answer.error(errno);
-                        None
-                    }
+            FollowRequest::Read { answer, .. } if !answer.is_wanted() => {}
+            FollowRequest::Read { answer, len, .. } => {
+                match call("read", 0, || self.fs.read_follow(file, *len)) {
+                    Ok(FollowRead::Nothing(changes)) => return Some(Follower { changes, ..follower }),
+                    Ok(FollowRead::Bytes(bytes)) => answer.send(Ok(&*bytes), ReplyData::data),
+                    Err(errno) => answer.error(errno),
                 }
             }
-            FollowRequest::Poll { handle, notifier } => {
+            FollowRequest::Poll { handle, .. } => {
                 let changes = file.changes();
                 if let Ok(false) = call("poll", 0, || Ok(file.is_ready_or_new(&self.fs.call()))) {
-                    let is_open = self.fs.open_files.follow_file(handle.0).is_some();
-                    return is_open.then_some(Follower {
-                        request: FollowRequest::Poll { handle, notifier },
-                        file,
-                        changes,
-                        source,
-                    });
+                    return self
+                        .fs
+                        .open_files
+                        .follow_file(handle.0)
+                        .map(|_| Follower { changes, ..follower });
                 }
-                if let Err(error) = notifier.notify() {
-                    tracing::debug!(%error, "a poll could not be answered");
-                }
-                None
             }
         }
+        if let FollowRequest::Poll { notifier, .. } = follower.request
+            && let Err(error) = notifier.notify()
+        {
+            tracing::debug!(%error, "a poll could not be answered");
+        }
+        None
     }
 }
 

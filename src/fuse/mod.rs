@@ -42,7 +42,7 @@ use crate::fs::mounted::{Fs, Read};
 use crate::fs::open_files::handles::Entry;
 use crate::log::source::on_demand::set_caller;
 use backing::Backing;
-use calls::{call, count_error, count_request, guard};
+use calls::{call, count_refusal, count_request, guard};
 use followers::Followers;
 use replies::{
     defer_look_up, look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_seek, reply_xattr,
@@ -136,7 +136,7 @@ impl Adapter {
 
     /// Counts a refused change to a read-only file, and returns the error for it.
     fn refuse_change(&self, operation: Operation) -> Errno {
-        count_error(operation, if self.fs.is_writable() { Errno::EPERM } else { Errno::EROFS })
+        count_refusal(operation, if self.fs.is_writable() { Errno::EPERM } else { Errno::EROFS })
     }
 }
 
@@ -174,17 +174,16 @@ impl Filesystem for Adapter {
 
     fn forget(&self, _: &Request, ino: INodeNo, count: u64) {
         count_request(Operation::Forget);
-        let _ = call("forget", ino.0, || {
-            self.fs.forget(ino.0, count);
-            Ok(())
-        });
+        guard(Operation::Forget, ino, || self.fs.forget(ino.0, count));
     }
 
     fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let caller = request.pid();
         self.serve(request, Operation::Getattr, ino, reply, move |fs, answer| {
-            let found = call("getattr", ino.0, || fs.stat_for(caller, ino.0, &|| answer.is_wanted()));
-            reply_attributes(found, &answer);
+            answer.send(
+                call("getattr", ino.0, || fs.stat_for(caller, ino.0, &|| answer.is_wanted())),
+                reply_attributes,
+            );
         });
     }
 
@@ -209,20 +208,17 @@ impl Filesystem for Adapter {
     ) {
         // Ignore changes of timestamps, and truncation of an append file, which has no content.
         if mode.is_some() || uid.is_some() || gid.is_some() || size.is_some_and(|_| !self.is_append(ino.0)) {
-            count_request(Operation::Setattr);
             return reply.error(self.refuse_change(Operation::Setattr));
         }
         self.serve(request, Operation::Setattr, ino, reply, move |fs, answer| {
-            let found = call("setattr", ino.0, || fs.touched(ino.0));
-            reply_attributes(found, &answer);
+            answer.send(call("setattr", ino.0, || fs.touched(ino.0)), reply_attributes);
         });
     }
 
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         // The file's mode already keeps everybody out except root.
         if flags.0 & (libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC) != 0 && !self.is_append(ino.0) {
-            count_request(Operation::Open);
-            return reply.error(count_error(Operation::Open, Errno::EACCES));
+            return reply.error(count_refusal(Operation::Open, Errno::EACCES));
         }
         let (backing, caller) = (self.backing.clone(), request.pid());
         self.serve(request, Operation::Open, ino, reply, move |fs, answer| {
@@ -265,16 +261,11 @@ impl Filesystem for Adapter {
             let read = if lock_owner.is_some() { Fs::read } else { Fs::read_for_page_cache };
             match call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())) {
                 Ok(Read::Bytes(bytes)) => {
-                    if let Some(reply) = answer.take() {
-                        reply_bytes(reply, &bytes);
-                    }
+                    answer.send(Ok(&bytes), reply_bytes);
                     let len = bytes.len();
                     drop((bytes, answer));
                     // The reader has its reply and doesn't wait for this.
-                    let _ = call("read", ino.0, || {
-                        fs.open_files.read_ahead(handle.0, offset, len);
-                        Ok(())
-                    });
+                    guard(Operation::Read, ino, || fs.open_files.read_ahead(handle.0, offset, len));
                 }
                 Ok(Read::Waits(file, seen)) if may_wait => {
                     followers.read(answer, file, seen, size, fs.data_directory_of(ino.0));
@@ -307,11 +298,7 @@ impl Filesystem for Adapter {
                 }
                 Ok(u32::try_from(written).unwrap_or(u32::MAX))
             });
-            match (written, answer.take()) {
-                (Ok(written), Some(reply)) => reply.written(written),
-                (Err(errno), Some(reply)) => reply.error(errno),
-                (_, None) => {}
-            }
+            answer.send(written, ReplyWrite::written);
         };
         count_request(Operation::Write);
         let answer = self.running.begin(request, Operation::Write, reply);
@@ -325,13 +312,13 @@ impl Filesystem for Adapter {
 
     fn fsync(&self, request: &Request, ino: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
         self.serve(request, Operation::Fsync, ino, reply, move |fs, answer| {
-            reply_done(call("fsync", ino.0, || fs.fsync(handle.0)), &answer);
+            answer.send(call("fsync", ino.0, || fs.fsync(handle.0)), reply_done);
         });
     }
 
     fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         self.serve(request, Operation::Fsync, ino, reply, move |fs, answer| {
-            reply_done(call("fsync", ino.0, || fs.fsync_directory(ino.0)), &answer);
+            answer.send(call("fsync", ino.0, || fs.fsync_directory(ino.0)), reply_done);
         });
     }
 
@@ -357,12 +344,11 @@ impl Filesystem for Adapter {
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
         self.serve(request, Operation::Rmdir, parent, reply, move |fs, answer| {
-            reply_done(call("rmdir", parent.0, || fs.remove_directory(parent.0, &name)), &answer);
+            answer.send(call("rmdir", parent.0, || fs.remove_directory(parent.0, &name)), reply_done);
         });
     }
 
     fn mknod(&self, _: &Request, _: INodeNo, _: &OsStr, _: u32, _: u32, _: u32, _: Owner, reply: ReplyEntry) {
-        count_request(Operation::Mknod);
         reply.error(self.refuse_change(Operation::Mknod));
     }
 
@@ -378,22 +364,18 @@ impl Filesystem for Adapter {
         _: Owner,
         reply: ReplyCreate,
     ) {
-        count_request(Operation::Create);
         reply.error(self.refuse_change(Operation::Create));
     }
 
     fn unlink(&self, _: &Request, _: INodeNo, _: &OsStr, reply: ReplyEmpty) {
-        count_request(Operation::Unlink);
         reply.error(self.refuse_change(Operation::Unlink));
     }
 
     fn symlink(&self, _: &Request, _: INodeNo, _: &OsStr, _: &Path, _: Owner, reply: ReplyEntry) {
-        count_request(Operation::Symlink);
         reply.error(self.refuse_change(Operation::Symlink));
     }
 
     fn link(&self, _: &Request, _: INodeNo, _: INodeNo, _: &OsStr, reply: ReplyEntry) {
-        count_request(Operation::Link);
         reply.error(self.refuse_change(Operation::Link));
     }
 
@@ -408,13 +390,11 @@ impl Filesystem for Adapter {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        count_request(Operation::Rename);
         reply.error(self.refuse_change(Operation::Rename));
     }
 
     fn fallocate(&self, _: &Request, _: INodeNo, _: FileHandle, _: u64, _: u64, _: i32, reply: ReplyEmpty) {
-        count_request(Operation::Fallocate);
-        reply.error(count_error(Operation::Fallocate, Errno::EOPNOTSUPP));
+        reply.error(count_refusal(Operation::Fallocate, Errno::EOPNOTSUPP));
     }
 
     fn flush(&self, request: &Request, ino: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -425,7 +405,7 @@ impl Filesystem for Adapter {
         }
         let caller = request.pid();
         self.serve(request, Operation::Flush, ino, reply, move |fs, answer| {
-            reply_done(call("flush", ino.0, || fs.close_descriptor(handle.0, caller)), &answer);
+            answer.send(call("flush", ino.0, || fs.close_descriptor(handle.0, caller)), reply_done);
         });
     }
 
@@ -447,7 +427,7 @@ impl Filesystem for Adapter {
                 fs.release(handle.0);
                 Ok(())
             });
-            reply_done(released, &answer);
+            answer.send(released, reply_done);
         });
     }
 
@@ -484,34 +464,33 @@ impl Filesystem for Adapter {
 
     fn releasedir(&self, _: &Request, ino: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
         count_request(Operation::Releasedir);
-        let _ = call("releasedir", ino.0, || {
-            self.fs.release(handle.0);
-            Ok(())
-        });
+        guard(Operation::Releasedir, ino, || self.fs.release(handle.0));
         reply.ok();
     }
 
     fn getxattr(&self, request: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
         let name = name.to_owned();
         self.serve(request, Operation::Getxattr, ino, reply, move |fs, answer| {
-            reply_xattr(call("getxattr", ino.0, || fs.xattr(ino.0, &name)), size, &answer);
+            answer.send(call("getxattr", ino.0, || fs.xattr(ino.0, &name)), |reply, bytes| {
+                reply_xattr(reply, &bytes, size)
+            });
         });
     }
 
     fn listxattr(&self, request: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
         self.serve(request, Operation::Listxattr, ino, reply, move |fs, answer| {
-            reply_xattr(call("listxattr", ino.0, || fs.xattr_names(ino.0)), size, &answer);
+            answer.send(call("listxattr", ino.0, || fs.xattr_names(ino.0)), |reply, bytes| {
+                reply_xattr(reply, &bytes, size)
+            });
         });
     }
 
     fn setxattr(&self, _: &Request, _: INodeNo, _: &OsStr, _: &[u8], _: i32, _: u32, reply: ReplyEmpty) {
-        count_request(Operation::Setxattr);
-        reply.error(count_error(Operation::Setxattr, Errno::EOPNOTSUPP));
+        reply.error(count_refusal(Operation::Setxattr, Errno::EOPNOTSUPP));
     }
 
     fn removexattr(&self, _: &Request, _: INodeNo, _: &OsStr, reply: ReplyEmpty) {
-        count_request(Operation::Removexattr);
-        reply.error(count_error(Operation::Removexattr, Errno::EOPNOTSUPP));
+        reply.error(count_refusal(Operation::Removexattr, Errno::EOPNOTSUPP));
     }
 
     fn statx(&self, _: &Request, _: INodeNo, _: Option<FileHandle>, _: u32, _: StatxMask, reply: ReplyStatx) {
@@ -523,7 +502,7 @@ impl Filesystem for Adapter {
         let caller = request.pid();
         self.serve(request, Operation::Lseek, ino, reply, move |fs, answer| {
             let size = call("lseek", ino.0, || fs.size_for_holes(caller, ino.0, &|| answer.is_wanted()));
-            reply_seek(size, at, whence, &answer);
+            answer.send(size, |reply, size| reply_seek(reply, size, at, whence));
         });
     }
 
@@ -552,12 +531,9 @@ impl Filesystem for Adapter {
             // Files that never block are always ready, as on other file systems.
             let always =
                 PollEvents::POLLIN | PollEvents::POLLRDNORM | PollEvents::POLLOUT | PollEvents::POLLWRNORM;
-            match (ready, answer.take()) {
-                (Ok(true), Some(reply)) => reply.poll(events & always),
-                (Ok(false), Some(reply)) => reply.poll(PollEvents::empty()),
-                (Err(errno), Some(reply)) => reply.error(errno),
-                (_, None) => {}
-            }
+            answer.send(ready, |reply, is_ready| {
+                reply.poll(if is_ready { events & always } else { PollEvents::empty() })
+            });
         });
     }
 

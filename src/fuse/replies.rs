@@ -53,39 +53,34 @@ fn reply_entry(reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {
     reply.entry_with_ttls(&found.lasting.attributes_ttl(), &name_ttl, &attr(found), Generation(0));
 }
 
-pub(super) fn reply_attributes(found: Result<Attributes, Errno>, answer: &Answer<ReplyAttr>) {
-    match (found, answer.take()) {
-        (Ok(found), Some(reply)) => reply.attr(&found.lasting.attributes_ttl(), &attr(&found)),
-        (Err(errno), Some(reply)) => reply.error(errno),
-        (_, None) => {}
-    }
+pub(super) fn reply_attributes(reply: ReplyAttr, found: Attributes) {
+    reply.attr(&found.lasting.attributes_ttl(), &attr(&found));
 }
 
 /// Replies to a search for data or a hole from position `at` on, in a file without holes. Without a size, the answer is
 /// that of a file system which doesn't support the search.
-pub(super) fn reply_seek(
-    size: Result<Option<u64>, Errno>,
-    at: i64,
-    whence: i32,
-    answer: &Answer<ReplyLseek>,
-) {
-    let Some(reply) = answer.take() else { return };
-    match size.map(|size| size.and_then(|size| i64::try_from(size).ok())) {
-        Ok(Some(size)) if (0..size).contains(&at) => {
-            reply.offset(if whence == libc::SEEK_HOLE { size } else { at });
+pub(super) fn reply_seek(reply: ReplyLseek, size: Option<u64>, at: i64, whence: i32) {
+    match size.and_then(|size| i64::try_from(size).ok()) {
+        Some(size) if (0..size).contains(&at) => {
+            reply.offset(if whence == libc::SEEK_HOLE { size } else { at })
         }
-        Ok(Some(_)) => reply.error(Errno::ENXIO),
-        Ok(None) => reply.error(Errno::EINVAL),
-        Err(errno) => reply.error(errno),
+        Some(_) => reply.error(Errno::ENXIO),
+        None => reply.error(Errno::EINVAL),
     }
 }
 
 /// Replies to a request that returns no data.
-pub(super) fn reply_done(done: Result<(), Errno>, answer: &Answer<ReplyEmpty>) {
-    match (done, answer.take()) {
-        (Ok(()), Some(reply)) => reply.ok(),
-        (Err(errno), Some(reply)) => reply.error(errno),
-        (_, None) => {}
+pub(super) fn reply_done(reply: ReplyEmpty, (): ()) {
+    reply.ok();
+}
+
+/// Replies with an attribute or the list of attribute names. If the caller's buffer has size 0, the reply is
+/// the size of the data. It is an error if the data doesn't fit.
+pub(super) fn reply_xattr(reply: ReplyXattr, bytes: &[u8], size: u32) {
+    match (size, u32::try_from(bytes.len())) {
+        (0, Ok(len)) => reply.size(len),
+        (room, Ok(len)) if len <= room => reply.data(bytes),
+        _ => reply.error(Errno::ERANGE),
     }
 }
 
@@ -121,21 +116,6 @@ fn block_size(attributes: &Attributes) -> u32 {
 pub(super) fn reply_bytes(reply: ReplyData, bytes: &ReplyBytes) {
     let slices: Vec<_> = bytes.iter().map(IoSlice::new).collect();
     reply.data_vectored(&slices);
-}
-
-/// Replies with an attribute or the list of attribute names. If the caller's buffer has size 0, the reply is
-/// the size of the data. It is an error if the data doesn't fit.
-pub(super) fn reply_xattr(found: Result<Vec<u8>, Errno>, size: u32, answer: &Answer<ReplyXattr>) {
-    let Some(reply) = answer.take() else { return };
-    let bytes = match found {
-        Ok(bytes) => bytes,
-        Err(errno) => return reply.error(errno),
-    };
-    match (size, u32::try_from(bytes.len())) {
-        (0, Ok(len)) => reply.size(len),
-        (room, Ok(len)) if len <= room => reply.data(&bytes),
-        _ => reply.error(Errno::ERANGE),
-    }
 }
 
 /// The flags that tell the kernel how to read an open file.

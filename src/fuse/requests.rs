@@ -150,11 +150,18 @@ impl<R: Reply> Answer<R> {
         self.pending.reply.lock().take()
     }
 
+    /// Replies with a result: `send` gets the reply and the value. The caller must have counted an error in the metrics.
+    pub(super) fn send<T>(&self, result: Result<T, Errno>, send: impl FnOnce(R, T)) {
+        match (result, self.take()) {
+            (Ok(value), Some(reply)) => send(reply, value),
+            (Err(errno), Some(reply)) => reply.error(errno),
+            (_, None) => {}
+        }
+    }
+
     /// Replies with an error. The caller must have counted the error in the metrics.
     pub(super) fn error(&self, errno: Errno) {
-        if let Some(reply) = self.take() {
-            reply.error(errno);
-        }
+        self.send(Err(errno), |_, ()| {});
     }
 
     /// From now on, any signal ends the request, as for reads of a pipe.

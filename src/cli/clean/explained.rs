@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 
+use crate::cli::messages::counted;
 use crate::fs::appending::due::{Due, KAFKAS_DEFAULT};
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::log::LogError;
@@ -211,8 +212,7 @@ fn going(counted: &RoundCounts, first_uncleanable: Offset) -> String {
 
 /// Reports the result of retention.
 pub(super) fn retained(retained: &RetentionResult) -> String {
-    let count = usize::try_from(retained.segments).unwrap_or(usize::MAX);
-    format!("deleted {}, {}", counted(count, "segment"), HumanBytes(retained.bytes))
+    format!("deleted {}, {}", counted(retained.segments, "segment"), HumanBytes(retained.bytes))
 }
 
 /// Reports the result of compaction.
@@ -279,10 +279,6 @@ fn rough(ms: u64) -> String {
         Some((unit, name)) => format!("{} {name}", ms / unit),
         None => format!("{ms} ms"),
     }
-}
-
-fn counted(count: usize, what: &str) -> String {
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ use crate::units::TopicPartition;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The running thread. Without a policy for any topic there is none.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Cleaner {
     directories: Vec<Arc<OwnedDirectory>>,
     /// Counts the records and segments that were deleted or compacted.
@@ -67,11 +67,6 @@ impl Cleaner {
         }
         let thread = thread.ok().map(|thread| (stop, thread));
         Self { directories, removed, thread: Mutex::new(thread) }
-    }
-
-    /// Has nothing to delete or compact, since the brokers of a live cluster do that.
-    pub(crate) fn idle() -> Self {
-        Self { directories: Vec::new(), removed: Arc::default(), thread: Mutex::default() }
     }
 
     /// Stops the thread, even during a compaction. The next mount begins that compaction again.

@@ -54,11 +54,7 @@ pub(super) fn create_in_cluster(
             "in a live cluster only topics can be made; kafka-topics --alter adds partitions",
         ));
     }
-    let tree = call.source.tree();
-    if tree.topics.contains_key(topic) {
-        return Err(FsError::Exists);
-    }
-    topics::check_name(topic, tree.topics.keys().map(String::as_str))?;
+    check_new_topic(call, topic)?;
     if !call.options.allow_cluster_topics {
         return Err(FsError::refused("topics of a live cluster are made with allow_create=true only"));
     }
@@ -71,4 +67,13 @@ fn creation_error(call: &Call<'_>, refusals: &Refusals, error: &ClientError) -> 
     }
     refusals.add(Path::new(&call.source.spec), &error.to_string());
     WriteError::from(AppendError::Cluster(error.clone())).into()
+}
+
+/// Checks that a topic of this name may be added to the source.
+pub(super) fn check_new_topic(call: &Call<'_>, topic: &str) -> Result<(), FsError> {
+    let tree = call.source.tree();
+    if tree.topics.contains_key(topic) {
+        return Err(FsError::Exists);
+    }
+    Ok(topics::check_name(topic, tree.topics.keys().map(String::as_str))?)
 }

@@ -92,22 +92,13 @@ impl Writing {
         }
         let upkeep = thread.ok().map(|thread| (stop, thread));
         let cleaner = Cleaner::start(directories.clone(), options, cluster);
-        let (written, refusals) = (Mutex::default(), Refusals::default());
-        let (upkeep, is_closed) = (Mutex::new(upkeep), Mutex::default());
-        Self { written, directories, cluster: None, refusals, upkeep, is_closed, cleaner }
+        Self { directories, upkeep: Mutex::new(upkeep), cleaner, ..Self::without_threads(None) }
     }
 
-    /// Appends to a live cluster from now on. Its brokers look after the logs, so no thread is needed.
-    fn to_cluster(cluster: RemoteCluster) -> Self {
-        Self {
-            written: Mutex::default(),
-            directories: Vec::new(),
-            cluster: Some(cluster),
-            refusals: Refusals::default(),
-            upkeep: Mutex::default(),
-            is_closed: Mutex::default(),
-            cleaner: Cleaner::idle(),
-        }
+    /// With a live cluster, no thread is needed: its brokers look after the logs.
+    fn without_threads(cluster: Option<RemoteCluster>) -> Self {
+        let (written, directories, refusals, upkeep, is_closed, cleaner) = Default::default();
+        Self { written, directories, cluster, refusals, upkeep, is_closed, cleaner }
     }
 
     /// Returns the data directory that holds the directory of a partition.

@@ -17,7 +17,7 @@ impl Fs {
 
     /// Begins to append to the live cluster that the source reads.
     pub fn produce_to(&self, cluster: RemoteCluster) {
-        let _ = self.writing.set(Writing::to_cluster(cluster));
+        let _ = self.writing.set(Writing::without_threads(Some(cluster)));
     }
 
     /// Notes that a descriptor of the handle was closed, perhaps the last one.

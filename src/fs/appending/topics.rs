@@ -93,11 +93,7 @@ impl Writing {
     }
 
     fn create_topic(&self, call: &Call<'_>, topic: &str, mode: u32) -> Result<(), FsError> {
-        let tree = call.source.tree();
-        if tree.topics.contains_key(topic) {
-            return Err(FsError::Exists);
-        }
-        topics::check_name(topic, tree.topics.keys().map(String::as_str))?;
+        cluster::check_new_topic(call, topic)?;
         self.check_cluster(call)?;
         let name = TopicPartition { topic: topic.to_owned(), partition: 0 };
         let directory = emptiest(self, &call.source.tree())?;

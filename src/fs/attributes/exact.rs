@@ -82,9 +82,6 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
 }
 
 /// Answers `stat` without measuring. `followed` are the inodes of tails that the caller can read on.
-///
-/// # Errors
-/// If the source can't be read.
 pub(crate) fn unmeasured(
     fs: &Fs,
     call: &Call<'_>,
@@ -133,23 +130,16 @@ fn stat_of_deleted(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Option<At
 
 /// Finds the size of a file, however long that takes.
 fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<Option<u64>, FsError> {
-    let content = match node {
-        _ if fs.names.inodes.opens(stat.ino) == 0 => opening::content(fs, call, stat.ino, node)?,
-        Node::Of(key, Item::Records(records)) => Content::RecordFile(
-            fs.contents.record_file(call, &fs.open_files.handles, key, records)?,
-            Vec::new(),
-        ),
-        Node::OfAll(key, AllItem::Records(records)) => {
-            Content::Merged(fs.contents.merged(call, &fs.open_files.handles, key, records)?)
+    let handles = &fs.open_files.handles;
+    let open = match node {
+        _ if fs.names.inodes.opens(stat.ino) == 0 => None,
+        // These files may grow, so their contents are renewed. The measurement must not pin their segments either.
+        Node::Of(_, Item::Records(_) | Item::Dump(_)) | Node::OfAll(_, AllItem::Records(_)) => {
+            fs.contents.shared_file(call, handles, node)?
         }
-        Node::Of(key, Item::Dump(dump)) => {
-            Content::Dump(fs.contents.dump(call, &fs.open_files.handles, key, dump)?)
-        }
-        _ => match fs.open_files.handles.content_of(|handle| handle.ino == stat.ino) {
-            Some(content) => content,
-            None => opening::content(fs, call, stat.ino, node)?,
-        },
+        _ => handles.content_of(|handle| handle.ino == stat.ino),
     };
+    let content = open.map_or_else(|| opening::content(fs, call, stat.ino, node), Ok)?;
     match &content {
         Content::Bytes(text) => {
             return Ok(Some(fs.open_files.reported_sizes.promise(stat.caller, stat.ino, text)));

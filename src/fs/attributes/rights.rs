@@ -25,12 +25,13 @@ use std::sync::{Arc, OnceLock};
 
 use crate::fs::attributes::Owner;
 use crate::fs::attributes::rights::permission_cache::{AccessPath, PathPermissions, PermissionCache};
-use crate::fs::attributes::rights::permissions::{NodePermissions, Permissions};
+use crate::fs::attributes::rights::permissions::{NodePermissions, lets_all_in};
 use crate::fs::call::Call;
 use crate::fs::names::node::{ControlFile, DumpOf, Item, Node, PartitionKey};
 use crate::fs::names::source_files;
 use crate::fs::options::Access;
 use crate::log::cluster::broker_files::BrokerFiles;
+use crate::log::files::access::rules::Rules;
 use crate::log::partition::Partition;
 use crate::view::snapshot::Snapshot;
 
@@ -179,7 +180,7 @@ impl Rights {
     }
 
     /// Returns the permissions that a user needs to read all of `origin`. `None` if they are unknown.
-    pub(super) fn permissions_of(&self, call: &Call<'_>, origin: &Origin) -> Option<Arc<Vec<Permissions>>> {
+    pub(super) fn permissions_of(&self, call: &Call<'_>, origin: &Origin) -> Option<Arc<Vec<Rules>>> {
         let (tree, spec, sought) = (call.source.tree(), call.source.spec.clone(), origin.clone());
         let follows_links = call.options.follow_symlinks;
         let look_up = move || {
@@ -219,7 +220,7 @@ impl Rights {
             let directories = self.look_up_path(access_path)?;
             let shown = NodePermissions::of(&directories.of_names(), self.mounter());
             let [owner, group, everybody] = shown.lets_in();
-            let closed = directories.0.iter().find(|(_, permissions)| !permissions.lets_all_in());
+            let closed = directories.0.iter().find(|(_, permissions)| !lets_all_in(permissions));
             Some(Readers {
                 directory: access_path.path().to_owned(),
                 uid: if owner { shown.uid } else { 0 },

@@ -12,7 +12,7 @@ use crate::fs::error::FsError;
 use crate::fs::metadata;
 use crate::fs::mounted::Fs;
 use crate::fs::names::by_time::no_later;
-use crate::fs::names::node::{AllItem, AllKey, AllKind, AllRecords, ControlFile, Item, Node, PartitionKey};
+use crate::fs::names::node::{AllItem, AllKind, ControlFile, Item, Node, PartitionKey};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{offsets, source_files};
 use crate::fs::open_files::handles::Content;
@@ -26,9 +26,6 @@ use crate::view::record_file::Effort;
 const UNREADABLE_BYTES: u64 = 1;
 
 /// Returns the attributes of a node. The size is 0 if finding it would cost more than `effort`.
-///
-/// # Errors
-/// If the source can't be read.
 pub(crate) fn attributes(
     fs: &Fs,
     call: &Call<'_>,
@@ -62,13 +59,15 @@ fn attributes_once(
         node if begins_at_opening(node) && fs.names.inodes.opens(ino) == 0 => {
             attributes.is_sized = false;
         }
-        Node::Of(key, Item::Records(records)) => {
-            attributes
-                .set_size(fs.contents.record_file(call, &fs.open_files.handles, key, records)?.size(effort)?);
+        Node::Of(_, Item::Records(_) | Item::Timed(_) | Item::KeyRecords(_) | Item::Dump(_))
+        | Node::OfAll(_, AllItem::Records(_)) => {
+            let file =
+                fs.contents.shared_file(call, &fs.open_files.handles, node)?.ok_or(FsError::NotFound)?;
+            attributes.set_size(file.size(effort)?);
             if !grows(node) {
                 attributes.set_final();
             }
-            attributes.mtime = written_below(call, key, records.end.unwrap_or(Offset(i64::MAX)))?;
+            attributes.mtime = written(call, node)?.unwrap_or(attributes.mtime);
         }
         Node::Of(_, Item::Record(..)) => {
             let content = fs.contents.record_content(call, node)?;
@@ -86,19 +85,7 @@ fn attributes_once(
             attributes.blocks = meta.blocks();
             attributes.mtime = meta.modified().unwrap_or(fs.started);
         }
-        Node::Of(key, Item::Timed(timed)) => {
-            attributes.set_size(fs.contents.filtered(call, key, node)?.size(effort)?);
-            attributes.set_final();
-            attributes.mtime = no_later(written_below(call, key, timed.end)?, timed.period);
-        }
-        Node::OfAll(key, AllItem::Records(records)) => {
-            attributes
-                .set_size(fs.contents.merged(call, &fs.open_files.handles, key, records)?.size(effort)?);
-            if !grows(node) {
-                attributes.set_final();
-            }
-            attributes.mtime = all_time(call, key, records)?;
-        }
+
         Node::Of(key, Item::Number(number)) if !offsets::is_cheap(call, key, *number, effort)? => {
             attributes.is_sized = false;
         }
@@ -128,14 +115,7 @@ fn attributes_once(
             let found = call.view(key)?.suspects(effort)?;
             attributes.set_size(found.map(|found| found.size()));
         }
-        Node::Of(key, Item::KeyRecords(records)) => {
-            attributes.set_size(fs.contents.key_history(call, key, records)?.size(effort)?);
-            attributes.set_final();
-        }
-        Node::Of(key, Item::Dump(dump)) => {
-            attributes.set_size(fs.contents.dump(call, &fs.open_files.handles, key, dump)?.size(effort)?);
-            attributes.mtime = source_time(&source_files::path_of(call, key, &dump.name)?);
-        }
+
         Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)) => {}
         // Always empty, so that programs have nothing to truncate and write at no offset.
         Node::Of(_, Item::Append(_)) => attributes.mode = owner.append_mode,
@@ -156,9 +136,11 @@ fn attributes_once(
 pub(crate) fn read_mode(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node, content: &Content) -> ReadMode {
     match content {
         Content::Follow(_) => ReadMode::Stream,
-        // Files that grow, or whose reads may be short, are never cached, so they aren't measured here.
+        // Files that grow are never cached, so they aren't measured here. Nor are files whose reads end early at damage,
+        // which the page cache would take for the end.
         Content::RecordFile(..) | Content::Filtered(_) | Content::Merged(_) | Content::KeyHistory(_)
-            if !grows(node) && !fails_on_damage(call, node) =>
+            if !grows(node)
+                && !node.topic().is_some_and(|topic| call.of_topic(topic).scope().fail_on_damage) =>
         {
             let attributes = attributes(fs, call, ino, node, Effort::Bytes(CHEAP_BYTES));
             let is_final = attributes.is_ok_and(|attributes| attributes.lasting == Validity::Final);
@@ -179,9 +161,22 @@ fn passes_through(call: &Call<'_>, file: &SourceFile) -> bool {
     }
 }
 
-/// Whether a read may end early because of damage. The page cache would take that for the end of the file.
-fn fails_on_damage(call: &Call<'_>, node: &Node) -> bool {
-    node.topic().is_some_and(|topic| call.of_topic(topic).scope().fail_on_damage)
+/// Returns when the last records of a file were written, but no later than the end of its period. `None` if the file has
+/// the time of its partition.
+fn written(call: &Call<'_>, node: &Node) -> Result<Option<SystemTime>, FsError> {
+    const END: Offset = Offset(i64::MAX);
+    Ok(Some(match node {
+        Node::Of(key, Item::Records(records)) => written_below(call, key, records.end.unwrap_or(END))?,
+        Node::Of(key, Item::Timed(timed)) => no_later(written_below(call, key, timed.end)?, timed.period),
+        Node::Of(key, Item::Dump(dump)) => source_time(&source_files::path_of(call, key, &dump.name)?),
+        Node::OfAll(key, AllItem::Records(records)) => {
+            call.look_at_topic(&key.topic);
+            let later = |latest: SystemTime, key| written_below(call, &key, END).map(|time| latest.max(time));
+            let latest = call.partitions_in(node).into_iter().try_fold(UNIX_EPOCH, later)?;
+            if let AllKind::Period(period) = records.kind { no_later(latest, period) } else { latest }
+        }
+        _ => return Ok(None),
+    }))
 }
 
 /// Returns when the last record below `end` was written: the time of its segment.
@@ -191,22 +186,10 @@ fn written_below(call: &Call<'_>, key: &PartitionKey, end: Offset) -> Result<Sys
     Ok(last.map_or(call.started, |segment| segment.modified().unwrap_or(UNIX_EPOCH)))
 }
 
-/// Returns when the last of the records was written, but no later than the end of the period.
-fn all_time(call: &Call<'_>, key: &AllKey, records: &AllRecords) -> Result<SystemTime, FsError> {
-    let mut latest = SystemTime::UNIX_EPOCH;
-    call.look_at_topic(&key.topic);
-    for label in call.partitions_of(&key.topic) {
-        latest = latest.max(written_below(call, &key.partition(&label), Offset(i64::MAX))?);
-    }
-    Ok(match records.kind {
-        AllKind::Period(period) => no_later(latest, period),
-        _ => latest,
-    })
-}
-
-/// Whether this is a file of records that grows with the log.
+/// Whether this is a file that grows with the log.
 const fn grows(node: &Node) -> bool {
     match node {
+        Node::Of(_, Item::Dump(_)) => true,
         Node::Of(_, Item::Records(records)) => records.end.is_none(),
         Node::OfAll(_, AllItem::Records(records)) => records.ends.is_none(),
         _ => false,

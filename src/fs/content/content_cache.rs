@@ -1,4 +1,5 @@
-//! Keeps the contents of files that no program has open. One cache holds all kinds, and drops the least recently used first.
+//! Makes the files of records, and keeps them after they are closed. One cache holds all kinds, and drops the least
+//! recently used first.
 
 use std::any::Any;
 use std::num::NonZeroUsize;
@@ -148,6 +149,29 @@ impl ContentCache {
         let nodes = contents.by_use.iter().map(|(node, _)| node);
         let gone: Vec<Node> = nodes.filter(|node| is_gone(node)).cloned().collect();
         gone.iter().for_each(|node| contents.remove(node));
+    }
+
+    /// Returns the content of a file of records or of a dump; `None` for other nodes. It pins no segments.
+    pub(crate) fn shared_file(
+        &self,
+        call: &Call<'_>,
+        handles: &Handles,
+        node: &Node,
+    ) -> Result<Option<Content>, FsError> {
+        Ok(Some(match node {
+            Node::Of(key, Item::Records(records)) => {
+                Content::RecordFile(self.record_file(call, handles, key, records)?, Vec::new())
+            }
+            Node::Of(key, Item::Timed(_)) => Content::Filtered(self.filtered(call, key, node)?),
+            Node::Of(key, Item::KeyRecords(records)) => {
+                Content::KeyHistory(self.key_history(call, key, records)?)
+            }
+            Node::Of(key, Item::Dump(dump)) => Content::Dump(self.dump(call, handles, key, dump)?),
+            Node::OfAll(key, AllItem::Records(records)) => {
+                Content::Merged(self.merged(call, handles, key, records)?)
+            }
+            _ => return Ok(None),
+        }))
     }
 
     /// Returns the records of a file. All programs that have it open share them.

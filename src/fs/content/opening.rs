@@ -21,9 +21,6 @@ use crate::log::files::{self, FileId};
 use crate::log::segment::Segment;
 
 /// Makes the content of a node.
-///
-/// # Errors
-/// If the source can't be read.
 pub(crate) fn content(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Content, FsError> {
     call.retry_if_source_changed(|| content_once(fs, call, ino, node))
 }
@@ -32,9 +29,10 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
     if let Some(unreadable) = node.unreadable() {
         return Err(unreadable::error_of(fs, call, unreadable));
     }
+    let handles = &fs.open_files.handles;
     current::confirm_ends(call, node)?;
     current::check_in_place_changes(call, node)?;
-    if !current::is_current(call, &fs.open_files.handles, node)? {
+    if !current::is_current(call, handles, node)? {
         return Err(FsError::UnknownHandle);
     }
     if begins_at_opening(node) && fs.names.inodes.opens(ino) == 0 {
@@ -48,20 +46,14 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
         }
         _ if node.is_dir() => Content::Directory(Arc::new(listing::list(&fs.resolver(call), ino, node)?)),
         Node::Of(key, Item::Records(records)) => {
-            let record_file = fs.contents.record_file(call, &fs.open_files.handles, key, records)?;
-            let pinned = pin(call, &fs.open_files.handles, key, records)?;
+            let record_file = fs.contents.record_file(call, handles, key, records)?;
+            let pinned = pin(call, handles, key, records)?;
             if !pinned.is_empty() {
                 record_file.begin()?;
             }
             Content::RecordFile(record_file, pinned)
         }
-        Node::Of(key, Item::Dump(dump)) => {
-            Content::Dump(fs.contents.dump(call, &fs.open_files.handles, key, dump)?)
-        }
-        Node::Of(key, Item::Timed(_)) => Content::Filtered(fs.contents.filtered(call, key, node)?),
-        Node::OfAll(key, AllItem::Records(records)) => {
-            Content::Merged(fs.contents.merged(call, &fs.open_files.handles, key, records)?)
-        }
+
         Node::Of(_, Item::Follow(follow)) | Node::OfAll(_, AllItem::Follow(follow)) => {
             let (counts, is_over) = (fs.topic_counts.of(node.topic()), fs.open_files.is_ending.clone());
             Content::Follow(Arc::new(FollowFile::open(call, node, *follow, counts, is_over)?))
@@ -70,9 +62,7 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
             Content::Append(Arc::new(AppendFile::new(key.clone(), *format)))
         }
         Node::Of(key, Item::Suspects) => Content::Suspects(call.view(key)?),
-        Node::Of(key, Item::KeyRecords(records)) => {
-            Content::KeyHistory(fs.contents.key_history(call, key, records)?)
-        }
+
         Node::Of(_, Item::Record(..)) => {
             Content::Bytes(fs.contents.record_content(call, node)?.bytes.clone())
         }
@@ -88,7 +78,10 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
         Node::ControlFile(ControlFile::Manifest(form)) => {
             Content::Manifest(Arc::new(ManifestText::from_source(call, *form)))
         }
-        _ => Content::Bytes(Arc::new(texts::small_file(fs, call, node)?)),
+        _ => match fs.contents.shared_file(call, handles, node)? {
+            Some(content) => content,
+            None => Content::Bytes(Arc::new(texts::small_file(fs, call, node)?)),
+        },
     })
 }
 

@@ -24,14 +24,10 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
         Node::ControlFile(file) => files::control_file(fs, *file),
         Node::Topics(_) | Node::TopicInfo(..) => overview::text(call, &fs.rights, node)?,
         Node::Coordinator(node) => answers::file(call, node)?,
-        Node::Of(_, Item::ByOffsetReadme) => readmes::BY_OFFSET.as_bytes().to_vec(),
-        Node::Of(_, Item::ByKeyReadme) | Node::OfAll(_, AllItem::ByKeyReadme) => {
-            readmes::BY_KEY.as_bytes().to_vec()
-        }
-        Node::Of(_, Item::ByTimeReadme) | Node::OfAll(_, AllItem::ByTimeReadme) => {
-            readmes::BY_TIME.as_bytes().to_vec()
-        }
-        Node::Of(_, Item::OffsetsReadme) => readmes::OFFSETS.as_bytes().to_vec(),
+        Node::Of(_, Item::ByOffsetReadme) => readmes::BY_OFFSET.into(),
+        Node::Of(_, Item::ByKeyReadme) | Node::OfAll(_, AllItem::ByKeyReadme) => readmes::BY_KEY.into(),
+        Node::Of(_, Item::ByTimeReadme) | Node::OfAll(_, AllItem::ByTimeReadme) => readmes::BY_TIME.into(),
+        Node::Of(_, Item::OffsetsReadme) => readmes::OFFSETS.into(),
         Node::Of(key, Item::Number(number)) => offsets::number_file(call, key, *number)?,
         Node::Of(key, Item::Info { json }) => {
             let own = Origin::Partition(key.topic.clone(), key.label.clone());

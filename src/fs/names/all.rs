@@ -7,11 +7,11 @@ use std::sync::Arc;
 use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::merging::{self, ends_of, last_of, merge, range, stamp, starts_of};
-use crate::fs::error::{BY_TIME, FsError};
-use crate::fs::names::by_time::{part_named, parts_of, since};
+use crate::fs::error::FsError;
+use crate::fs::names::by_time::{PeriodDirectory, part_named, parts_of, period_named, since};
 use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
 use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, Follow, FollowStart, Node};
-use crate::fs::names::tails::{ExistingTail, TailOf, TailStart, Tails};
+use crate::fs::names::tails::{TailOf, TailStart, Tails, Window};
 use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{by_key, key_names};
 use crate::log::partition::look_at_all;
@@ -24,9 +24,6 @@ use crate::view::passing::Filter;
 /// The directories in `all/` by name.
 const DIRECTORIES: [(&str, AllItem); 2] = [("by-time", AllItem::ByTime), ("by-key", AllItem::ByKey)];
 
-/// A directory in `by-time`: its period, the unit of its entries, and the offset from UTC in its name.
-type PeriodDirectory = (Period, Unit, Option<i32>);
-
 /// Returns the node for a name in `all/`.
 pub(super) fn child(call: &Call<'_>, tails: &Tails, key: &AllKey, name: &str) -> Result<Node, FsError> {
     if let Some(item) = find_name(DIRECTORIES, name) {
@@ -38,11 +35,7 @@ pub(super) fn child(call: &Call<'_>, tails: &Tails, key: &AllKey, name: &str) ->
     if let Some(edge) = HeadOrTail::parse(name, call.formats()) {
         return head_or_tail(call, key, edge);
     }
-    let stems = [("log", AllKind::Log), ("tail", AllKind::Tail)];
-    let found = stems
-        .iter()
-        .find_map(|(stem, kind)| Some((kind.clone(), grammar::format_of(name, stem, call.formats())?)));
-    let (kind, format) = found.ok_or(FsError::NotFound)?;
+    let (kind, format) = call.growing_format(name, [AllKind::Log, AllKind::Tail]).ok_or(FsError::NotFound)?;
     let partitions = call.partitions(key)?;
     let stamp = stamp(&partitions)?;
     let starts = match kind {
@@ -144,27 +137,22 @@ pub(super) fn by_time_child(call: &Call<'_>, key: &AllKey, name: &str) -> Result
     if name == "README.txt" {
         return Ok(Node::OfAll(key.clone(), AllItem::ByTimeReadme));
     }
-    let clock = call.clock(&key.topic, None);
-    let named =
-        ByTime::parse(name, &clock, call.formats()).ok_or_else(|| FsError::bad_name(name, BY_TIME))?;
-    named_time(call, key, named)
+    named_time(call, key, period_named(call, &key.topic, name)?)
 }
 
 /// Returns the node for a name in a subdirectory of `all/by-time`.
 pub(super) fn period_child(
     call: &Call<'_>,
     key: &AllKey,
-    (period, unit, utc_offset): PeriodDirectory,
+    times: PeriodDirectory,
     name: &str,
 ) -> Result<Node, FsError> {
-    if let Some(since) = since(period)
+    if let Some(since) = since(times.0)
         && let Some(format) = call.follow_format(name)
     {
         return follow_node(key, Follow { format, since });
     }
-    let clock = call.clock(&key.topic, utc_offset);
-    let named = part_named(name, period, unit, (&clock, call.formats()))?;
-    named_time(call, key, ByTime { utc_offset: named.utc_offset.or(utc_offset), ..named })
+    named_time(call, key, part_named(call, &key.topic, times, name)?)
 }
 
 /// Returns the file or the directory of a period up to the current ends of the logs. There are no files of single
@@ -218,9 +206,9 @@ pub(super) fn period_names(
 fn tail_start(call: &Call<'_>, tails: &Tails, key: &AllKey, stamp: u64) -> Result<TailStart, FsError> {
     let snapshots = call.snapshots(key)?;
     let (log_starts, ends) = (starts_of(&snapshots)?, ends_of(&snapshots)?);
-    let is_valid = |known: &ExistingTail| {
+    let is_valid = |known: &Window| {
         let is_readable = known.begin.starts.iter().zip(log_starts.iter()).all(|(start, log)| start >= log);
-        Ok(is_readable && (known.is_open || known.ends == ends))
+        Ok(is_readable && (known.opens > 0 || known.ends == ends))
     };
     if snapshots.iter().any(|snapshot| snapshot.partition.is_live()) {
         return Ok(TailStart { stamp, starts: snapshots.iter().map(|_| AT_OPENING).collect() });

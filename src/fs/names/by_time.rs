@@ -23,14 +23,15 @@ use crate::view::snapshot::Snapshot;
 
 const HOUR_MS: i64 = 3600 * 1000;
 
+/// A directory in `by-time`: its period, the unit of its entries, and the offset from UTC in its name.
+pub(super) type PeriodDirectory = (Period, Unit, Option<i32>);
+
 /// Returns the node for a name in `by-time`.
 pub(super) fn child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
     if name == "README.txt" {
         return Ok(Node::Of(key.clone(), Item::ByTimeReadme));
     }
-    let named = ByTime::parse(name, &call.clock(&key.topic, None), call.formats())
-        .ok_or_else(|| FsError::bad_name(name, BY_TIME))?;
-    named_time(call, key, named)
+    named_time(call, key, period_named(call, &key.topic, name)?)
 }
 
 /// Returns the node for a name in the directory of a period: a shorter period, or a single record.
@@ -48,9 +49,7 @@ pub(super) fn period_child(
     if times.unit == Unit::Records {
         return record_in(call, key, times, name);
     }
-    let clock = call.clock(&key.topic, times.utc_offset);
-    let named = part_named(name, times.period, times.unit, (&clock, call.formats()))?;
-    named_time(call, key, ByTime { utc_offset: named.utc_offset.or(times.utc_offset), ..named })
+    named_time(call, key, part_named(call, &key.topic, (times.period, times.unit, times.utc_offset), name)?)
 }
 
 /// Returns the file or the directory of a period, up to the current end of the log.
@@ -108,11 +107,15 @@ pub(super) fn period_names(
     key: &PartitionKey,
     times: &Times,
 ) -> Result<Vec<(OsString, Node)>, FsError> {
-    let clock = call.clock(&key.topic, times.utc_offset);
     if times.unit == Unit::Records {
         return names_of_records(call, contents, key, times);
     }
-    let found = parts_of(times.period, times.unit, &clock, &[call.snapshot(key)?])?;
+    let found = parts_of(
+        times.period,
+        times.unit,
+        &call.clock(&key.topic, times.utc_offset),
+        &[call.snapshot(key)?],
+    )?;
     let of_topic = call.of_topic(&key.topic);
     let with_directories = times.unit == Unit::Days || of_topic.options.listing == Listing::Full;
     let directories = found.iter().filter(|_| with_directories).cloned();
@@ -151,24 +154,6 @@ pub(crate) fn since(period: Period) -> Option<FollowStart> {
 /// Returns the time of a period's file: that of its last segment, but no later than the end of the period.
 pub(crate) fn no_later(written: SystemTime, period: Period) -> SystemTime {
     if period.to == Period::ALL.to { written } else { written.min(record_time(period.to)) }
-}
-
-/// Parses a name in the directory of a period. It must be a day or an hour within the period.
-pub(crate) fn part_named(
-    name: &str,
-    period: Period,
-    unit: Unit,
-    (clock, formats): (&Clock, &Formats),
-) -> Result<ByTime, FsError> {
-    let named = if unit == Unit::Hours {
-        let date = clock.date(period.from).ok_or(FsError::NotFound)?;
-        ByTime::parse(&format!("{date}T{name}"), clock, formats).filter(|_| !name.contains(".."))
-    } else {
-        ByTime::parse(name, clock, formats)
-    };
-    let named = named.ok_or_else(|| FsError::bad_name(name, BY_TIME))?;
-    let is_within = period.from <= named.period.from && named.period.to <= period.to;
-    if is_within { Ok(named) } else { Err(FsError::NotFound) }
 }
 
 /// Returns the names of the days or hours that may have records in any of the partitions.
@@ -210,4 +195,31 @@ fn hour_at(time: Timestamp, clock: &Clock) -> Option<(String, Timestamp)> {
         + i64::from(time_of_day.second()) * 1000
         + i64::from(time_of_day.millisecond());
     Some((format!("{:02}", time_of_day.hour()), Timestamp(time.0 - into_hour + HOUR_MS)))
+}
+
+/// Parses a name in `by-time` of a topic or of one of its partitions.
+pub(super) fn period_named(call: &Call<'_>, topic: &str, name: &str) -> Result<ByTime, FsError> {
+    ByTime::parse(name, &call.clock(topic, None), call.formats())
+        .ok_or_else(|| FsError::bad_name(name, BY_TIME))
+}
+
+/// Parses a name in the directory of a period. It must be a day or an hour within the period.
+pub(super) fn part_named(
+    call: &Call<'_>,
+    topic: &str,
+    (period, unit, utc_offset): PeriodDirectory,
+    name: &str,
+) -> Result<ByTime, FsError> {
+    let (clock, formats) = (&call.clock(topic, utc_offset), call.formats());
+    let named = if unit == Unit::Hours {
+        let date = clock.date(period.from).ok_or(FsError::NotFound)?;
+        ByTime::parse(&format!("{date}T{name}"), clock, formats).filter(|_| !name.contains(".."))
+    } else {
+        ByTime::parse(name, clock, formats)
+    };
+    let named = named.ok_or_else(|| FsError::bad_name(name, BY_TIME))?;
+    let is_within = period.from <= named.period.from && named.period.to <= period.to;
+    is_within
+        .then_some(ByTime { utc_offset: named.utc_offset.or(utc_offset), ..named })
+        .ok_or(FsError::NotFound)
 }

@@ -8,7 +8,7 @@ use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::coordinators;
 use crate::fs::error::{BY_OFFSET, FsError};
-use crate::fs::names::by_time::{self, part_named};
+use crate::fs::names::by_time;
 use crate::fs::names::grammar::{
     self, ByOffset, COMMITTED, HeadOrTail, OffsetExpr, README, RangeEnd, RecordForm, append_format, find_name,
 };
@@ -122,7 +122,8 @@ impl Resolver<'_> {
 
     /// Returns `log` or `tail` in any format.
     fn growing_file(&self, key: &PartitionKey, name: &str) -> Result<Records, FsError> {
-        let (kind, format) = growing_name(self.call, name).ok_or(FsError::NotFound)?;
+        let (kind, format) =
+            self.call.growing_format(name, [RecordsKind::Log, RecordsKind::Tail]).ok_or(FsError::NotFound)?;
         let partition = self.call.partition(key)?;
         let start = match kind {
             RecordsKind::Tail => self
@@ -221,12 +222,6 @@ fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, Fs
     Ok(Node::Partition(PartitionKey { topic: topic.clone(), label, isolation }))
 }
 
-/// Parses `log` or `tail` in any format.
-pub(super) fn growing_name(call: &Call<'_>, name: &str) -> Option<(RecordsKind, Format)> {
-    let stems = [("log", RecordsKind::Log), ("tail", RecordsKind::Tail)];
-    stems.iter().find_map(|(stem, kind)| Some((*kind, grammar::format_of(name, stem, call.formats())?)))
-}
-
 fn by_segment_child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
     let digits = name.split('.').next().unwrap_or_default();
     let format = grammar::format_of(name, digits, call.formats()).ok_or(FsError::NotFound)?;
@@ -252,10 +247,10 @@ fn segments_child(call: &Call<'_>, key: &PartitionKey, name: &OsStr) -> Result<N
 /// Whether a name in `parent` is a directory if it exists. `None` if `mkdir` may be about to create it, which needs
 /// the real answer.
 pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> Option<bool> {
-    let formats = call.formats();
-    let is_range = || matches!(ByOffset::parse(name, formats), Some(ByOffset::Range { format: None, .. }));
-    let is_period = |named: Option<ByTime>| named.is_some_and(|named| named.format.is_none());
-    let clock = |utc_offset| call.clock(parent.topic().map_or("", |topic| topic), utc_offset);
+    let is_range =
+        || matches!(ByOffset::parse(name, call.formats()), Some(ByOffset::Range { format: None, .. }));
+    let is_period = |named: Result<ByTime, _>| named.is_ok_and(|named| named.format.is_none());
+    let topic = parent.topic().map_or("", |topic| topic);
     let is_listed = |topic: &str, label| call.source.data_directory_of(topic, label).is_some();
     Some(match parent {
         Node::Root if is_listed(name, None) || name == "@topicfs" => true,
@@ -273,11 +268,11 @@ pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> O
             is_range()
         }
         Node::Of(_, Item::ByTime) | Node::OfAll(_, AllItem::ByTime) => {
-            is_period(ByTime::parse(name, &clock(None), formats))
+            is_period(by_time::period_named(call, topic, name))
         }
         Node::Of(_, Item::Times(Times { period, unit, utc_offset, .. }))
         | Node::OfAll(_, AllItem::Times { period, unit, utc_offset }) => {
-            is_period(part_named(name, *period, *unit, (&clock(*utc_offset), formats)).ok())
+            is_period(by_time::part_named(call, topic, (*period, *unit, *utc_offset), name))
         }
         _ => false,
     })

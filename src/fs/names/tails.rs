@@ -63,23 +63,12 @@ impl TailStart {
 }
 
 /// A tail, and how many handles have it open.
-#[derive(Debug)]
-struct Window {
-    begin: TailStart,
-    /// The end offsets of the partitions when this tail was made.
-    ends: Arc<[Offset]>,
-    opens: u64,
-}
-
-/// An existing tail that a look-up may return.
 #[derive(Debug, Clone)]
-pub(crate) struct ExistingTail {
-    /// The first records of the tail.
+pub(crate) struct Window {
     pub(crate) begin: TailStart,
     /// The end offsets of the partitions when this tail was made.
     pub(crate) ends: Arc<[Offset]>,
-    /// Whether a program has it open.
-    pub(crate) is_open: bool,
+    pub(crate) opens: u64,
 }
 
 /// Whether `node` is a tail whose start is determined when it is opened.
@@ -176,7 +165,7 @@ impl Tails {
         &self,
         of: TailOf,
         stamp: u64,
-        is_valid: impl Fn(&ExistingTail) -> Result<bool, FsError>,
+        is_valid: impl Fn(&Window) -> Result<bool, FsError>,
         find: impl FnOnce() -> Result<(TailStart, Arc<[Offset]>), FsError>,
     ) -> Result<TailStart, FsError> {
         let existing = self.existing(&of, stamp);
@@ -199,15 +188,12 @@ impl Tails {
     }
 
     /// Returns the tails with this stamp: the newest open one, then the newest of all.
-    fn existing(&self, of: &TailOf, stamp: u64) -> Vec<ExistingTail> {
+    fn existing(&self, of: &TailOf, stamp: u64) -> Vec<Window> {
         let all = self.windows.lock();
         let windows = || all.get(of).into_iter().flatten().rev().filter(|w| w.begin.stamp == stamp);
-        let existing = |window: &Window| {
-            let (begin, ends) = (window.begin.clone(), window.ends.clone());
-            ExistingTail { begin, ends, is_open: window.opens > 0 }
-        };
+
         let open = windows().find(|window| window.opens > 0);
-        open.into_iter().chain(windows().next().filter(|newest| newest.opens == 0)).map(existing).collect()
+        open.into_iter().chain(windows().next().filter(|newest| newest.opens == 0)).cloned().collect()
     }
 
     /// Counts an open handle, which fixes where the tail begins.
@@ -263,9 +249,6 @@ impl Tails {
     }
 
     /// Returns where a partition's tail begins.
-    ///
-    /// # Errors
-    /// If the source can't be read.
     pub(super) fn start_of(
         &self,
         call: &Call<'_>,
@@ -279,9 +262,9 @@ impl Tails {
         if partition.partition.is_live() {
             return Ok(TailStart { stamp, starts: [AT_OPENING].into() });
         }
-        let is_valid = |existing: &ExistingTail| {
+        let is_valid = |existing: &Window| {
             let start = existing.begin.starts.first().copied().unwrap_or(log_start);
-            if existing.is_open {
+            if existing.opens > 0 {
                 return Ok(start >= log_start || keeps_tail(call, handles, key, format, &existing.begin)?);
             }
             if start < log_start {

@@ -76,7 +76,7 @@ pub(crate) fn child_for(
 fn asked_for_offsets<'a>(call: &Call<'_>, parent: &'a Node, name: &str) -> Option<&'a PartitionKey> {
     call.source.live_cluster()?;
     match parent {
-        Node::Partition(key) => lookup::growing_name(call, name).map(|_| key),
+        Node::Partition(key) => call.growing_format(name, [(); 2]).map(|_| key),
         Node::Of(key, Item::Offsets) => (name != README).then_some(key),
         _ => None,
     }

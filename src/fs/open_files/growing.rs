@@ -12,9 +12,8 @@ use parking_lot::Mutex;
 
 use crate::fs::call::Call;
 use crate::fs::names::grammar::{self, COMMITTED};
-use crate::fs::names::node::{AllItem, AllKey, AllKind, Item, Node, PartitionKey, RecordsKind};
+use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
 use crate::fs::open_files::watches::Watches;
-use crate::view::snapshot::Isolation;
 
 /// The shortest time between two touches of a file.
 const AT_MOST_EVERY: Duration = Duration::from_millis(200);
@@ -106,28 +105,22 @@ impl Growing {
 
 /// Returns the path of a growing file.
 fn growing_path(call: &Call<'_>, node: &Node) -> Option<String> {
-    let suffix = |isolation: Isolation, topic: &str| {
-        if isolation == call.isolation_of(topic) { "" } else { COMMITTED }
-    };
-    match node {
+    let (topic, label, isolation, stem) = match node {
         Node::Of(key, Item::Records(records)) if records.end.is_none() => {
-            let PartitionKey { topic, label, isolation } = key;
             let stem = match records.kind {
                 RecordsKind::Log => "log".to_owned(),
                 RecordsKind::Tail => "tail".to_owned(),
                 RecordsKind::Segment => format!("by-segment/{}", grammar::padded(records.start)),
                 RecordsKind::Range => return None,
             };
-            let name = grammar::listed_name(&stem, records.format, call.formats());
-            let suffix = suffix(*isolation, topic);
-            Some(format!("{topic}/{label}{suffix}/{name}"))
+            (&key.topic, &*key.label, key.isolation, stem)
         }
         Node::OfAll(key, AllItem::Records(records)) if records.ends.is_none() => {
-            let AllKey { topic, isolation } = key;
             let stem = if records.kind == AllKind::Tail { "tail" } else { "log" };
-            let name = grammar::listed_name(stem, records.format, call.formats());
-            Some(format!("{topic}/all{}/{name}", suffix(*isolation, topic)))
+            (&key.topic, "all", key.isolation, stem.to_owned())
         }
-        _ => None,
-    }
+        _ => return None,
+    };
+    let suffix = if isolation == call.isolation_of(topic) { "" } else { COMMITTED };
+    Some(format!("{topic}/{label}{suffix}/{}", grammar::listed_name(&stem, node.format()?, call.formats())))
 }

@@ -83,9 +83,6 @@ impl Content {
     }
 
     /// Reads up to `len` bytes at position `at`, without copying rendered blocks.
-    ///
-    /// # Errors
-    /// If the source can't be read.
     pub(crate) fn read(&self, call: &Call<'_>, at: u64, len: usize) -> Result<ReplyBytes, FsError> {
         retry_if_transactions_changed(|| {
             let mut out = ReplyBytes::default();

@@ -1,7 +1,7 @@
 //! Copies owner, group, mode and ACL from a source file to the files made from it, so that nobody can read a copy
 //! who can't read the original. An ACL that the copy has inherited from its directory is removed.
 
-mod rules;
+pub(crate) mod rules;
 
 use std::collections::BTreeSet;
 use std::fs::{File, Metadata, OpenOptions, Permissions};
@@ -25,7 +25,7 @@ const OF_OWNER: u32 = 0o700;
 const SET_GID: u32 = 0o2000;
 
 /// The extended attributes with a file's ACL, and with the ACL that a directory passes on to new files.
-const ACL: &str = "system.posix_acl_access";
+pub(crate) const ACL: &str = "system.posix_acl_access";
 const DEFAULT_ACL: &str = "system.posix_acl_default";
 
 /// Owner, group, mode and ACLs of a file or directory.
@@ -46,8 +46,8 @@ impl Access {
     /// If the metadata or an ACL can't be read.
     pub fn of(path: &Path) -> io::Result<Self> {
         let metadata = std::fs::metadata(path)?;
-        let default_acl = if metadata.is_dir() { read_acl(path, DEFAULT_ACL)? } else { &[] };
-        Ok(Self { acl: read_acl(path, ACL)?, default_acl, ..Self::from(&metadata) })
+        let default_acl = if metadata.is_dir() { shared(&read_acl(path, DEFAULT_ACL)?) } else { &[] };
+        Ok(Self { acl: shared(&read_acl(path, ACL)?), default_acl, ..Self::from(&metadata) })
     }
 
     /// Returns the access of a directory, without permissions that have no effect because a directory above
@@ -166,7 +166,7 @@ impl Access {
 
     /// Removes the permissions of users who may not enter `directory`.
     fn behind(self, directory: Self) -> Self {
-        self.limited(&directory.rules().of_entering(), directory.acl)
+        self.limited(&directory.rules().below(), directory.acl)
     }
 
     /// Removes the permissions that `limit` doesn't have. The result only has an ACL if `self` or the limit has one.
@@ -191,7 +191,7 @@ impl From<&Metadata> for Access {
 fn closed_above(path: &Path) -> io::Result<Vec<Access>> {
     let mut above =
         path.canonicalize()?.ancestors().skip(1).map(Access::of).collect::<io::Result<Vec<_>>>()?;
-    above.retain(|directory| !directory.rules().of_entering().is_open());
+    above.retain(|directory| !directory.rules().below().is_open());
     Ok(above)
 }
 
@@ -205,14 +205,14 @@ fn shared(acl: &[u8]) -> &'static [u8] {
 }
 
 /// Returns an ACL; an empty one if there is none.
-fn read_acl(path: &Path, name: &str) -> io::Result<&'static [u8]> {
+pub(crate) fn read_acl(path: &Path, name: &str) -> io::Result<Vec<u8>> {
     let read = |most: usize| {
         let mut acl = vec![0_u8; most];
-        getxattr(path, name, &mut acl[..]).map(|len| shared(&acl[..len]))
+        getxattr(path, name, &mut acl[..]).map(|len| acl[..len].to_vec())
     };
     // Most ACLs are short. No extended attribute has more than 64 KiB.
     match read(1024).or_else(|error| if error == Errno::RANGE { read(64 * 1024) } else { Err(error) }) {
-        Err(Errno::NODATA | Errno::NOTSUP | Errno::NOSYS) => Ok(&[]),
+        Err(Errno::NODATA | Errno::NOTSUP | Errno::NOSYS) => Ok(Vec::new()),
         read => Ok(read?),
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use super::permissions::{has_no_reader_beyond, lets_all_read};
 use crate::format::uuid::Uuid;
 use crate::fs::attributes::rights::{Origin, Rights};
 use crate::fs::call::Call;
@@ -23,7 +24,7 @@ pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &O
     else {
         return false;
     };
-    other.iter().all(|limit| limit.lets_all_read() || own.iter().any(|one| one.has_no_reader_beyond(limit)))
+    other.iter().all(|limit| lets_all_read(limit) || own.iter().any(|one| has_no_reader_beyond(one, limit)))
 }
 
 /// Returns the topic's id in the cluster and its configs, as far as the readers of `own` may know them.

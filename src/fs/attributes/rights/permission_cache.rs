@@ -10,18 +10,20 @@
 use std::collections::HashSet;
 use std::fs::{self, Metadata};
 use std::hash::Hash;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
-use rustix::io::Errno;
 
-use crate::fs::attributes::rights::permissions::Permissions;
 use crate::log::background::Kind;
+use crate::fs::attributes::rights::permissions::UNREADABLE_ACL;
 use crate::log::bounded;
+use crate::log::files::access::rules::Rules;
+use crate::log::files::access::{ACL, read_acl};
 use crate::log::files::{self, FileId};
 
 /// How long a cached answer is used.
@@ -36,17 +38,14 @@ const FIRST_TIMEOUT: Duration = Duration::from_millis(500);
 /// How many files have a cached ACL, and how many partitions have cached permissions of their older segments.
 const MOST_KNOWN: usize = 16_384;
 
-/// The extended attribute that holds a file's ACL.
-const ACL: &str = "system.posix_acl_access";
-
 /// The cached permissions of a source.
 #[derive(Debug)]
 pub(super) struct PermissionCache {
     pub(super) access_paths: InBackground<AccessPath, Arc<PathPermissions>>,
     /// By topic; `None` stands for the whole source.
-    pub(super) partitions: InBackground<Option<Arc<str>>, Arc<Vec<Permissions>>>,
+    pub(super) partitions: InBackground<Option<Arc<str>>, Arc<Vec<Rules>>>,
     /// These include the directories above.
-    pub(super) origins: InBackground<Origin, Arc<Vec<Permissions>>>,
+    pub(super) origins: InBackground<Origin, Arc<Vec<Rules>>>,
     segments: Mutex<LruCache<PathBuf, Segments>>,
     /// Whether the path of a partition is a symbolic link to the directory with this id.
     links: Mutex<LruCache<PathBuf, (FileId, bool)>>,
@@ -86,7 +85,7 @@ impl AccessPath {
 
 /// The permissions of the directories on an [`AccessPath`], from the root of the file system down.
 #[derive(Debug, Clone)]
-pub(super) struct PathPermissions(pub(super) Vec<(PathBuf, Permissions)>);
+pub(super) struct PathPermissions(pub(super) Vec<(PathBuf, Rules)>);
 
 impl PathPermissions {
     /// Returns `None` if a directory can't be read, so that its permissions are unknown.
@@ -103,12 +102,12 @@ impl PathPermissions {
     }
 
     /// Returns the limits that these directories put on access to the files below them.
-    pub(super) fn below(&self) -> impl Iterator<Item = Permissions> + '_ {
+    pub(super) fn below(&self) -> impl Iterator<Item = Rules> + '_ {
         self.0.iter().map(|(_, permissions)| permissions.clone().below())
     }
 
     /// Also counts the right to list the last directory, which shows the names of partitions.
-    pub(super) fn of_names(&self) -> Vec<Permissions> {
+    pub(super) fn of_names(&self) -> Vec<Rules> {
         let last = self.0.last().map(|(_, permissions)| permissions.clone());
         self.below().chain(last).collect()
     }
@@ -121,33 +120,33 @@ struct Segments {
     changed: SystemTime,
     looked_at: Instant,
     took: Duration,
-    permissions: Arc<[Permissions]>,
+    permissions: Arc<[Rules]>,
 }
 
 #[derive(Debug, Clone)]
 struct Acl {
     changed: SystemTime,
     looked_at: Instant,
-    /// `None` if the file has no ACL besides its mode.
-    value: Option<Arc<[u8]>>,
+    /// Empty if the file has no ACL besides its mode.
+    value: Arc<[u8]>,
 }
 
 impl PermissionCache {
     /// Returns the permissions of a file. Its metadata was read by the caller.
-    pub(super) fn of_file(&self, path: &Path, metadata: &Metadata) -> Permissions {
+    pub(super) fn of_file(&self, path: &Path, metadata: &Metadata) -> Rules {
         let (id, changed) = (FileId::of(metadata), files::changed(metadata));
         let known = self.acls.lock().get(&id).cloned();
         // A log that is being written changes all the time, but its ACL rarely does.
         let known = known.filter(|known| known.changed == changed || known.looked_at.elapsed() < LASTS);
         let value = known.map_or_else(
             || {
-                let value: Option<Arc<[u8]>> = acl_at(path).map(Into::into);
+                let value: Arc<[u8]> = acl_at(path).into();
                 self.acls.lock().push(id, Acl { changed, looked_at: Instant::now(), value: value.clone() });
                 value
             },
             |known| known.value,
         );
-        with_acl(metadata, value.as_deref())
+        with_acl(metadata, &value)
     }
 
     /// Whether `path` is a symbolic link to the directory that `metadata` describes.
@@ -162,7 +161,7 @@ impl PermissionCache {
     }
 
     /// Returns the permissions of all segments in a partition's directory, without repetitions.
-    pub(super) fn of_segments(&self, directory: &Path, metadata: &Metadata) -> Arc<[Permissions]> {
+    pub(super) fn of_segments(&self, directory: &Path, metadata: &Metadata) -> Arc<[Rules]> {
         let changed = files::changed(metadata);
         let known = self.segments.lock().get(directory).cloned();
         let is_current =
@@ -171,7 +170,7 @@ impl PermissionCache {
             return known.permissions;
         }
         let looked_at = Instant::now();
-        let permissions: Arc<[Permissions]> = segments_in(directory).into_iter().collect();
+        let permissions: Arc<[Rules]> = segments_in(directory).into_iter().collect();
         let (took, kept) = (looked_at.elapsed(), permissions.clone());
         self.segments
             .lock()
@@ -183,14 +182,14 @@ impl PermissionCache {
 /// Returns the permissions that a user needs to read all these partitions, without repetitions: those of each directory
 /// and of all its segments. For a symbolic link, those of the directories above its target are added. `None` if one
 /// can't be read.
-pub(super) fn of_partitions<'a>(paths: impl Iterator<Item = &'a Path>) -> Option<Vec<Permissions>> {
+pub(super) fn of_partitions<'a>(paths: impl Iterator<Item = &'a Path>) -> Option<Vec<Rules>> {
     let mut found = HashSet::new();
     for path in paths {
         let metadata = match fs::metadata(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             metadata => metadata.ok()?,
         };
-        let own = with_acl(&metadata, acl_at(path).as_deref());
+        let own = with_acl(&metadata, &acl_at(path));
         if !metadata.is_dir() {
             found.insert(own);
             continue;
@@ -205,7 +204,7 @@ pub(super) fn of_partitions<'a>(paths: impl Iterator<Item = &'a Path>) -> Option
 }
 
 /// Like [`of_partitions`], with the permissions of all directories above these partitions or files.
-pub(super) fn of_paths(paths: &[PathBuf]) -> Option<Vec<Permissions>> {
+pub(super) fn of_paths(paths: &[PathBuf]) -> Option<Vec<Rules>> {
     let mut found: HashSet<_> = of_partitions(paths.iter().map(PathBuf::as_path))?.into_iter().collect();
     let directory = |path: &PathBuf| Some(std::path::absolute(path).ok()?.parent()?.to_owned());
     for directory in paths.iter().map(directory).collect::<Option<HashSet<_>>>()? {
@@ -215,7 +214,7 @@ pub(super) fn of_paths(paths: &[PathBuf]) -> Option<Vec<Permissions>> {
 }
 
 /// Returns the permissions of the segments in a directory, without repetitions.
-fn segments_in(directory: &Path) -> HashSet<Permissions> {
+fn segments_in(directory: &Path) -> HashSet<Rules> {
     let is_log =
         |entry: &files::Entry| entry.file_name().as_encoded_bytes().windows(4).any(|part| part == b".log");
     let logs = files::read_dir(directory).into_iter().flatten().flatten().filter(is_log);
@@ -223,36 +222,9 @@ fn segments_in(directory: &Path) -> HashSet<Permissions> {
     logs.filter_map(|entry| permissions_at(&entry.path()).ok()).collect()
 }
 
-fn permissions_at(path: &Path) -> std::io::Result<Permissions> {
+fn permissions_at(path: &Path) -> io::Result<Rules> {
     let metadata = fs::metadata(path)?;
-    Ok(with_acl(&metadata, acl_at(path).as_deref()))
-}
-
-fn with_acl(metadata: &Metadata, acl: Option<&[u8]>) -> Permissions {
-    let permissions = Permissions::of_mode(metadata);
-    match acl {
-        Some(acl) => permissions.with_acl(acl),
-        None => permissions,
-    }
-}
-
-/// Returns a file's ACL; `None` if it has none. An unreadable ACL becomes an empty value, which gives access only to
-/// the owner.
-fn acl_at(path: &Path) -> Option<Vec<u8>> {
-    /// The largest size of an extended attribute in Linux.
-    const MOST: usize = 64 * 1024;
-    let mut value = vec![0; 1024];
-    let mut len = rustix::fs::getxattr(path, ACL, &mut value[..]);
-    if len == Err(Errno::RANGE) {
-        value.resize(MOST, 0);
-        len = rustix::fs::getxattr(path, ACL, &mut value[..]);
-    }
-    match len {
-        Ok(len) => value.truncate(len),
-        Err(Errno::NODATA | Errno::OPNOTSUPP | Errno::NOENT) => return None,
-        Err(_) => value.clear(),
-    }
-    Some(value)
+    Ok(with_acl(&metadata, &acl_at(path)))
 }
 
 /// Look-ups that run in threads of their own, so that a directory which doesn't answer delays a request only briefly.
@@ -334,6 +306,17 @@ pub(crate) enum Origin {
     Metadata,
     /// The broker's `server.properties`.
     ServerProperties,
+}
+
+fn with_acl(metadata: &Metadata, acl: &[u8]) -> Rules {
+    Rules::new(metadata.uid(), metadata.gid(), metadata.mode(), acl)
+}
+
+/// Returns a file's ACL; an empty one if it has none.
+fn acl_at(path: &Path) -> Vec<u8> {
+    let failed =
+        |error: io::Error| if error.kind() == ErrorKind::NotFound { &[] } else { UNREADABLE_ACL }.to_vec();
+    read_acl(path, ACL).unwrap_or_else(failed)
 }
 
 #[cfg(test)]

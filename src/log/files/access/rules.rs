@@ -17,41 +17,48 @@ const OTHERS: u8 = 0x20;
 const NO_ID: u32 = u32::MAX;
 
 /// Permissions to read (4), write (2) and execute (1).
-type Bits = u32;
-const ALL: Bits = 0o7;
+pub(crate) type Bits = u32;
+pub(crate) const ALL: Bits = 0o7;
 
 /// Who may do what with a file. The mask has been applied.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Rules {
-    uid: u32,
-    gid: u32,
-    owner: Bits,
-    users: BTreeMap<u32, Bits>,
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Rules {
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+    pub(crate) owner: Bits,
+    pub(crate) users: BTreeMap<u32, Bits>,
     /// The owning group and the groups of the ACL.
-    groups: BTreeMap<u32, Bits>,
-    others: Bits,
+    pub(crate) groups: BTreeMap<u32, Bits>,
+    pub(crate) others: Bits,
 }
 
 impl Rules {
-    /// `acl` is empty if the file has none.
-    pub(super) fn new(uid: u32, gid: u32, mode: u32, acl: &[u8]) -> Self {
+    /// `acl` is empty if the file has none. An ACL of an unknown form gives access only to the owner.
+    pub(crate) fn new(uid: u32, gid: u32, mode: u32, acl: &[u8]) -> Self {
+        let for_owner = || Self::new(uid, gid, mode & 0o700, &[]);
+        let entries = match acl.strip_prefix(&VERSION.to_le_bytes()).map(<[u8]>::as_chunks) {
+            Some((entries, [])) => entries,
+            None if acl.is_empty() => &[],
+            _ => return for_owner(),
+        };
         let mask = mode >> 3 & ALL;
         let mut users = BTreeMap::new();
         let mut groups = BTreeMap::from([(gid, if acl.is_empty() { mask } else { 0 })]);
-        for &[tag, _, bits, _, a, b, c, d] in acl.get(4..).unwrap_or_default().as_chunks().0 {
+        for &[tag, _, bits, _, a, b, c, d] in entries {
             let (id, bits) = (u32::from_le_bytes([a, b, c, d]), Bits::from(bits) & mask);
             match tag {
                 USER => _ = users.insert(id, bits),
                 OWNING_GROUP => *groups.entry(gid).or_default() |= bits,
                 GROUP => *groups.entry(id).or_default() |= bits,
-                _ => {}
+                OWNER | MASK | OTHERS => {}
+                _ => return for_owner(),
             }
         }
         Self { uid, gid, owner: mode >> 6 & ALL, users, groups, others: mode & ALL }
     }
 
     /// The rules of a directory for what is in it: those who may enter may do everything, and the others nothing.
-    pub(super) fn of_entering(mut self) -> Self {
+    pub(crate) fn below(mut self) -> Self {
         let all = self.users.values_mut().chain(self.groups.values_mut());
         for bits in all.chain([&mut self.owner, &mut self.others]) {
             *bits = if *bits & 1 == 0 { 0 } else { ALL };
@@ -108,19 +115,26 @@ impl Rules {
         (self.owner << 6 | mask << 3 | self.others, acl)
     }
 
+    /// The permissions of the user `uid` with the groups `gids`, by the access check of acl(5).
+    pub(crate) fn permitted(&self, uid: u32, gids: &[u32]) -> Bits {
+        let of_groups = gids.iter().filter_map(|gid| self.groups.get(gid).copied()).reduce(|a, b| a | b);
+        let named = if uid == self.uid { Some(self.owner) } else { self.users.get(&uid).copied() };
+        named.or(of_groups).unwrap_or(self.others)
+    }
+
     /// The permissions that the user `uid` has for certain, without knowing their groups.
-    fn of_user(&self, uid: u32) -> Bits {
+    pub(crate) fn of_user(&self, uid: u32) -> Bits {
         let named = if uid == self.uid { Some(&self.owner) } else { self.users.get(&uid) };
         named.copied().unwrap_or_else(|| self.of_anybody())
     }
 
     /// The least permissions of a member of the group `gid` who has no user entry.
-    fn of_group(&self, gid: u32) -> Bits {
+    pub(crate) fn of_group(&self, gid: u32) -> Bits {
         self.groups.get(&gid).copied().unwrap_or_else(|| self.of_anybody())
     }
 
     /// The least permissions of a user who has no user entry.
-    fn of_anybody(&self) -> Bits {
+    pub(crate) fn of_anybody(&self) -> Bits {
         self.groups.values().fold(self.others, |all, bits| all & bits)
     }
 }
@@ -131,13 +145,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    /// The permissions of the user `uid` with the groups `gids`, by the access check of acl(5).
-    fn permitted(rules: &Rules, uid: u32, gids: &[u32]) -> Bits {
-        let of_groups = gids.iter().filter_map(|gid| rules.groups.get(gid).copied()).reduce(|a, b| a | b);
-        let named = if uid == rules.uid { Some(rules.owner) } else { rules.users.get(&uid).copied() };
-        named.or(of_groups).unwrap_or(rules.others)
-    }
 
     fn rules() -> impl Strategy<Value = Rules> {
         let named = || btree_map(1..4_u32, 0..=ALL, 0..3);
@@ -152,11 +159,11 @@ mod tests {
         fn no_calculation_permits_anybody_more(a in rules(), b in rules(), uid in 1..5_u32, gids in proptest::collection::vec(1..5_u32, 0..3)) {
             let (mode, acl) = a.mode_and_acl();
             prop_assert_eq!(&Rules::new(a.uid, a.gid, mode, &acl), &a);
-            let (of_a, of_b) = (permitted(&a, uid, &gids), permitted(&b, uid, &gids));
-            prop_assert_eq!(permitted(&a.and(&a), uid, &gids), of_a);
-            prop_assert_eq!(permitted(&a.and(&b), uid, &gids) & !(of_a & of_b), 0);
-            prop_assert_eq!(permitted(&Rules::new(a.uid, a.gid, a.mode_alone(), &[]), uid, &gids) & !of_a, 0);
-            prop_assert_eq!(permitted(&a.owned_by(9, b.gid), uid, &gids) & !of_a, 0);
+            let (of_a, of_b) = (a.permitted(uid, &gids), b.permitted(uid, &gids));
+            prop_assert_eq!(a.and(&a).permitted(uid, &gids), of_a);
+            prop_assert_eq!(a.and(&b).permitted(uid, &gids) & !(of_a & of_b), 0);
+            prop_assert_eq!(Rules::new(a.uid, a.gid, a.mode_alone(), &[]).permitted(uid, &gids) & !of_a, 0);
+            prop_assert_eq!(a.owned_by(9, b.gid).permitted(uid, &gids) & !of_a, 0);
         }
     }
 }
