@@ -35,7 +35,7 @@ const PIECE: usize = 1024 * 1024;
 pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let config = args.options.load(Caller::Person)?;
     let (name, format) = target(&args.partition)?;
-    if let Some(settings) = own::live_cluster(&args.source, &config)? {
+    if let Some(settings) = own::brokers_for_appending(&args.source, &config)? {
         let cluster = RemoteCluster::new(Cluster::new(settings));
         let producer = open_in_cluster(&args.source, &cluster, &name, args.create, &config)?;
         eprintln!("{}", append_all(format, Sink::Cluster(producer))?);

@@ -36,7 +36,7 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let [a, b] = sources.each_ref().map(|source| partitions(source, &args.partitions));
     named::check(&args.partitions, &a.keys().chain(b.keys()))?;
     let is_one_partition =
-        |source: &Catalog| source.live_cluster().is_none() && source.data_directories().next().is_none();
+        |source: &Catalog| source.has_local_files() && source.data_directories().next().is_none();
     let are_alone = sources.iter().all(is_one_partition) && a.len() == 1 && b.len() == 1;
     let pairs = if are_alone { pair(&a, &b) } else { pairs(&a, &b) };
     let bar = progress::counter(pairs.len() as u64);

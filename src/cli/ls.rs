@@ -112,7 +112,7 @@ fn row(
 ) -> Result<Row, FsError> {
     let is_needed = args.long || args.by_time || args.by_size;
     // A listing never downloads records.
-    let effort = if fs.source.live_cluster().is_some() { Effort::Bytes(CHEAP_BYTES) } else { Effort::All };
+    let effort = if fs.source.read_cost().is_far() { Effort::Bytes(CHEAP_BYTES) } else { Effort::All };
     let find = || fs.listed_attributes(&node()?, effort);
     let attributes = is_needed.then(find).transpose()?;
     Ok(Row { name: Printable(name).to_string(), attributes })

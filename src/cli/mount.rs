@@ -249,7 +249,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
         served.get().into_iter().for_each(stop_while_open);
         own::close_all();
     })?;
-    let has_directories = config.mount.append && own::live_cluster(&source, &config)?.is_none();
+    let has_directories = config.mount.append && own::brokers_for_appending(&source, &config)?.is_none();
     let owned = if has_directories { own::lock_for_mount(&source, &config)? } else { Vec::new() };
     for directory in &owned {
         own::warn_about_cluster(directory);
@@ -264,8 +264,8 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     };
     checks::check_overlap(&mountpoint, &fs.source.directories())?;
     if config.mount.append {
-        match fs.source.live_cluster() {
-            Some((cluster, _)) => fs.produce_to(RemoteCluster::new(cluster.clone())),
+        match fs.source.services().appends {
+            Some(cluster) => fs.produce_to(RemoteCluster::new(cluster.clone())),
             None => fs.write_to(owned),
         }
         let _ = serving.set(fs.clone());

@@ -53,11 +53,11 @@ impl<'a> Configs<'a> {
     }
 }
 
-/// Returns the live cluster that a SOURCE names, to append to it. `None` if it names data directories.
+/// Returns the settings for appending through the brokers that a SOURCE names. `None` if it names data directories.
 ///
 /// # Errors
 /// If the address can't be used, or names the replicas of one broker.
-pub(super) fn live_cluster(source: &str, config: &Config) -> anyhow::Result<Option<Settings>> {
+pub(super) fn brokers_for_appending(source: &str, config: &Config) -> anyhow::Result<Option<Settings>> {
     let settings = settings_of(source, config.options.cluster_timeout)?;
     match settings.as_ref().and_then(|settings| settings.replica) {
         Some(id) => {

@@ -26,7 +26,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let config = Config::load(args.config.as_deref(), &args.options, Caller::Person)?.options;
     let source = Catalog::open(&args.source, config.of_source())?;
-    if source.paths().is_empty() {
+    if !source.has_local_files() {
         bail!("{}: a live cluster has no files to salvage; copy records from a mount of it", args.source);
     }
     let plan = plan::plan(&source, &args.partitions, &args.out)?;

@@ -40,7 +40,7 @@ pub(super) fn ask<T: Send + 'static>(
     read: impl FnOnce(&Cluster) -> T + Send + 'static,
 ) -> Option<T> {
     let cluster = call.cluster.clone();
-    if cluster.is_live() || !call.source.tree().may_hang() {
+    if cluster.has_time_limit() || !call.source.tree().may_hang() {
         return Some(read(&cluster));
     }
     SideThread::Cluster(Arc::as_ptr(&cluster).addr()).ask(timeout, move || read(&cluster))

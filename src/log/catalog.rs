@@ -236,6 +236,11 @@ impl Catalog {
         self.local.iter().map(|source| &**source.path()).collect()
     }
 
+    /// Whether SOURCE named directories or files. Only these have owners and permissions.
+    pub(crate) fn has_local_files(&self) -> bool {
+        !self.local.is_empty()
+    }
+
     /// The directories and files that SOURCE named, as absolute paths without links.
     pub fn directories(&self) -> Vec<PathBuf> {
         self.local.iter().map(|source| real(source.path())).collect()

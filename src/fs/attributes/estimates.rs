@@ -32,7 +32,7 @@ const LINE_BYTES: u64 = 512;
 /// The records of a file that are in one partition. The offsets may reach beyond the log.
 type Selection = (PartitionKey, Range<Offset>);
 
-/// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a cluster's partition.
+/// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a remote partition.
 pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes) -> Attributes {
     if !attributes.is_sized {
         // A partition that can't be read is reported when the file is opened.
@@ -46,20 +46,20 @@ pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes
     attributes
 }
 
-/// Returns the partition of a cluster whose disk space `node` shows. Only the first listed `log` does, so that `du`
-/// counts each partition once.
+/// Returns the remote partition whose disk space `node` shows, since it has no `segments/`. Only the first listed `log`
+/// does, so that `du` counts each partition once.
 pub(super) fn stands_for_partition<'a>(call: &Call<'_>, node: &'a Node) -> Option<&'a PartitionKey> {
     let Node::Of(key, Item::Records(records)) = node else { return None };
     let is_first = || call.of_topic(&key.topic).formats_listed.first() == Some(&records.format);
-    (records.kind == RecordsKind::Log && call.source.live_cluster().is_some() && is_first()).then_some(key)
+    (records.kind == RecordsKind::Log && call.source.read_cost().is_far() && is_first()).then_some(key)
 }
 
-/// Whether the offsets that a cluster reports prove that a file is empty.
+/// Whether the offsets that the source reports prove that a file is empty.
 pub(super) fn is_known_empty(call: &Call<'_>, node: &Node) -> bool {
     let is_empty = |(key, offsets): &Selection| {
         call.partition(key).and_then(|log| count_within(&log, offsets)).is_ok_and(|count| count == 0)
     };
-    call.source.live_cluster().is_some()
+    call.source.on_demand().is_some()
         && node.format().is_some_and(|format| format.header().is_empty())
         && selections(call, node).is_ok_and(|selections| selections.iter().all(is_empty))
 }
@@ -132,7 +132,7 @@ fn rendered(format: Format, bytes: u64, records: u64) -> u64 {
 /// Estimates the bytes that these offsets take on disk, and the number of their records.
 fn stored(log: &Snapshot, offsets: &Range<Offset>) -> Result<(u64, u64), FsError> {
     let (mut bytes, mut count) = (0_u64, 0_u64);
-    if log.partition.is_live() {
+    if log.partition.makes_segments() {
         count = count_within(log, offsets)?;
         let all = common(&(log.start()?..log.end()?), &(Offset(0)..Offset(i64::MAX)));
         // The reported size is a few seconds old, so it may be 0 for a log with records.

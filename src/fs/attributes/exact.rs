@@ -93,8 +93,8 @@ pub(crate) fn unmeasured(
     // `tail -F` has to notice the new file.
     let is_tail = matches!(&*node, Node::Of(_, Item::Records(records)) if records.kind == RecordsKind::Tail)
         && !followed.contains(&ino);
-    // Only opening a stand-in asks a cluster again, since that may take the whole time limit.
-    let is_offline = node.unreadable().is_some() && fs.source.live_cluster().is_some();
+    // Only opening a stand-in asks a remote source again, since that may take the whole time limit.
+    let is_offline = node.unreadable().is_some() && fs.source.read_cost().is_far();
     let is_current = || match node.unreadable() {
         Some(unreadable) => Ok(unreadable::error_of(fs, call, unreadable).is_unreadable()),
         None => current::is_current(call, &fs.open_files.handles, &node),
@@ -145,7 +145,7 @@ fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<
             return Ok(Some(fs.open_files.reported_sizes.promise(stat.caller, stat.ino, text)));
         }
         Content::Manifest(_) => return manifest_size(call, stat, &content).map(Some),
-        _ if fs.source.live_cluster().is_none() => measure(fs, stat, &content)?,
+        _ if !fs.source.read_cost().is_far() => measure(fs, stat, &content)?,
         // A download runs in the request's own thread, so that it ends with its caller.
         _ => {
             let last = fs.open_files.reported_sizes.last_exact(stat.caller, stat.ino);
@@ -156,7 +156,7 @@ fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<
     retry_if_transactions_changed(|| Ok(content.size(Effort::All)?))
 }
 
-/// Measures a file of a data directory in the background.
+/// Measures a file of a local source in the background.
 fn measure(fs: &Fs, stat: &Stat<'_>, content: &Content) -> Result<(), FsError> {
     let (measurable, directory) = (Measurable::File(content.clone()), fs.data_directory_of(stat.ino));
     let measurement = fs.open_files.measuring.begin(stat.ino, &directory, measurable);

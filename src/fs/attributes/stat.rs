@@ -99,7 +99,7 @@ fn attributes_once(
         // These texts describe records, which would have to be fetched.
         Node::Of(key, Item::Info { .. } | Item::Problems | Item::Suspects)
             if matches!(effort, Effort::Bytes(_))
-                && call.view(key)?.partition.is_live()
+                && call.view(key)?.partition.read_cost().is_far()
                 && fs.names.inodes.opens(ino) == 0 =>
         {
             attributes.is_sized = false;

@@ -88,7 +88,7 @@ fn problems(fs: &Fs) -> Vec<u8> {
 /// Returns the refused lines. The permissions of a removed partition are unknown, so other users don't see its lines.
 fn refused_lines(fs: &Fs, tree: &Tree) -> Vec<Problem> {
     let mut refused = fs.writing.get().map(|writing| writing.refusals.problems()).unwrap_or_default();
-    if fs.options.access != Access::OwnerOnly && fs.source.live_cluster().is_none() {
+    if fs.options.access != Access::OwnerOnly && fs.source.has_local_files() {
         let is_there = |path: &Path| tree.topics.values().flatten().any(|one| one.origin.path() == path);
         for problem in refused.iter_mut().filter(|problem| !is_there(&problem.file)) {
             "input for a partition that is gone; the mount's log has the cause"

@@ -130,8 +130,8 @@ pub(crate) fn text_within(
         _ => tree.topics.values().map(Vec::len).sum(),
     };
     let is_near = !matches!(node, Node::TopicInfo(..)) || metadata::is_near(call);
-    // In a live cluster, `ls -l` would wait for the slowest broker.
-    if count > CHEAP_PARTITIONS || !is_near || call.source.live_cluster().is_some() {
+    // Over the network, `ls -l` would wait for the slowest partition.
+    if count > CHEAP_PARTITIONS || !is_near || call.source.read_cost().is_far() {
         return Ok(None);
     }
     let (content, is_whole) = text_from(call, rights, &tree, node, STAT_TIMEOUT)?;

@@ -205,7 +205,7 @@ fn add_problems(fs: &Fs, text: &mut Exposition) {
 }
 
 fn add_cluster(fs: &Fs, text: &mut Exposition) {
-    let traffic = fs.source.live_cluster().map(|(cluster, _)| cluster.traffic()).unwrap_or_default();
+    let traffic = fs.source.services().traffic.unwrap_or_default();
     text.counter("topicfs_cluster_requests_total", "Requests to the brokers of a live cluster.")
         .one(traffic.requests);
     text.counter("topicfs_cluster_unanswered_total", "Requests to brokers that got no answer.")

@@ -210,7 +210,7 @@ fn tail_start(call: &Call<'_>, tails: &Tails, key: &AllKey, stamp: u64) -> Resul
         let is_readable = known.begin.starts.iter().zip(log_starts.iter()).all(|(start, log)| start >= log);
         Ok(is_readable && (known.opens > 0 || known.ends == ends))
     };
-    if snapshots.iter().any(|snapshot| snapshot.partition.is_live()) {
+    if snapshots.iter().any(|snapshot| snapshot.partition.read_cost().is_far()) {
         return Ok(TailStart { stamp, starts: snapshots.iter().map(|_| AT_OPENING).collect() });
     }
     let find = || {

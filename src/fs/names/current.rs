@@ -80,10 +80,8 @@ pub(crate) fn check_in_place_changes(call: &Call<'_>, node: &Node) -> Result<(),
 /// # Errors
 /// If a live cluster doesn't answer.
 pub(crate) fn confirm_ends(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
-    if node.is_dir() || call.source.on_demand().is_none() {
-        return Ok(());
-    }
-    call.note_visit(Visit::File);
+    let Some(source) = call.source.on_demand().filter(|_| !node.is_dir()) else { return Ok(()) };
+    source.note_visit(Visit::File);
     match node {
         Node::Of(key, Item::Records(Records { end, .. })) => {
             call.view(key)?.partition.confirm_end(*end)?;

@@ -21,7 +21,7 @@ use crate::view::snapshot::Isolation;
 #[doc(hidden)]
 pub use {FollowStart as Since, PeriodFile as Timed};
 
-/// Where a tail begins if that is found when it is opened: a look-up must not fetch records from a cluster.
+/// Where a tail begins if that is found when it is opened: a look-up must not read records over the network.
 pub(crate) const AT_OPENING: Offset = Offset(i64::MAX);
 
 /// The inode number that FUSE prescribes for the root.

@@ -84,8 +84,8 @@ pub(crate) fn is_cheap(
     let mut cost: u64 = 0;
     match number {
         Number::MaxTimestamp if is_known_empty(&partition)? => {}
-        // Each takes a request of its own, and brokers before 3.0 can't tell the largest timestamp.
-        Number::LastStable | Number::MaxTimestamp if partition.partition.is_live() => {
+        // Each takes a request over the network, and brokers before 3.0 can't tell the largest timestamp.
+        Number::LastStable | Number::MaxTimestamp if partition.partition.read_cost().is_far() => {
             return Ok(false);
         }
         Number::LastStable if !partition.knows_transactions() => {

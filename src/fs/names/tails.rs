@@ -259,7 +259,7 @@ impl Tails {
         let count = call.of_topic(&key.topic).options.tail_records;
         let partition = call.partition(key)?;
         let (log_start, stamp) = (partition.start()?, partition.generation()?);
-        if partition.partition.is_live() {
+        if partition.partition.read_cost().is_far() {
             return Ok(TailStart { stamp, starts: [AT_OPENING].into() });
         }
         let is_valid = |existing: &Window| {

@@ -72,9 +72,9 @@ pub(crate) fn child_for(
     child(fs, call, parent, name)
 }
 
-/// Returns the partition of a cluster whose offsets are needed for a name that listings have.
+/// Returns the partition whose offsets the source has to report for a name that listings have.
 fn asked_for_offsets<'a>(call: &Call<'_>, parent: &'a Node, name: &str) -> Option<&'a PartitionKey> {
-    call.source.live_cluster()?;
+    call.source.on_demand()?;
     match parent {
         Node::Partition(key) => call.growing_format(name, [(); 2]).map(|_| key),
         Node::Of(key, Item::Offsets) => (name != README).then_some(key),

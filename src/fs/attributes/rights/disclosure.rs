@@ -16,8 +16,8 @@ use crate::view::configs::{ConfigRow, ConfigSource};
 
 /// Whether everybody who may read `own` through the mount may also read `other`.
 pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &Origin) -> bool {
-    // A live cluster's files are only for the user who mounted.
-    if call.options.access == Access::OwnerOnly || call.source.live_cluster().is_some() {
+    // Without permissions from local files, only the user who mounted has access.
+    if call.options.access == Access::OwnerOnly || !call.source.has_local_files() {
         return true;
     }
     let (Some(own), Some(other)) = (rights.permissions_of(call, own), rights.permissions_of(call, other))
