@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::SystemTime;
 
@@ -18,7 +19,7 @@ use topicfs::log::LogError;
 use topicfs::log::catalog::Catalog;
 use topicfs::log::files::ReadAt;
 use topicfs::log::source::{
-    Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, SegmentId,
+    Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, ReadCost, SegmentId,
     SegmentInfo, Source,
 };
 use topicfs::log::watch::{Watch, Watched};
@@ -32,6 +33,9 @@ pub struct Memory {
     log_starts: BTreeMap<TopicPartition, Offset>,
     watched: Mutex<Vec<Weak<Watched>>>,
     has_loose_bounds: bool,
+    read_cost: ReadCost,
+    /// How often a file was opened.
+    pub opened: AtomicUsize,
 }
 
 /// A file, and the offsets of its batches if the listing doesn't tell them.
@@ -97,6 +101,11 @@ impl Memory {
         Self { files: Mutex::new(files), has_loose_bounds: true, ..self }
     }
 
+    /// The same segments behind a network, as in a bucket.
+    pub fn far(self) -> Self {
+        Self { read_cost: ReadCost::Range, ..self }
+    }
+
     /// Shows the partitions as files.
     pub fn shown(self: &Arc<Self>, options: Options) -> Fs {
         let source = (self.clone() as Arc<dyn Source>, Arc::from(Path::new("memory")));
@@ -129,16 +138,21 @@ impl Source for Memory {
                 path: path.clone(),
                 len: bytes.0.len() as u64,
                 changed: None,
-                cost: Cost::Local,
+                cost: if self.read_cost.is_far() { Cost::Fetched } else { Cost::Local },
             })
         };
         Ok(files.iter().filter_map(segment).collect())
     }
 
     fn open(&self, segment: &SegmentInfo, file: FileType) -> Result<Option<Arc<dyn OpenFile>>, LogError> {
+        self.opened.fetch_add(1, Ordering::Relaxed);
         let path = segment.path.with_extension(file.suffix().trim_start_matches('.'));
         let files = self.files.lock().expect("a lock");
         Ok(files.get(&path).map(|file| file.clone() as Arc<dyn OpenFile>))
+    }
+
+    fn read_cost(&self) -> ReadCost {
+        self.read_cost
     }
 
     fn has_loose_bounds(&self) -> bool {

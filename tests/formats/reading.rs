@@ -5,10 +5,13 @@ use crate::common::memory::Memory;
 use crate::common::mounted::topicfs;
 use crate::common::shown::{self, ShownRecord};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use topicfs::format::batch::Codec;
 use topicfs::format::batch_builder::{BatchBuilder, NewRecord};
 use topicfs::format::compression::encoder::Compression;
 use topicfs::fs::mounted::Fs;
+use topicfs::fs::names::inodes::Entry;
+use topicfs::fs::names::node::ROOT_INO;
 use topicfs::fs::options::topic_options::TopicOptions;
 use topicfs::fs::options::{Isolation, Options};
 use topicfs::units::{LeaderEpoch, Offset, Timestamp};
@@ -213,6 +216,33 @@ fn batch(offset: i64) -> Vec<u8> {
     let record = NewRecord { timestamp: Timestamp(7), key: None, value: Some(b"value"), headers: &[] };
     assert!(builder.push(&record, usize::MAX));
     builder.finish(Offset(offset), LeaderEpoch(0)).expect("a batch").to_vec()
+}
+
+#[test]
+fn a_long_listing_of_a_source_behind_a_network_opens_no_segment() {
+    let data = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(data.path().join("t-0")).expect("a directory");
+    let memory = Arc::new(Memory::of(data.path()).far());
+    (0..3).for_each(|offset| memory.append(&format!("memory/t-0/{offset:020}.log"), &batch(offset)));
+    let (fs, mut ino) = (memory.shown(Options::default()), ROOT_INO);
+    for directory in ["t", "0", "by-segment", ""] {
+        let (handle, _) = fs.open_node(ino).expect("a directory");
+        let mut names = Vec::new();
+        let add = |_, entry: &Entry| {
+            names.push(entry.name.clone());
+            false
+        };
+        fs.read_directory(handle, 2, add).expect("a listing");
+        let parent = ino;
+        for name in names {
+            let (found, _) = fs.lookup(parent, &name).expect("a listed name");
+            let size = fs.stat_measured(found.ino, &|| true).expect("attributes").size;
+            assert!(size > 0 || name != "log" && name != "tail", "{name:?} looks empty");
+            assert_eq!(memory.opened.load(Ordering::Relaxed), 0, "{name:?}");
+            ino = if name == directory { found.ino } else { ino };
+        }
+    }
+    assert_eq!(shown::read(&fs, "t/0/log"), b"value\nvalue\nvalue\n");
 }
 
 #[test]
