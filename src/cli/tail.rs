@@ -209,7 +209,7 @@ fn copy(
         if let Some(title) = title.take() {
             writeln!(out, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
         }
-        fs.check_text(node, content, at, std::iter::once(&piece[..]));
+        fs.not_text.check(&fs.call(), node, content, at, std::iter::once(&piece[..]));
         out.write_all(&piece).map_err(ReadError::Write)?;
         at += piece.len() as u64;
     }

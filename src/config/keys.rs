@@ -23,6 +23,10 @@ pub(super) struct Key<T> {
     pub(super) kind: Kind<T>,
 }
 
+const fn key<T>(name: &'static str, about: &'static str, kind: Kind<T>) -> Key<T> {
+    Key { name, about, kind }
+}
+
 /// A [`Kind`] whose value is stored in a field of `TopicChoices`.
 macro_rules! of_topic {
     ($kind:ident, $place:ident) => {
@@ -64,280 +68,188 @@ macro_rules! optional {
 
 /// The options that can be set for single topics, in the order of the effective configuration.
 pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
-    Key {
-        name: "isolation",
-        about: "which records of transactions are shown",
-        kind: choice!(Isolation, isolation),
-    },
-    Key { name: "up_to", about: "where a partition ends", kind: choice!(UpTo, up_to) },
-    Key {
-        name: "from",
-        about: "where it starts; first-segment shows deleted records too",
-        kind: choice!(From, from),
-    },
-    Key {
-        name: "on_damage",
-        about: "skip a damaged batch, or fail there",
-        kind: choice!(OnDamage, on_damage),
-    },
-    Key {
-        name: "by_time",
-        about: "exact reads the rest of a cluster's log for late records",
-        kind: choice!(ByTime, by_time),
-    },
-    Key { name: "tail_records", about: "records in `tail`", kind: of_topic!(Count, tail_records) },
-    Key {
-        name: "formats_listed",
-        about: "formats that `ls` shows; the others work by name",
-        kind: of_topic!(Formats, formats_listed),
-    },
-    Key { name: "listing", about: "full lists directories of records too", kind: choice!(Listing, listing) },
-    Key {
-        name: "key",
-        about: "how keys are written; json: inline in .jsonl, as key_json",
-        kind: choice!(Encoding, key),
-    },
-    Key {
-        name: "value",
-        about: "how values are written; json: inline in .jsonl, as value_json",
-        kind: choice!(Encoding, value),
-    },
-    Key {
-        name: "timezone",
-        about: "of names in by-time/ and of times in .json",
-        kind: of_topic!(Zone, timezone),
-    },
-    Key {
-        name: "csv_formulas_as_text",
-        about: "in .csv: a ' before values that a spreadsheet would run",
-        kind: of_topic!(Flag, csv_formulas_as_text),
-    },
-    Key {
-        name: "by_key.listed",
-        about: "`ls by-key` lists the keys that have a value",
-        kind: of_topic!(Flag, by_key_listed),
-    },
-    Key {
-        name: "compression.type",
-        about: "how appended batches are compressed",
-        kind: choice!(CompressionType, compression_type),
-    },
-    Key {
-        name: "compression.gzip.level",
-        about: "1 to 9, or -1 for its own",
-        kind: in_range!(-1..=9, gzip_level),
-    },
-    Key {
-        name: "compression.zstd.level",
-        about: "-131072 to 22",
-        kind: in_range!(-131_072..=22, zstd_level),
-    },
-    Key {
-        name: "max.message.bytes",
-        about: "largest batch that is appended",
-        kind: of_topic!(Size, max_message_bytes),
-    },
-    Key {
-        name: "message.timestamp.type",
-        about: "which time appended records have",
-        kind: choice!(TimestampType, timestamp_type),
-    },
-    Key { name: "segment.bytes", about: "how large a segment gets", kind: of_topic!(Size, segment_bytes) },
-    Key {
-        name: "segment.ms",
-        about: "how old a segment gets, in milliseconds",
-        kind: of_topic!(Milliseconds, segment_ms),
-    },
-    Key {
-        name: "segment.jitter.ms",
-        about: "up to how much earlier a new one begins",
-        kind: of_topic!(Milliseconds, segment_jitter_ms),
-    },
-    Key {
-        name: "segment.index.bytes",
-        about: "how large a segment's indexes get",
-        kind: of_topic!(Size, segment_index_bytes),
-    },
-    Key {
-        name: "index.interval.bytes",
-        about: "bytes of a log between two index entries",
-        kind: of_topic!(Size, index_interval_bytes),
-    },
-    Key {
-        name: "flush.messages",
-        about: "records after which a log is synced",
-        kind: of_topic!(Count, flush_messages),
-    },
-    Key {
-        name: "flush.ms",
-        about: "milliseconds after which a log is synced",
-        kind: of_topic!(Milliseconds, flush_ms),
-    },
-    Key {
-        name: "append_to_open_transactions",
-        about: "append to a partition with an open transaction",
-        kind: of_topic!(Flag, append_to_open_transactions),
-    },
-    Key {
-        name: "cleanup.policy",
-        about: "what happens to old records; both: compact:delete",
-        kind: Kind::Choice(
+    key("isolation", "which records of transactions are shown", choice!(Isolation, isolation)),
+    key("up_to", "where a partition ends", choice!(UpTo, up_to)),
+    key("from", "where it starts; first-segment shows deleted records too", choice!(From, from)),
+    key("on_damage", "skip a damaged batch, or fail there", choice!(OnDamage, on_damage)),
+    key("by_time", "exact reads the rest of a cluster's log for late records", choice!(ByTime, by_time)),
+    key("tail_records", "records in `tail`", of_topic!(Count, tail_records)),
+    key(
+        "formats_listed",
+        "formats that `ls` shows; the others work by name",
+        of_topic!(Formats, formats_listed),
+    ),
+    key("listing", "full lists directories of records too", choice!(Listing, listing)),
+    key("key", "how keys are written; json: inline in .jsonl, as key_json", choice!(Encoding, key)),
+    key("value", "how values are written; json: inline in .jsonl, as value_json", choice!(Encoding, value)),
+    key("timezone", "of names in by-time/ and of times in .json", of_topic!(Zone, timezone)),
+    key(
+        "csv_formulas_as_text",
+        "in .csv: a ' before values that a spreadsheet would run",
+        of_topic!(Flag, csv_formulas_as_text),
+    ),
+    key("by_key.listed", "`ls by-key` lists the keys that have a value", of_topic!(Flag, by_key_listed)),
+    key(
+        "compression.type",
+        "how appended batches are compressed",
+        choice!(CompressionType, compression_type),
+    ),
+    key("compression.gzip.level", "1 to 9, or -1 for its own", in_range!(-1..=9, gzip_level)),
+    key("compression.zstd.level", "-131072 to 22", in_range!(-131_072..=22, zstd_level)),
+    key("max.message.bytes", "largest batch that is appended", of_topic!(Size, max_message_bytes)),
+    key("message.timestamp.type", "which time appended records have", choice!(TimestampType, timestamp_type)),
+    key("segment.bytes", "how large a segment gets", of_topic!(Size, segment_bytes)),
+    key("segment.ms", "how old a segment gets, in milliseconds", of_topic!(Milliseconds, segment_ms)),
+    key(
+        "segment.jitter.ms",
+        "up to how much earlier a new one begins",
+        of_topic!(Milliseconds, segment_jitter_ms),
+    ),
+    key("segment.index.bytes", "how large a segment's indexes get", of_topic!(Size, segment_index_bytes)),
+    key(
+        "index.interval.bytes",
+        "bytes of a log between two index entries",
+        of_topic!(Size, index_interval_bytes),
+    ),
+    key("flush.messages", "records after which a log is synced", of_topic!(Count, flush_messages)),
+    key("flush.ms", "milliseconds after which a log is synced", of_topic!(Milliseconds, flush_ms)),
+    key(
+        "append_to_open_transactions",
+        "append to a partition with an open transaction",
+        of_topic!(Flag, append_to_open_transactions),
+    ),
+    key(
+        "cleanup.policy",
+        "what happens to old records; both: compact:delete",
+        Kind::Choice(
             CleanupPolicy::NAMES,
             |choices| choices.cleanup_policy.map(CleanupPolicy::name),
             |choices, list| {
                 CleanupPolicy::from_list(list).map(|choice| choices.cleanup_policy = Some(choice))
             },
         ),
-    },
-    Key {
-        name: "retention.ms",
-        about: "age at which records are deleted; -1: never",
-        kind: of_topic!(MillisecondsOrNever, retention_ms),
-    },
-    Key {
-        name: "retention.bytes",
-        about: "size above which old records are deleted; -1: never",
-        kind: of_topic!(SizeOrNone, retention_bytes),
-    },
-    Key {
-        name: "file.delete.delay.ms",
-        about: "how long deleted segments stay on disk",
-        kind: of_topic!(Milliseconds, file_delete_delay_ms),
-    },
-    Key {
-        name: "delete.retention.ms",
-        about: "how long compaction keeps tombstones",
-        kind: of_topic!(Milliseconds, delete_retention_ms),
-    },
-    Key {
-        name: "min.compaction.lag.ms",
-        about: "age at which records may be compacted",
-        kind: of_topic!(Milliseconds, min_compaction_lag_ms),
-    },
-    Key {
-        name: "max.compaction.lag.ms",
-        about: "age at which they must be",
-        kind: of_topic!(Milliseconds, max_compaction_lag_ms),
-    },
-    Key {
-        name: "min.cleanable.dirty.ratio",
-        about: "share of new records at which a log is compacted",
-        kind: of_topic!(Ratio, min_cleanable_dirty_ratio),
-    },
+    ),
+    key(
+        "retention.ms",
+        "age at which records are deleted; -1: never",
+        of_topic!(MillisecondsOrNever, retention_ms),
+    ),
+    key(
+        "retention.bytes",
+        "size above which old records are deleted; -1: never",
+        of_topic!(SizeOrNone, retention_bytes),
+    ),
+    key(
+        "file.delete.delay.ms",
+        "how long deleted segments stay on disk",
+        of_topic!(Milliseconds, file_delete_delay_ms),
+    ),
+    key(
+        "delete.retention.ms",
+        "how long compaction keeps tombstones",
+        of_topic!(Milliseconds, delete_retention_ms),
+    ),
+    key(
+        "min.compaction.lag.ms",
+        "age at which records may be compacted",
+        of_topic!(Milliseconds, min_compaction_lag_ms),
+    ),
+    key("max.compaction.lag.ms", "age at which they must be", of_topic!(Milliseconds, max_compaction_lag_ms)),
+    key(
+        "min.cleanable.dirty.ratio",
+        "share of new records at which a log is compacted",
+        of_topic!(Ratio, min_cleanable_dirty_ratio),
+    ),
 ];
 
 /// All other options, in the order of the effective configuration.
 pub(super) const KEYS: &[Key<Config>] = &[
-    Key {
-        name: "measure_wait",
-        about: "how long `stat` of a growing file waits for its new size",
-        kind: of_mount!(Time, options.measure_wait),
-    },
-    Key {
-        name: "max_batch_bytes",
-        about: "largest batch that is read, on disk",
-        kind: of_mount!(Memory, options.max_batch_bytes),
-    },
-    Key {
-        name: "max_decoded_bytes",
-        about: "largest batch that is read, decompressed",
-        kind: of_mount!(Memory, options.max_decoded_bytes),
-    },
-    Key {
-        name: "cache_dir",
-        about: "where measurements are kept",
-        kind: optional!(Directory, options.cache_dir),
-    },
-    Key {
-        name: "cache_limit",
-        about: "how large cache_dir may grow",
-        kind: of_mount!(Size, options.cache_limit),
-    },
-    Key {
-        name: "unpack_limit",
-        about: "room in cache_dir for fetched and unpacked segments",
-        kind: of_mount!(Size, options.unpack_limit),
-    },
-    Key {
-        name: "page_cache",
-        about: "how much of the system's page cache reading may fill",
-        kind: of_mount!(Size, options.page_cache),
-    },
-    Key {
-        name: "passthrough",
-        about: "when the kernel reads source files directly (needs root)",
-        kind: Kind::Choice(
+    key(
+        "measure_wait",
+        "how long `stat` of a growing file waits for its new size",
+        of_mount!(Time, options.measure_wait),
+    ),
+    key("max_batch_bytes", "largest batch that is read, on disk", of_mount!(Memory, options.max_batch_bytes)),
+    key(
+        "max_decoded_bytes",
+        "largest batch that is read, decompressed",
+        of_mount!(Memory, options.max_decoded_bytes),
+    ),
+    key("cache_dir", "where measurements are kept", optional!(Directory, options.cache_dir)),
+    key("cache_limit", "how large cache_dir may grow", of_mount!(Size, options.cache_limit)),
+    key(
+        "unpack_limit",
+        "room in cache_dir for fetched and unpacked segments",
+        of_mount!(Size, options.unpack_limit),
+    ),
+    key(
+        "page_cache",
+        "how much of the system's page cache reading may fill",
+        of_mount!(Size, options.page_cache),
+    ),
+    key(
+        "passthrough",
+        "when the kernel reads source files directly (needs root)",
+        Kind::Choice(
             Passthrough::NAMES,
             |config| Some(config.options.passthrough.name()),
             |config, name| Passthrough::from_name(name).map(|choice| config.options.passthrough = choice),
         ),
-    },
-    Key {
-        name: "by_key.max_memory",
-        about: "memory for all by-key indexes; the rest is in files",
-        kind: of_mount!(Size, options.by_key_max_memory),
-    },
-    Key {
-        name: "follow_symlinks",
-        about: "read partition directories that are links",
-        kind: of_mount!(Flag, options.follow_symlinks),
-    },
-    Key {
-        name: "max_read_rate",
-        about: "bytes a second that background work may read",
-        kind: optional!(Rate, options.max_read_rate),
-    },
-    Key {
-        name: "log.retention.check.interval.ms",
-        about: "how often old segments are looked for",
-        kind: of_mount!(Milliseconds, options.retention_check_interval_ms),
-    },
-    Key {
-        name: "log.cleaner.backoff.ms",
-        about: "how often logs to compact are looked for",
-        kind: of_mount!(Milliseconds, options.cleaner_backoff_ms),
-    },
-    Key {
-        name: "log.cleaner.dedupe.buffer.size",
-        about: "memory for the keys of a partition that is compacted",
-        kind: of_mount!(Memory, options.dedupe_buffer_bytes),
-    },
-    Key { name: "append", about: "the same as --rw, for fstab", kind: of_mount!(Flag, mount.append) },
-    Key {
-        name: "allow_delete",
-        about: "`rmdir` deletes topics",
-        kind: of_mount!(Flag, options.allow_delete),
-    },
-    Key {
-        name: "allow_cluster_topics",
-        about: "`mkdir` and `rmdir` work in a cluster's directory too",
-        kind: of_mount!(Flag, options.allow_cluster_topics),
-    },
-    Key {
-        name: "allow_create",
-        about: "the same option; in a live cluster `mkdir` creates topics",
-        kind: of_mount!(Flag, options.allow_cluster_topics),
-    },
-    Key {
-        name: "cluster_timeout",
-        about: "how long to wait for a live cluster; else request.timeout.ms or 30s",
-        kind: optional!(TimeLimit, options.cluster_timeout),
-    },
-    Key {
-        name: "noxattr",
-        about: "no extended attributes, which makes `ls -l` faster",
-        kind: of_mount!(Flag, options.noxattr),
-    },
-    Key {
-        name: "allow_other",
-        about: "let other users read what they may read in the source",
-        kind: of_mount!(Flag, mount.allow_other),
-    },
-    Key {
-        name: "nonempty",
-        about: "mount on a directory that isn't empty",
-        kind: of_mount!(Flag, mount.nonempty),
-    },
+    ),
+    key(
+        "by_key.max_memory",
+        "memory for all by-key indexes; the rest is in files",
+        of_mount!(Size, options.by_key_max_memory),
+    ),
+    key(
+        "follow_symlinks",
+        "read partition directories that are links",
+        of_mount!(Flag, options.follow_symlinks),
+    ),
+    key(
+        "max_read_rate",
+        "bytes a second that background work may read",
+        optional!(Rate, options.max_read_rate),
+    ),
+    key(
+        "log.retention.check.interval.ms",
+        "how often old segments are looked for",
+        of_mount!(Milliseconds, options.retention_check_interval_ms),
+    ),
+    key(
+        "log.cleaner.backoff.ms",
+        "how often logs to compact are looked for",
+        of_mount!(Milliseconds, options.cleaner_backoff_ms),
+    ),
+    key(
+        "log.cleaner.dedupe.buffer.size",
+        "memory for the keys of a partition that is compacted",
+        of_mount!(Memory, options.dedupe_buffer_bytes),
+    ),
+    key("append", "the same as --rw, for fstab", of_mount!(Flag, mount.append)),
+    key("allow_delete", "`rmdir` deletes topics", of_mount!(Flag, options.allow_delete)),
+    key(
+        "allow_cluster_topics",
+        "`mkdir` and `rmdir` work in a cluster's directory too",
+        of_mount!(Flag, options.allow_cluster_topics),
+    ),
+    key(
+        "allow_create",
+        "the same option; in a live cluster `mkdir` creates topics",
+        of_mount!(Flag, options.allow_cluster_topics),
+    ),
+    key(
+        "cluster_timeout",
+        "how long to wait for a live cluster; else request.timeout.ms or 30s",
+        optional!(TimeLimit, options.cluster_timeout),
+    ),
+    key("noxattr", "no extended attributes, which makes `ls -l` faster", of_mount!(Flag, options.noxattr)),
+    key(
+        "allow_other",
+        "let other users read what they may read in the source",
+        of_mount!(Flag, mount.allow_other),
+    ),
+    key("nonempty", "mount on a directory that isn't empty", of_mount!(Flag, mount.nonempty)),
 ];
 
 /// An option from either table.

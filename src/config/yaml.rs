@@ -23,6 +23,8 @@ use crate::view::format::Formats;
 const FORMATS: &str = "formats";
 /// The section with options for single topics.
 const TOPICS: &str = "topics";
+/// Describes the keys of most mappings, for messages.
+const OPTION_NAME: &str = "the name of an option";
 
 /// Parses `text` into `config`. `path` is only used in messages.
 pub(super) fn read(config: &mut Config, path: &Path, text: &str) -> Result<(), ConfigError> {
@@ -150,7 +152,7 @@ impl<'de> Visitor<'de> for Names {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let mut seen = Vec::new();
-        while let Some(entry) = map.next_key_seed(Seed(EntryName { seen: &seen }))? {
+        while let Some(entry) = next_name(&mut map, OPTION_NAME, |name| Entry::parse(name, &seen))? {
             seen.push(entry.name());
             map.next_value::<IgnoredAny>()?;
         }
@@ -200,9 +202,12 @@ impl Mapping for File<'_> {
     const EXPECTED: &'static str = "lines of `option: value`";
 
     fn read<'de, A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(entry) = map.next_key_seed(Seed(EntryName { seen: &[] }))? {
+        while let Some(entry) = next_name(&mut map, OPTION_NAME, |name| Entry::parse(name, &[]))? {
             match entry {
-                Entry::Option(key) => map.next_value_seed(Setting { key, config: &mut *self.config })?,
+                Entry::Option(key) => {
+                    let assign = |value: &Value| key.assign(self.config, value);
+                    map.next_value_seed(Seed(AnyValue { name: key.name(), assign }))?;
+                }
                 Entry::Topics => {
                     map.next_value_seed(Seed(OrEmpty(topics::Section {
                         options: &mut self.config.options,
@@ -242,72 +247,49 @@ impl Entry {
             _ => AnyKey::find(name).map(Self::Option),
         }
     }
-}
 
-/// Parses a name at the top level. Unknown and repeated names are reported here, since the parser adds the
-/// current position to the error.
-struct EntryName<'a> {
-    seen: &'a [&'static str],
-}
-
-impl Visitor<'_> for EntryName<'_> {
-    type Value = Entry;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of an option")
-    }
-
-    fn visit_str<E: de::Error>(self, name: &str) -> Result<Self::Value, E> {
-        let Some(entry) = Entry::find(name) else {
+    /// Parses a name at the top level. It is an error if `seen` has it already.
+    fn parse(name: &str, seen: &[&str]) -> Result<Self, String> {
+        let Some(entry) = Self::find(name) else {
             // The parser accepts `password=x: y` as a name, so don't quote it.
             if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-                return Err(E::custom("expected the name of an option"));
+                return Err(format!("expected {OPTION_NAME}"));
             }
             let near = suggestion(name, keys::names().chain([TOPICS, FORMATS]));
-            return Err(E::custom(format_args!("unknown key `{}`{near}", name.escape_debug())));
+            return Err(format!("unknown key `{}`{near}", name.escape_debug()));
         };
-        match self.seen.contains(&entry.name()) {
-            true => Err(E::custom(format_args!("`{name}` is set twice"))),
-            false => Ok(entry),
-        }
+        if seen.contains(&entry.name()) { Err(format!("`{name}` is set twice")) } else { Ok(entry) }
     }
 }
 
-/// Parses the value of an option and sets it for the whole mount. Errors are reported here, since the parser
-/// adds the current position.
-struct Setting<'a> {
-    key: AnyKey,
-    config: &'a mut Config,
+/// Reads the next key of a mapping with `parse`. `expected` describes the key in the error for anything but a string.
+/// Errors are raised while the key is visited, so that the parser adds its position.
+fn next_name<'de, A: MapAccess<'de>, T>(
+    map: &mut A,
+    expected: &'static str,
+    parse: impl FnOnce(&str) -> Result<T, String>,
+) -> Result<Option<T>, A::Error> {
+    map.next_key_seed(Seed(Name { expected, parse }))
 }
 
-impl<'de> DeserializeSeed<'de> for Setting<'_> {
-    type Value = ();
+struct Name<F> {
+    expected: &'static str,
+    parse: F,
+}
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        let Self { key, config } = self;
-        let assign = |value: &Value| key.assign(config, value);
-        deserializer.deserialize_any(AnyValue { name: key.name(), assign })
+impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for Name<F> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.expected)
+    }
+
+    fn visit_str<E: de::Error>(self, name: &str) -> Result<T, E> {
+        (self.parse)(name).map_err(E::custom)
     }
 }
 
-/// Parses the value of an option for a topic rule.
-struct TopicSetting<'a> {
-    key: &'static Key<TopicChoices>,
-    choices: &'a mut TopicChoices,
-    formats: &'a Formats,
-}
-
-impl<'de> DeserializeSeed<'de> for TopicSetting<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        let Self { key, choices, formats } = self;
-        let assign = |value: &Value| key.kind.assign(choices, value, formats);
-        deserializer.deserialize_any(AnyValue { name: key.name, assign })
-    }
-}
-
-/// Deserializes a value of any type and passes it to `assign`.
+/// Deserializes a value of any type and passes it to `assign`, whose errors get the position of the value.
 struct AnyValue<F> {
     name: &'static str,
     assign: F,

@@ -60,7 +60,7 @@ pub struct Fs {
     /// The names that the kernel knows.
     pub names: Names,
     pub(super) contents: ContentCache,
-    pub(super) not_text: NotText,
+    pub(crate) not_text: NotText,
     /// The files that programs have open.
     pub open_files: OpenFiles,
     /// Set in a mount for appending.

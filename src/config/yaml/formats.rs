@@ -1,10 +1,8 @@
 //! Parses the section `formats:`, which contains names and their templates.
 
-use std::fmt;
+use serde::de::{self, IgnoredAny, MapAccess};
 
-use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
-
-use super::{AnyValue, FORMATS, Mapping, OrEmpty, Seed};
+use super::{AnyValue, FORMATS, Mapping, OrEmpty, Seed, next_name};
 use crate::config::value::Value;
 use crate::view::format::Formats;
 use crate::view::template::Template;
@@ -47,48 +45,24 @@ impl Mapping for Section<'_> {
     const EXPECTED: &'static str = "lines of `name: 'format string'`";
 
     fn read<'de, A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(name) = map.next_key_seed(Seed(Name { formats: &*self.formats }))? {
-            let template = map.next_value_seed(Text)?;
+        const NAME: &str = "the name of a format, which begins with a letter";
+        let check =
+            |formats: &Formats, name: &str| formats.check_name(name).map_err(|error| error.to_string());
+        while let Some(name) =
+            next_name(&mut map, NAME, |name| check(self.formats, name).map(|()| name.to_owned()))?
+        {
+            let mut template = None;
+            let assign = |value: &Value| parse_template(value).map(|parsed| template = Some(parsed));
+            map.next_value_seed(Seed(AnyValue { name: "a format", assign }))?;
+            let template = template.ok_or_else(|| de::Error::custom("expected a format string"))?;
             self.formats.add(&name, template).map_err(de::Error::custom)?;
         }
         Ok(())
     }
 }
 
-/// Parses the name of a format. Errors are reported here, since the parser adds the current position.
-struct Name<'a> {
-    formats: &'a Formats,
-}
-
-impl Visitor<'_> for Name<'_> {
-    type Value = String;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of a format, which begins with a letter")
-    }
-
-    fn visit_str<E: de::Error>(self, name: &str) -> Result<Self::Value, E> {
-        self.formats.check_name(name).map_err(E::custom)?;
-        Ok(name.to_owned())
-    }
-}
-
-/// Parses a format string.
-struct Text;
-
-impl<'de> DeserializeSeed<'de> for Text {
-    type Value = Template;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        let mut template = None;
-        let assign = |value: &Value| {
-            let text = value
-                .text()
-                .ok_or_else(|| format!("expected a format string such as '%o %s\\n', not {value}"))?;
-            template = Some(Template::parse(text).map_err(|error| error.to_string())?);
-            Ok(())
-        };
-        deserializer.deserialize_any(AnyValue { name: "a format", assign })?;
-        template.ok_or_else(|| de::Error::custom("expected a format string"))
-    }
+fn parse_template(value: &Value) -> Result<Template, String> {
+    let text =
+        value.text().ok_or_else(|| format!("expected a format string such as '%o %s\\n', not {value}"))?;
+    Template::parse(text).map_err(|error| error.to_string())
 }

@@ -1,13 +1,13 @@
 //! Parses the section `topics:`, which contains patterns of topic names and their options.
 
 use std::collections::HashSet;
-use std::fmt;
 
-use serde::de::{self, MapAccess, Visitor};
+use serde::de::MapAccess;
 
-use super::{Entry, Mapping, OrEmpty, Seed, TopicSetting};
+use super::{AnyValue, Entry, Mapping, OPTION_NAME, OrEmpty, Seed, next_name};
 use crate::config::keys::{Key, TOPIC_KEYS};
 use crate::config::suggestion;
+use crate::config::value::Value;
 use crate::fs::options::Options;
 use crate::fs::options::topic_options::{TopicChoices, TopicPattern, TopicRule};
 use crate::view::format::Formats;
@@ -34,8 +34,9 @@ impl Mapping for Section<'_> {
     const EXPECTED: &'static str = "patterns of topics, each with lines of `option: value` below it";
 
     fn read<'de, A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        const PATTERN: &str = "a topic or a pattern of topics, in quotes if it looks like something else";
         let mut seen = SeenPatterns::default();
-        while let Some(pattern) = map.next_key_seed(Seed(Pattern { seen: &mut seen }))? {
+        while let Some(pattern) = next_name(&mut map, PATTERN, |text| seen.add(text))? {
             let choices = map.next_value_seed(Seed(OrEmpty(Choices { formats: &self.options.formats })))?;
             self.options.topics.push(TopicRule { pattern, choices });
         }
@@ -53,30 +54,20 @@ struct SeenPatterns {
     with_braces: usize,
 }
 
-/// Parses a pattern. It is an error if another rule has the same pattern.
-struct Pattern<'a> {
-    seen: &'a mut SeenPatterns,
-}
-
-impl Visitor<'_> for Pattern<'_> {
-    type Value = TopicPattern;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a topic or a pattern of topics, in quotes if it looks like something else")
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+impl SeenPatterns {
+    /// Parses a pattern. It is an error if another rule has the same pattern.
+    fn add(&mut self, text: &str) -> Result<TopicPattern, String> {
         let shown = text.escape_debug();
-        if !self.seen.texts.insert(text.to_owned()) {
-            return Err(E::custom(format_args!("`{shown}` is set twice")));
+        if !self.texts.insert(text.to_owned()) {
+            return Err(format!("`{shown}` is set twice"));
         }
-        self.seen.with_braces += usize::from(text.contains('{'));
-        if self.seen.with_braces > MAX_WITH_BRACES {
-            return Err(E::custom(format_args!(
+        self.with_braces += usize::from(text.contains('{'));
+        if self.with_braces > MAX_WITH_BRACES {
+            return Err(format!(
                 "more than {MAX_WITH_BRACES} patterns have braces; give each name a rule of its own"
-            )));
+            ));
         }
-        TopicPattern::parse(text).map_err(|cause| E::custom(format_args!("`{shown}` is no pattern: {cause}")))
+        TopicPattern::parse(text).map_err(|cause| format!("`{shown}` is no pattern: {cause}"))
     }
 }
 
@@ -91,39 +82,26 @@ impl Mapping for Choices<'_> {
 
     fn read<'de, A: MapAccess<'de>>(self, mut map: A) -> Result<TopicChoices, A::Error> {
         let (mut choices, mut seen) = (TopicChoices::default(), Vec::new());
-        while let Some(key) = map.next_key_seed(Seed(Name { seen: &seen }))? {
+        while let Some(key) = next_name(&mut map, OPTION_NAME, |name| topic_key(name, &seen))? {
             seen.push(key.name);
-            map.next_value_seed(TopicSetting { key, choices: &mut choices, formats: self.formats })?;
+            let assign = |value: &Value| key.kind.assign(&mut choices, value, self.formats);
+            map.next_value_seed(Seed(AnyValue { name: key.name, assign }))?;
         }
         Ok(choices)
     }
 }
 
-/// Parses the name of an option. It is an error if the rule has set it already.
-struct Name<'a> {
-    seen: &'a [&'static str],
-}
-
-impl Visitor<'_> for Name<'_> {
-    type Value = &'static Key<TopicChoices>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of an option")
-    }
-
-    fn visit_str<E: de::Error>(self, name: &str) -> Result<Self::Value, E> {
-        match TOPIC_KEYS.iter().find(|key| key.name == name) {
-            Some(key) if self.seen.contains(&key.name) => {
-                Err(E::custom(format_args!("`{name}` is set twice")))
-            }
-            Some(key) => Ok(key),
-            None if Entry::find(name).is_some() => Err(E::custom(format_args!(
-                "`{name}` is one for all topics; it belongs at the top of the file"
-            ))),
-            None => {
-                let near = suggestion(name, TOPIC_KEYS.iter().map(|key| key.name));
-                Err(E::custom(format_args!("unknown key `{}`{near}", name.escape_debug())))
-            }
+/// Finds an option of topics. It is an error if the rule has set it already.
+fn topic_key(name: &str, seen: &[&str]) -> Result<&'static Key<TopicChoices>, String> {
+    match TOPIC_KEYS.iter().find(|key| key.name == name) {
+        Some(key) if seen.contains(&key.name) => Err(format!("`{name}` is set twice")),
+        Some(key) => Ok(key),
+        None if Entry::find(name).is_some() => {
+            Err(format!("`{name}` is one for all topics; it belongs at the top of the file"))
+        }
+        None => {
+            let near = suggestion(name, TOPIC_KEYS.iter().map(|key| key.name));
+            Err(format!("unknown key `{}`{near}", name.escape_debug()))
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Append files: lines that a program writes to them become records. They exist only in mounts for appending, see
-//! `Fs::write_to` and `Fs::produce_to`.
+//! `Fs::write_to` and `Fs::produce_to`. These calls are in `operations`, and [`Writing`] does their work.
 //!
 //! | file | |
 //! |---|---|

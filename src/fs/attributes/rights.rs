@@ -84,10 +84,7 @@ impl Rights {
 
     /// Returns the permissions of a directory that lists the partitions of one topic, or all topics.
     fn rights_of_names(&self, call: &Call<'_>, topic: Option<&Arc<str>>) -> Option<Owner> {
-        let access_paths = match topic {
-            Some(topic) => paths_to(call, call.tree().topics.get(&**topic)?),
-            None => paths_of_source(call),
-        };
+        let access_paths = paths_to(call, topic)?;
         let of_names = |access_path: &AccessPath| {
             self.look_up_path(access_path).map(|access_path| access_path.of_names())
         };
@@ -155,12 +152,9 @@ impl Rights {
     /// read all of them, and the `others` that it tells of, may read it.
     fn rights_of_all(&self, call: &Call<'_>, topic: Option<&Arc<str>>, others: &[Origin]) -> Option<Owner> {
         let tree = call.tree();
-        let access_paths = match topic {
-            Some(topic) => paths_to(call, tree.topics.get(&**topic)?),
-            None => paths_of_source(call),
-        };
+
         let mut permissions = Vec::new();
-        for access_path in &access_paths {
+        for access_path in &paths_to(call, topic)? {
             permissions.extend(self.look_up_path(access_path)?.below());
         }
         for other in others {
@@ -257,17 +251,18 @@ fn path_to(call: &Call<'_>, partition: &Partition) -> AccessPath {
     }
 }
 
-/// Returns the directories that lead to these partitions, without repetitions.
-fn paths_to(call: &Call<'_>, partitions: &[Arc<Partition>]) -> Vec<AccessPath> {
+/// Returns the directories that lead to the partitions of a topic or of the source, without repetitions.
+fn paths_to(call: &Call<'_>, topic: Option<&Arc<str>>) -> Option<Vec<AccessPath>> {
+    let Some(topic) = topic else { return Some(paths_of_source(call)) };
     let (mut directories, mut access_paths) = (Vec::new(), Vec::new());
-    for partition in partitions {
+    for partition in call.tree().topics.get(&**topic)? {
         let directory = partition.origin.path().parent();
         if !directories.contains(&directory) {
             directories.push(directory);
             access_paths.push(path_to(call, partition));
         }
     }
-    access_paths
+    Some(access_paths)
 }
 
 /// Returns the directories that lead to each path in SOURCE.

@@ -13,7 +13,7 @@ pub(super) mod content_cache;
 pub mod files;
 pub mod manifest;
 pub(super) mod merging;
-pub(super) mod not_text;
+pub(crate) mod not_text;
 pub(super) mod opening;
 pub mod overview;
 pub mod readmes;

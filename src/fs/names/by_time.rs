@@ -110,12 +110,8 @@ pub(super) fn period_names(
     if times.unit == Unit::Records {
         return names_of_records(call, contents, key, times);
     }
-    let found = parts_of(
-        times.period,
-        times.unit,
-        &call.clock(&key.topic, times.utc_offset),
-        &[call.snapshot(key)?],
-    )?;
+    let clock = call.clock(&key.topic, times.utc_offset);
+    let found = parts_of(times.period, times.unit, &clock, &[call.snapshot(key)?])?;
     let of_topic = call.of_topic(&key.topic);
     let with_directories = times.unit == Unit::Days || of_topic.options.listing == Listing::Full;
     let directories = found.iter().filter(|_| with_directories).cloned();

@@ -8,7 +8,7 @@ use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::coordinators;
 use crate::fs::error::{BY_OFFSET, FsError};
-use crate::fs::names::by_time;
+
 use crate::fs::names::grammar::{
     self, ByOffset, COMMITTED, HeadOrTail, OffsetExpr, README, RangeEnd, RecordForm, append_format, find_name,
 };
@@ -18,7 +18,7 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::offsets::{self, offset_of};
 use crate::fs::names::time_names::{ByTime, Unit};
-use crate::fs::names::{Names, all, by_key, dumps, source_files};
+use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files};
 use crate::fs::open_files::handles::Handles;
 use crate::log::files::FileId;
 use crate::units::Offset;
@@ -126,14 +126,7 @@ impl Resolver<'_> {
             self.call.growing_format(name, [RecordsKind::Log, RecordsKind::Tail]).ok_or(FsError::NotFound)?;
         let partition = self.call.partition(key)?;
         let start = match kind {
-            RecordsKind::Tail => self
-                .names
-                .tails
-                .start_of(self.call, self.handles, key, format)?
-                .starts
-                .first()
-                .copied()
-                .unwrap_or(Offset(0)),
+            RecordsKind::Tail => self.names.tails.start_of(self.call, self.handles, key, format)?,
             _ => partition.start()?,
         };
         let generation = partition.generation()?;

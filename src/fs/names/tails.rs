@@ -255,12 +255,12 @@ impl Tails {
         handles: &Handles,
         key: &PartitionKey,
         format: Format,
-    ) -> Result<TailStart, FsError> {
+    ) -> Result<Offset, FsError> {
         let count = call.of_topic(&key.topic).options.tail_records;
         let partition = call.partition(key)?;
         let (log_start, stamp) = (partition.start()?, partition.generation()?);
         if partition.partition.read_cost().is_far() {
-            return Ok(TailStart { stamp, starts: [AT_OPENING].into() });
+            return Ok(AT_OPENING);
         }
         let is_valid = |existing: &Window| {
             let start = existing.begin.starts.first().copied().unwrap_or(log_start);
@@ -277,7 +277,8 @@ impl Tails {
             let start = call.snapshot(key)?.nth_from_end(count)?.unwrap_or(log_start);
             Ok((TailStart { stamp, starts: [start].into() }, Arc::default()))
         };
-        self.begin(TailOf::Partition(key.clone()), stamp, is_valid, find)
+        let begin = self.begin(TailOf::Partition(key.clone()), stamp, is_valid, find)?;
+        Ok(begin.starts.first().copied().unwrap_or(Offset(0)))
     }
 
     /// Returns the inodes of the tails with the same name as `node` that the process of `caller` has opened and can read on.

@@ -135,7 +135,7 @@ impl Fs {
             if let Content::RecordFile(record_file, _) = &content {
                 record_file.read_ahead(&reader, at, len);
             }
-            self.check_text(node, &content, at, read.iter());
+            self.not_text.check(&self.call(), node, &content, at, read.iter());
             read.iter().try_for_each(&mut write).map_err(ReadError::Write)?;
             if len == 0 || matches!(content, Content::Bytes(_)) && len < PIECE {
                 return Ok(());
@@ -221,17 +221,6 @@ impl Fs {
     ) -> Result<(), FsError> {
         content.read(&self.call(), at, len)?.iter().for_each(|piece| out.extend_from_slice(piece));
         Ok(())
-    }
-
-    /// Checks the bytes that were read at position `at` of a file. Warns of the first record that is no text.
-    pub(crate) fn check_text<'a>(
-        &self,
-        node: &Node,
-        content: &Content,
-        at: u64,
-        pieces: impl Iterator<Item = &'a [u8]>,
-    ) {
-        self.not_text.check(&self.call(), node, content, at, pieces);
     }
 
     /// Returns the attributes of a node for a listing: the size is estimated if finding it costs more than `effort`.
