@@ -151,8 +151,12 @@ impl Source for Memory {
         Ok(files.get(&path).map(|file| file.clone() as Arc<dyn OpenFile>))
     }
 
+    fn state(&self, segment: &SegmentInfo) -> Option<FileState> {
+        self.files.lock().expect("a lock").get(&segment.path)?.state().ok()
+    }
+
     fn read_cost(&self) -> ReadCost {
-        self.read_cost
+        if self.has_loose_bounds { ReadCost::Range } else { self.read_cost }
     }
 
     fn has_loose_bounds(&self) -> bool {

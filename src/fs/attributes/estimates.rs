@@ -93,7 +93,13 @@ fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Selection>, FsError> {
     let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
         if start == AT_OPENING {
             let count = call.of_topic(&key.topic).options.tail_records;
-            start = Offset(call.partition(key)?.end()?.0.saturating_sub_unsigned(count));
+            let log = call.partition(key)?;
+            // The end of stored segments is only known after reading the last one.
+            let end = match log.partition.makes_segments() {
+                true => log.end()?,
+                false => log.segments()?.last().map_or(Offset(0), |last| last.min_offset()),
+            };
+            start = Offset(end.0.saturating_sub_unsigned(count));
         }
         Ok((key.clone(), start..end.unwrap_or(Offset(i64::MAX))))
     };

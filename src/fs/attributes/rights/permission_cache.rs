@@ -19,8 +19,8 @@ use std::time::{Duration, Instant, SystemTime};
 use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
 
-use crate::log::background::Kind;
 use crate::fs::attributes::rights::permissions::UNREADABLE_ACL;
+use crate::log::background::Kind;
 use crate::log::bounded;
 use crate::log::files::access::rules::Rules;
 use crate::log::files::access::{ACL, read_acl};
