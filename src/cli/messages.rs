@@ -43,7 +43,7 @@ pub(super) fn result_text(text: Arguments<'_>) {
 }
 
 /// Returns a number with its noun, such as `1 segment` or `2 segments`.
-pub(super) fn counted<N: Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+pub(super) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
     format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
 }
 

@@ -472,7 +472,7 @@ impl Filesystem for Adapter {
         let name = name.to_owned();
         self.serve(request, Operation::Getxattr, ino, reply, move |fs, answer| {
             answer.send(call("getxattr", ino.0, || fs.xattr(ino.0, &name)), |reply, bytes| {
-                reply_xattr(reply, &bytes, size)
+                reply_xattr(reply, &bytes, size);
             });
         });
     }
@@ -480,7 +480,7 @@ impl Filesystem for Adapter {
     fn listxattr(&self, request: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
         self.serve(request, Operation::Listxattr, ino, reply, move |fs, answer| {
             answer.send(call("listxattr", ino.0, || fs.xattr_names(ino.0)), |reply, bytes| {
-                reply_xattr(reply, &bytes, size)
+                reply_xattr(reply, &bytes, size);
             });
         });
     }
@@ -532,7 +532,7 @@ impl Filesystem for Adapter {
             let always =
                 PollEvents::POLLIN | PollEvents::POLLRDNORM | PollEvents::POLLOUT | PollEvents::POLLWRNORM;
             answer.send(ready, |reply, is_ready| {
-                reply.poll(if is_ready { events & always } else { PollEvents::empty() })
+                reply.poll(if is_ready { events & always } else { PollEvents::empty() });
             });
         });
     }

@@ -62,7 +62,7 @@ pub(super) fn reply_attributes(reply: ReplyAttr, found: Attributes) {
 pub(super) fn reply_seek(reply: ReplyLseek, size: Option<u64>, at: i64, whence: i32) {
     match size.and_then(|size| i64::try_from(size).ok()) {
         Some(size) if (0..size).contains(&at) => {
-            reply.offset(if whence == libc::SEEK_HOLE { size } else { at })
+            reply.offset(if whence == libc::SEEK_HOLE { size } else { at });
         }
         Some(_) => reply.error(Errno::ENXIO),
         None => reply.error(Errno::EINVAL),

@@ -30,7 +30,7 @@ pub(crate) fn list(resolver: &Resolver<'_>, ino: u64, node: &Node) -> Result<Vec
         Node::Root if ino != 0 => {}
         Node::Root => resolver.call.note_visit(Visit::Root),
         Node::Topic(topic) => {
-            resolver.call.note_visit(Visit::Topic(topic, resolver.names.inodes.number(node)))
+            resolver.call.note_visit(Visit::Topic(topic, resolver.names.inodes.number(node)));
         }
         _ => resolver.call.note_visit(Visit::Below(resolver.names.inodes.number(node))),
     }
