@@ -294,6 +294,8 @@ impl Catalog {
     }
 
     /// The live cluster that SOURCE names, with its name for people.
+    #[deprecated = "use `read_cost` or `services`"]
+    #[expect(deprecated, reason = "it passes the old question on")]
     pub fn live_cluster(&self) -> Option<(&Cluster, &Arc<Path>)> {
         self.sources.iter().find_map(|shared| Some((shared.source.live_cluster()?, &shared.name)))
     }

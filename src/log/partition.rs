@@ -400,6 +400,7 @@ impl Partition {
     }
 
     /// Whether the source makes its segments itself.
+    #[deprecated = "use `read_cost` or `makes_segments`"]
     pub fn is_live(&self) -> bool {
         self.makes_segments()
     }

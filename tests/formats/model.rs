@@ -66,7 +66,7 @@ impl<'a> Checked<'a> {
             let read = shown::read(fs, &path);
             let size = fs.attributes(0, &fs.resolve(&path).unwrap(), Effort::All).unwrap().size;
             // In a live cluster, a tail has no size while it is closed.
-            let is_sized = stem != "tail" || fs.source.live_cluster().is_none();
+            let is_sized = stem != "tail" || !fs.source.read_cost().is_far();
             assert_eq!(size, if is_sized { read.len() as u64 } else { 0 }, "size of {path}");
             match format {
                 "txt" => {

@@ -14,6 +14,7 @@ use topicfs::fs::names::inodes::Entry;
 use topicfs::fs::names::node::ROOT_INO;
 use topicfs::fs::options::topic_options::TopicOptions;
 use topicfs::fs::options::{Isolation, Options};
+use topicfs::log::source::ReadCost;
 use topicfs::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Where the segments of a test are.
@@ -133,7 +134,7 @@ fn by_offset_returns_the_exact_value() {
 #[test]
 fn by_segment_files_add_up_to_the_log() {
     for_each_partition(&Options::default(), |fs, path, _| {
-        if fs.source.tree().topics.values().flatten().any(|partition| partition.is_live()) {
+        if fs.source.tree().topics.values().flatten().any(|partition| partition.makes_segments()) {
             assert!(!shown::names(fs, path).iter().any(|name| name == "by-segment"));
             return;
         }
@@ -243,6 +244,19 @@ fn a_long_listing_of_a_source_behind_a_network_opens_no_segment() {
         }
     }
     assert_eq!(shown::read(&fs, "t/0/log"), b"value\nvalue\nvalue\n");
+}
+
+#[test]
+fn a_source_with_only_the_released_methods_gets_a_cost_and_no_services() {
+    let data = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(data.path().join("t-0")).expect("a directory");
+    let (stored, made) = (Memory::of(data.path()), Memory::of(data.path()).cut_every(7));
+    for (memory, expected) in [(stored, (false, ReadCost::Local)), (made, (true, ReadCost::Range))] {
+        let fs = Arc::new(memory).shown(Options::default());
+        let partition = fs.source.tree().topics["t"][0].clone();
+        assert_eq!((partition.makes_segments(), partition.read_cost()), expected);
+        assert!(fs.source.services().configs.is_none());
+    }
 }
 
 #[test]

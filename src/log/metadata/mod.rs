@@ -109,6 +109,7 @@ impl Cluster {
     }
 
     /// Whether the source is a live cluster.
+    #[deprecated = "use `has_time_limit`"]
     pub const fn is_live(&self) -> bool {
         self.has_time_limit()
     }

@@ -45,6 +45,7 @@ use crate::log::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Where partitions come from. Each call may block: it runs on the thread of the request that needs it.
+#[expect(deprecated, reason = "the defaults keep older implementations working")]
 pub trait Source: Debug + Send + Sync {
     /// The partitions that exist now. Returns the same `Arc` until something has changed.
     fn partitions(&self) -> Arc<PartitionList>;
@@ -140,6 +141,7 @@ pub trait Source: Debug + Send + Sync {
     }
 
     /// Gives the default of [`Self::makes_segments`].
+    #[deprecated = "use `makes_segments`"]
     fn has_loose_bounds(&self) -> bool {
         false
     }
@@ -155,6 +157,7 @@ pub trait Source: Debug + Send + Sync {
     }
 
     /// Gives the defaults of [`Self::read_cost`] and [`Self::services`].
+    #[deprecated = "use `read_cost` or `services`"]
     fn live_cluster(&self) -> Option<&Cluster> {
         None
     }
