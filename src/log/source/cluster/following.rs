@@ -61,6 +61,8 @@ struct Member {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Report {
     end: Offset,
+    /// Whether the last stable offset is at the end. A reader may have learned the end first, and wait for that.
+    is_stable: bool,
     truncations: usize,
     is_refused: bool,
     /// The number of partitions in the topic; 0 if it is gone.
@@ -297,6 +299,7 @@ impl Member {
         let is_stable = state.answers.stable.is_some_and(|(stable, _)| stable == end);
         let new = Report {
             end,
+            is_stable,
             truncations: state.truncations.len(),
             is_refused: state.follow_refusal.is_some(),
             siblings: topic.map_or(0, |topic| topic.partitions.len()),
