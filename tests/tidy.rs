@@ -163,17 +163,6 @@ fn few_files_import_each_other_in_circles() {
 }
 
 #[test]
-fn nothing_above_the_sources_asks_for_a_cluster() {
-    for (path, text) in sources().iter().filter(|(path, _)| !path.starts_with("log/source")) {
-        // The deprecated methods themselves stand at the end of their files.
-        let code = text.split("#[deprecated").next().unwrap_or_default();
-        for call in [".live_cluster()", ".has_loose_bounds()", ".is_live()"] {
-            assert!(!code.contains(call), "{} calls {call}", path.display());
-        }
-    }
-}
-
-#[test]
 fn only_the_binary_and_its_layers_use_fuser_and_clap() {
     for (path, text) in sources() {
         let Some(own) = layer_of(&path) else { continue };

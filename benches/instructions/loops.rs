@@ -22,7 +22,8 @@ use topicfs::log::files::disk::SystemDisk;
 use topicfs::log::upkeep::policy::{Policy, Ratio};
 use topicfs::log::upkeep::work::Job;
 use topicfs::units::{LeaderEpoch, Offset, Position, Timestamp, TopicPartition};
-use topicfs::view::format::{Format, Renderer, Rendering};
+use topicfs::view::formats::format::Format;
+use topicfs::view::formats::renderer::{Renderer, Rendering};
 use topicfs::view::lines::assembler::{LineAssembler, LineEnd};
 use topicfs::view::lines::{self, LineFormat};
 

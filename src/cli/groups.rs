@@ -9,8 +9,8 @@ use crate::config::Caller;
 use crate::fs::error::FsError;
 use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::coordinators::groups::GroupType;
-use crate::view::coordinators::lag::GroupLag;
-use crate::view::coordinators::{gaps, table};
+use crate::view::reports::coordinators::lag::GroupLag;
+use crate::view::reports::coordinators::{gaps, table};
 
 /// Prints the tables of groups as Kafka's tools do: a group without members is named on standard error.
 ///

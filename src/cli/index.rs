@@ -15,8 +15,7 @@ use crate::fs::names::grammar;
 use crate::fs::names::node::Node;
 use crate::log::segment::Segment;
 use crate::log::side_by_side::Crew;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Runs `topicfs index`. It measures the formats that listings show.
 ///

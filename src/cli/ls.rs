@@ -18,8 +18,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::ExistingPath;
 use crate::units::printable::Printable;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// A file name, and its attributes if an option needs them.
 struct Row {

@@ -13,7 +13,7 @@ use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::manifest::{self, Entry, Examination, Item, Links};
 use crate::log::side_by_side::Crew;
 use crate::units::printable::escape_lines;
-use crate::view::manifest::Form;
+use crate::view::reports::manifest::Form;
 
 /// The output for one file.
 struct Line {

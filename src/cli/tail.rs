@@ -19,7 +19,7 @@ use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
 use crate::units::printable::Printable;
-use crate::view::record_file::Effort;
+use crate::view::scope::Effort;
 
 /// How many bytes are read at once.
 const PIECE: usize = 128 * 1024;

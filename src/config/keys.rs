@@ -12,7 +12,7 @@ use crate::fs::options::{
     ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Passthrough, TimestampType,
     UpTo,
 };
-use crate::view::encoding::Encoding;
+use crate::view::formats::encoding::Encoding;
 
 /// An option that is stored in a `T`.
 pub(super) struct Key<T> {

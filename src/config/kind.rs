@@ -9,7 +9,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use super::suggestion;
 use super::value::{Value, show_duration, show_size};
 use crate::log::upkeep::policy::Ratio;
-use crate::view::format::Formats;
+use crate::view::formats::format::Formats;
 
 /// Gets the value from a `T`. `None` if it is not set.
 type Get<T, V> = fn(&T) -> Option<V>;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::fs::options::topic_options::CONFIGS;
 use crate::fs::options::{Access, From, Isolation, OnDamage, UpTo};
-use crate::view::encoding::Encoding;
+use crate::view::formats::encoding::Encoding;
 
 fn read(text: &str) -> Result<Config, String> {
     let mut config = Config::default();

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use super::keys::{self, AnyKey};
 use super::value::Value;
 use super::{ConfigError, suggestion};
-use crate::view::format::{Formats, NameError};
-use crate::view::template::Template;
+use crate::view::formats::format::{Formats, NameError};
+use crate::view::formats::template::Template;
 
 /// The source of the `-o` options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

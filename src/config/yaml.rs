@@ -17,7 +17,7 @@ use super::keys::{self, AnyKey, KEYS, Key, TOPIC_KEYS};
 use super::value::Value;
 use super::{Config, ConfigError, suggestion, text};
 use crate::fs::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
-use crate::view::format::Formats;
+use crate::view::formats::format::Formats;
 
 /// The section with user-defined formats.
 const FORMATS: &str = "formats";

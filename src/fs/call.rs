@@ -21,15 +21,16 @@ use crate::fs::options::Options;
 
 use crate::fs::views::{OfTopic, Views};
 use crate::log::catalog::{Catalog, Tree};
-use crate::log::cluster::Cluster;
 use crate::log::coordinators::Coordinators;
+use crate::log::metadata::Cluster;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::signal::Signal;
 use crate::log::source::on_demand::{Detail, Visit};
 use crate::log::watch::Watch;
-use crate::view::format::{Format, Formats};
-use crate::view::partition_view::PartitionView;
-use crate::view::snapshot::{Isolation, Snapshot};
+use crate::view::formats::format::{Format, Formats};
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
 
 /// How many snapshots a request keeps, unless they are of the topic that it reads as a whole. Each one keeps the segments
 /// of its partition in memory.

@@ -10,9 +10,9 @@ use crate::log::append::producer::is_content_refused;
 use crate::log::append::recovery::RecoveryError;
 use crate::log::append::topics::TopicError;
 use crate::units::PartitionId;
+use crate::view::error::ViewError;
 use crate::view::lines::error::LineError;
 use crate::view::lines::writer::WriteError;
-use crate::view::partition_view::ViewError;
 
 /// Why an operation failed.
 #[derive(Debug, thiserror::Error)]

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::fs::call::Call;
 use crate::fs::options::topic_configs::TopicConfigs;
-use crate::log::cluster::Cluster;
+use crate::log::metadata::Cluster;
 use crate::log::side_threads::SideThread;
-use crate::view::partition_view::CHEAP_BYTES;
+use crate::view::scope::CHEAP_BYTES;
 
 /// How long a file waits for a remote file system. After that it has `-` for unknown values.
 pub(super) const TIMEOUT: Duration = Duration::from_millis(600);

@@ -27,15 +27,15 @@ use crate::fs::silence::Silences;
 use crate::fs::views::{OfTopic, Views};
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
-use crate::log::cluster::Cluster;
 use crate::log::coordinators::Coordinators;
 use crate::log::files::page_cache::PageCache;
+use crate::log::metadata::Cluster;
 use crate::log::sidecar::Sidecars;
 use crate::log::signal::Signal;
 use crate::log::watch::Watch;
-use crate::view::format::Formats;
-use crate::view::partition_view::PartitionView;
-use crate::view::shared::Shared;
+use crate::view::caches::shared::Shared;
+use crate::view::formats::format::Formats;
+use crate::view::records::partition_view::PartitionView;
 
 #[doc(hidden)]
 pub use crate::fs::open_files::{handles::Read, waiting::IsWanted};

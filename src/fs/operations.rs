@@ -24,9 +24,8 @@ use crate::fs::open_files::handles::{Content, Handle, Read};
 use crate::fs::open_files::waiting::IsWanted;
 use crate::log::files::page_cache::PageCache;
 use crate::log::source::on_demand::{Visit, set_caller};
-use crate::view::ahead::Reader;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::files::ahead::Reader;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 impl Fs {
     /// Looks up `name` in a directory. Returns the attributes, and how long the kernel may cache the name.

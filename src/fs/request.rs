@@ -16,11 +16,12 @@ use crate::fs::names::node::{AllKey, AllRecords, DumpOf, KeyRecords, Node, Parti
 use crate::fs::names::{listing, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::view::dump::file::DumpFile;
-use crate::view::filtered::Filtered;
-use crate::view::key_history::KeyHistory;
-use crate::view::manifest::Form;
-use crate::view::merged::Merged;
-use crate::view::record_file::{Effort, RecordFile};
+use crate::view::files::record_file::RecordFile;
+use crate::view::find::filtered::Filtered;
+use crate::view::find::key_history::KeyHistory;
+use crate::view::find::merged::Merged;
+use crate::view::reports::manifest::Form;
+use crate::view::scope::Effort;
 
 /// A request. It sees the source as it was when each part was first needed.
 #[derive(Debug)]

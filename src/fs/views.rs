@@ -11,12 +11,12 @@ use crate::fs::options::topic_options::TopicOptions;
 use crate::fs::options::{ByTime, From, OnDamage, Options, UpTo};
 use crate::log::catalog::Tree;
 use crate::log::partition::Partition;
+use crate::view::caches::shared::Shared;
 use crate::view::formats::encoding::Encodings;
 use crate::view::formats::format::{Format, Formats};
 use crate::view::formats::renderer::Rendering;
-use crate::view::partition_view::PartitionView;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Scope;
-use crate::view::shared::Shared;
 
 /// A topic, and the directory name of one of its partitions.
 pub(super) type PartitionName = (Arc<str>, Arc<str>);

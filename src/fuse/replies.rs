@@ -14,7 +14,7 @@ use super::requests::Answer;
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::caching::{NAME_TTL, ReadMode};
 use crate::fs::mounted::Fs;
-use crate::view::reply_bytes::ReplyBytes;
+use crate::view::caches::reply_bytes::ReplyBytes;
 
 /// Replies to a look-up. The kernel counts successful look-ups, so a result that can't be delivered is
 /// forgotten again.

@@ -79,7 +79,7 @@ fn values(range: std::ops::Range<usize>) -> Vec<String> {
 
 /// The lines of a partition's file `log`.
 fn lines(path: &Path, topic: &str) -> Vec<String> {
-    let fs = shown::open_default(&path);
+    let fs = shown::open_default(path);
     let shown = shown::read(&fs, &format!("{topic}/0/log"));
     String::from_utf8(shown).unwrap().lines().map(str::to_owned).collect()
 }

@@ -145,7 +145,7 @@ fn a_log_continues_after_retention_deleted_all_records() {
     // While someone has `tail` open, it keeps its inode and its records.
     tail.assert_same_before();
     assert_eq!(inode(&case.path("tail.jsonl")), tail.inode());
-    let shown = || offsets(&fs::read_to_string(case.path("tail.jsonl")).expect("the tail"));
+    let shown = || offsets(fs::read_to_string(case.path("tail.jsonl")).expect("the tail"));
     wait_until("the file shows the new records", || shown() == [1, 2, 3, 4, 5, 6]);
     drop(tail);
     wait_until("it is closed", || shown() == [5, 6]);
@@ -207,7 +207,7 @@ fn a_tail_that_keeps_deleted_segments_does_not_affect_other_formats() {
     let Some(mut case) = Case::new(&[2, 2]) else { return };
     let tail = case.open("tail");
     case.log.retire(1);
-    assert_eq!(offsets(&now(&case.path("tail.jsonl"))), [2, 3]);
+    assert_eq!(offsets(now(&case.path("tail.jsonl"))), [2, 3]);
     assert_eq!(inode(&case.path("tail")), tail.inode());
     tail.assert_same();
 }
@@ -248,7 +248,7 @@ fn a_truncation_never_mixes_old_and_new() {
         // After the truncation nobody had the file open. As soon as the kernel asks for the name again, it
         // has at most twice the configured number of records.
         wait_until("the tail is short again", || {
-            let tail = offsets(&now(&case.path("tail.jsonl")));
+            let tail = offsets(now(&case.path("tail.jsonl")));
             assert_eq!(tail.last(), Some(&(case.log.end() - 1)), "cut to {cut_to}");
             (4..=8).contains(&tail.len())
         });
@@ -291,11 +291,11 @@ fn a_tail_opened_before_a_truncation_is_another_file() {
         drop(old);
         case.log.fill(20, "more");
         new.assert_goes_on(now(&path).as_bytes());
-        assert_eq!(offsets(&now(&path)), (first..end + 20).collect::<Vec<_>>(), "{file}");
+        assert_eq!(offsets(now(&path)), (first..end + 20).collect::<Vec<_>>(), "{file}");
         let number = new.inode();
         drop(new);
         wait_until("moved up", || inode(&path) != number);
-        let shown = offsets(&now(&path));
+        let shown = offsets(now(&path));
         assert!((4..=8).contains(&shown.len()), "{file}: {shown:?}");
     }
 }
@@ -337,7 +337,7 @@ fn removing_a_torn_or_zero_tail_does_not_affect_readers() {
         case.log.write(&batch[..torn]).expect("segment can be written");
         let before = case.log.end() - 1;
         assert_eq!(now(&case.path("offsets/latest")), format!("{before}\n"));
-        assert_eq!(offsets(&now(&case.path("log.jsonl"))).len() as i64, before);
+        assert_eq!(offsets(now(&case.path("log.jsonl"))).len() as i64, before);
         case.log.truncate(before);
         let file = File::options().write(true).open(case.log.segment(case.log.base())).expect("segment");
         file.set_len(len).expect("segment can be cut");
@@ -555,7 +555,7 @@ fn added_partitions_appear() {
     let all = now(&case.mounted.path("t/all/log.jsonl"));
     assert_eq!(offsets(&all).len(), 7, "{all}");
     assert_ne!(inode(&case.mounted.path("t/all/log.jsonl")), log.inode());
-    assert!(offsets(&now(&case.mounted.path("t/all/tail.jsonl"))).len() >= 4);
+    assert!(offsets(now(&case.mounted.path("t/all/tail.jsonl"))).len() >= 4);
     log.assert_same_before();
     tail.assert_same_before();
 }

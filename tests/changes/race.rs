@@ -48,7 +48,7 @@ fn read_on(fs: &Fs, path: &str, written: &AtomicBool) -> Vec<u8> {
         let is_last = written.load(Ordering::Acquire);
         let before = read.len();
         fs.read_content(&content, before as u64, 100_000, &mut read).expect("it can be read");
-        let attributes = fs.attributes(0, &node, topicfs::view::record_file::Effort::All).expect("a size");
+        let attributes = fs.attributes(0, &node, topicfs::view::scope::Effort::All).expect("a size");
         assert!(attributes.size >= read.len() as u64, "{path}: {} of {}", attributes.size, read.len());
         if is_last && before == read.len() {
             return read;
@@ -360,11 +360,11 @@ fn followers_get_batches_written_while_the_segment_is_sealed() {
     ] {
         for has_read in [false, true] {
             let (growing, fs, seal) = prepare_sealing(front, on_damage);
-            let before = offsets(&read_in_new_instance(&growing, "t/0/log.jsonl"));
+            let before = offsets(read_in_new_instance(&growing, "t/0/log.jsonl"));
             let from = before.last().filter(|_| has_read).map_or(0, |last| last + 1);
             let stream = format!("t/0/by-offset/{from}../follow.jsonl");
             let (read, _) = run_during_read(seal, || read_stream(&fs, &stream));
-            let mut expected = offsets(&read_in_new_instance(&growing, "t/0/log.jsonl"));
+            let mut expected = offsets(read_in_new_instance(&growing, "t/0/log.jsonl"));
             expected.retain(|offset| *offset >= from);
             assert_eq!(offsets(&read), expected, "{front:?}, {on_damage:?}, from {from}");
             assert_eq!(expected.last().copied(), Some(growing.lock().expect("no panic").end() - 1));

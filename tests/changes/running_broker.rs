@@ -60,7 +60,7 @@ fn a_batch_appears_when_it_is_whole_and_never_before() {
     // A broker that runs holds the lock: half a batch is no damage then.
     let _broker = DirectoryLock::acquire(growing.data()).expect("nobody else writes here");
     let log = mounted.path("t/0/log.jsonl");
-    let shown = || offsets(&mounted::read(&log));
+    let shown = || offsets(mounted::read(&log));
     let all = |end| (0..end).collect::<Vec<i64>>();
     assert_eq!(shown(), all(growing.end()));
     let number = inode(&log);
@@ -161,7 +161,7 @@ fn the_log_start_moves_with_its_checkpoint() {
         let number = inode(&path);
         growing.set_log_start(start);
         wait_until("another log", || inode(&path) != number);
-        assert_eq!(offsets(&mounted::read(&path)), (start..growing.end()).collect::<Vec<_>>());
+        assert_eq!(offsets(mounted::read(&path)), (start..growing.end()).collect::<Vec<_>>());
         assert!(!mounted.path(&format!("t/0/by-offset/{}", start - 1)).exists());
     }
     assert!(read_at(&held, 0, whole.len()) == whole, "the bytes are on disk still");
@@ -246,14 +246,14 @@ fn a_truncated_log_is_another_file() {
     let (len, end) = (fs::metadata(growing.segment(growing.base())).expect("stat").len(), growing.end());
     growing.append(3);
     let path = mounted.path("t/0/log.jsonl");
-    assert_eq!(offsets(&mounted::read(&path)), (0..growing.end()).collect::<Vec<_>>());
+    assert_eq!(offsets(mounted::read(&path)), (0..growing.end()).collect::<Vec<_>>());
     let number = inode(&path);
     let held = File::open(&path).expect("can be opened");
 
     growing.truncate(len, end);
     growing.append(1);
     wait_until("another log", || inode(&path) != number);
-    assert_eq!(offsets(&mounted::read(&path)), (0..growing.end()).collect::<Vec<_>>());
+    assert_eq!(offsets(mounted::read(&path)), (0..growing.end()).collect::<Vec<_>>());
     assert!(mounted::read(&path) == afresh(&growing, "t/0/log.jsonl"));
     let error = held.read_exact_at(&mut [0; 1], afresh(&growing, "t/0/log.jsonl").len() as u64 - 1);
     assert_eq!(error.expect_err("other bytes").raw_os_error(), Some(libc::ESTALE));
@@ -348,7 +348,7 @@ fn a_tail_is_fixed_while_it_is_open_and_moves_up_afterwards() {
     assert_eq!(offsets(&all), (begun - 5..growing.end()).collect::<Vec<_>>());
     drop(held);
     wait_until("moved up", || inode(&path) != number);
-    let count = offsets(&mounted::read(&path)).len();
+    let count = offsets(mounted::read(&path)).len();
     assert!((5..=10).contains(&count), "{count} records");
 }
 

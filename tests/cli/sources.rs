@@ -145,7 +145,7 @@ fn unreadable_partitions_are_reported_and_others_are_shown() {
 fn several_data_directories_and_the_same_partition_in_two() {
     let (one, two) = (data(&["a-0", "b-0"]), data(&["a-0", "a-1"]));
     std::fs::write(two.path().join("a-0/00000000000000000000.log"), segment(&["the other"])).unwrap();
-    let fs = shown::open_default(&format!("{}, {}", one.path().display(), two.path().display()));
+    let fs = shown::open_default(format!("{}, {}", one.path().display(), two.path().display()));
     assert_eq!(topics(&fs), ["a", "b"]);
     assert_eq!(shown::labels(&fs, "a"), ["0", "0.source-2", "1"]);
     assert_eq!(shown::read(&fs, "a/0/log"), b"a-0\n");
@@ -187,7 +187,7 @@ fn one_partition_directory() {
         .unwrap();
     std::fs::write(dir.path().join("my.topic-with-dashes-12/00000000000000000000.log"), segment(&["x", "y"]))
         .unwrap();
-    let fs = open_default(&dir.path().join("my.topic-with-dashes-12"));
+    let fs = open_default(dir.path().join("my.topic-with-dashes-12"));
     assert_eq!(topics(&fs), ["my.topic-with-dashes"]);
     assert_eq!(shown::labels(&fs, "my.topic-with-dashes"), ["12"]);
     assert_eq!(

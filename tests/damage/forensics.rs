@@ -28,7 +28,7 @@ fn seg_size() -> (tempfile::TempDir, PathBuf) {
 fn segments_with_any_name_can_be_opened() {
     let (copy, partition) = seg_size();
     let second = fs::read(partition.join(SECOND)).unwrap();
-    let log = shown::read(&open_default(&partition.join(SECOND)), "seg-size/0/log.jsonl");
+    let log = shown::read(&open_default(partition.join(SECOND)), "seg-size/0/log.jsonl");
     let elsewhere = copy.path().join("evidence 7");
     fs::create_dir(&elsewhere).unwrap();
     // File names, and the base offset that topicfs should use for each.
@@ -92,7 +92,7 @@ fn a_renamed_segment_is_read_by_all_commands_and_mounts() {
         output.stdout
     };
     let log = run(&["cat", source, "seg-size/0/log"]);
-    assert!(log == shown::read(&open_default(&partition.join(SECOND)), "seg-size/0/log"));
+    assert!(log == shown::read(&open_default(partition.join(SECOND)), "seg-size/0/log"));
     assert_eq!(run(&["ls", source]), b"README.txt\nseg-size\ntopics.jsonl\ntopics.tsv\n");
     assert!(log.ends_with(&run(&["tail", "-n", "3", source, "seg-size/0/log"])));
     let Some(mount) = Mounted::new(&path) else { return };

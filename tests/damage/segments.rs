@@ -590,7 +590,7 @@ fn a_segment_name_that_is_too_high_repeats_no_record() {
     assert_eq!(String::from_utf8_lossy(&joined), String::from_utf8_lossy(&whole));
     for range in ["3..12.txt", "3..13.jsonl", "..11.tsv"] {
         let node = fs.resolve(&format!("t/0/by-offset/{range}")).unwrap();
-        let size = fs.attributes(0, &node, topicfs::view::record_file::Effort::All).unwrap().size;
+        let size = fs.attributes(0, &node, topicfs::view::scope::Effort::All).unwrap().size;
         let read = shown::read(&fs, &format!("t/0/by-offset/{range}"));
         assert_eq!(size, read.len() as u64, "{range}");
     }

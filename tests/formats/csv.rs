@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use topicfs::fs::options::Options;
-use topicfs::view::format::Formats;
-use topicfs::view::record_file::Effort;
-use topicfs::view::template::Template;
+use topicfs::view::formats::format::Formats;
+use topicfs::view::formats::template::Template;
+use topicfs::view::scope::Effort;
 
 use crate::common::model::Numbers;
 use crate::common::process::lossy;

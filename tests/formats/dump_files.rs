@@ -18,7 +18,7 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::names::node::Node;
 use topicfs::fs::options::Options;
 use topicfs::view::dump::entry::{Level, ShownParts};
-use topicfs::view::record_file::Effort;
+use topicfs::view::scope::Effort;
 
 /// Reads a file from beginning to end, and at random positions. Checks that the bytes and the size agree.
 fn read_everywhere(fs: &Fs, node: &Node, path: &str, random: &mut Numbers) -> Vec<u8> {

@@ -12,9 +12,9 @@ use serde_json::Value;
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
-use topicfs::view::format::Formats;
-use topicfs::view::record_file::Effort;
-use topicfs::view::template::Template;
+use topicfs::view::formats::format::Formats;
+use topicfs::view::formats::template::Template;
+use topicfs::view::scope::Effort;
 
 fn record(offset: i64, value: &[u8]) -> ShownRecord {
     ShownRecord::new(offset, 1_700_000_000_000 + offset, value.to_vec()).with_key(format!("k{offset}"))

@@ -16,9 +16,9 @@ use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Options;
 use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::view::format::Formats;
-use topicfs::view::record_file::Effort;
-use topicfs::view::template::Template;
+use topicfs::view::formats::format::Formats;
+use topicfs::view::formats::template::Template;
+use topicfs::view::scope::Effort;
 
 const FORMATS: [&str; 5] = ["txt", "jsonl", "tsv", "log", "own"];
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use topicfs::config::{Caller, Config};
 use topicfs::fs::mounted::Fs;
-use topicfs::view::record_file::Effort;
+use topicfs::view::scope::Effort;
 
 /// Templates for kcat and topicfs.
 const TEMPLATES: [&str; 21] = [

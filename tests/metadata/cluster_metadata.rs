@@ -14,8 +14,8 @@ use topicfs::config::{Caller, Config};
 use topicfs::format::batch::Limits;
 use topicfs::fs::options::topic_configs::TopicConfigs;
 use topicfs::log::catalog::SourceOptions;
-use topicfs::log::cluster::{Cluster, Layer, TopicInCluster};
-use topicfs::view::record_file::Effort;
+use topicfs::log::metadata::{Cluster, Layer, TopicInCluster};
+use topicfs::view::scope::Effort;
 
 /// Topic id and configs of each topic.
 type Topics = BTreeMap<String, (String, BTreeMap<String, String>)>;

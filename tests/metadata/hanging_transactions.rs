@@ -14,7 +14,7 @@ fn case() -> Case {
 
 /// The lines of `transactions.tsv` by transactional id.
 fn transactions(data: &Path) -> BTreeMap<String, Vec<String>> {
-    let fs = shown::open_default(&data);
+    let fs = shown::open_default(data);
     let text = shown::text(&fs, "transactions.tsv");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let columns = |line: &str| line.split('\t').map(str::to_owned).collect::<Vec<_>>();

@@ -14,8 +14,8 @@ use topicfs::fs::mounted::Fs;
 use topicfs::fs::names::key_names;
 use topicfs::fs::options::Options;
 use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::view::format::Formats;
-use topicfs::view::record_file::Effort;
+use topicfs::view::formats::format::Formats;
+use topicfs::view::scope::Effort;
 
 /// Writes a data directory with these partitions of the topic `t`.
 fn directory(plans: &[LogPlan], models: &[Model]) -> TempDir {

@@ -19,8 +19,8 @@ use topicfs::fs::names::key_names;
 use topicfs::fs::names::walk::ReadError;
 use topicfs::fs::options::Options;
 use topicfs::fs::options::topic_options::TopicOptions;
-use topicfs::view::format::Formats;
-use topicfs::view::record_file::Effort;
+use topicfs::view::formats::format::Formats;
+use topicfs::view::scope::Effort;
 
 /// Keys that need escaping or shortening in file names, and a few simple ones.
 fn keys() -> Vec<Vec<u8>> {

@@ -14,7 +14,7 @@ use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::topic_options::TopicOptions;
 use topicfs::fs::options::{OnDamage, Options};
-use topicfs::view::record_file::Effort;
+use topicfs::view::scope::Effort;
 
 /// The latest time that a file name can express.
 const LAST_NAMED: i64 = 253_402_207_200_000 - 1;

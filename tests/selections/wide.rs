@@ -22,7 +22,7 @@ use topicfs::log::LogError;
 use topicfs::log::catalog::Catalog;
 use topicfs::log::source::{OpenFile, PartitionInfo, PartitionList, SegmentInfo, Source};
 use topicfs::log::watch::{Watch, Watched};
-use topicfs::view::record_file::Effort;
+use topicfs::view::scope::Effort;
 
 use crate::common::batches::plain_batch;
 use crate::common::exposition::Metrics;

@@ -49,7 +49,7 @@ fn compact(
 }
 
 fn records(data: &Path) -> Vec<ShownRecord> {
-    let fs = shown::open_default(&data);
+    let fs = shown::open_default(data);
     shown::records(&shown::read(&fs, "t/0/log.jsonl"))
 }
 

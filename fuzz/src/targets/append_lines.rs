@@ -5,7 +5,8 @@ use topicfs::format::batch::{Batch, Codec, Decoder};
 use topicfs::format::batch_builder::BatchBuilder;
 use topicfs::format::compression::encoder::Compression;
 use topicfs::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
-use topicfs::view::format::{Format, Renderer, Rendering};
+use topicfs::view::formats::format::Format;
+use topicfs::view::formats::renderer::{Renderer, Rendering};
 use topicfs::view::lines::assembler::{LineAssembler, LineEnd};
 use topicfs::view::lines::{LineFormat, parse};
 

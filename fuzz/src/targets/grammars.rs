@@ -14,8 +14,8 @@ use topicfs::fs::names::key_names::{self, NamedKey};
 use topicfs::fs::names::node::Node;
 use topicfs::fs::open_files::handles::Content;
 use topicfs::fs::options::Options;
-use topicfs::view::format::Formats;
-use topicfs::view::record_file::Effort;
+use topicfs::view::formats::format::Formats;
+use topicfs::view::scope::Effort;
 
 use crate::archive::Archive;
 use crate::memory::bounded;

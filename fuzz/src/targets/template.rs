@@ -5,8 +5,9 @@ use std::sync::{Arc, LazyLock};
 
 use topicfs::format::batch::{Batch, Decoder};
 use topicfs::units::TopicPartition;
-use topicfs::view::format::{Formats, Renderer, Rendering};
-use topicfs::view::template::{MAX_LEN, MAX_PAYLOADS, Template, TemplateError};
+use topicfs::view::formats::format::Formats;
+use topicfs::view::formats::renderer::{Renderer, Rendering};
+use topicfs::view::formats::template::{MAX_LEN, MAX_PAYLOADS, Template, TemplateError};
 
 use crate::LIMITS;
 use crate::oracle::{self, Plain};

@@ -16,7 +16,7 @@ use crate::log::upkeep::retention::{Decision, Reason, StayReason};
 use crate::log::upkeep::survey::Survey;
 use crate::log::upkeep::work::{RetentionResult, UpkeepError};
 use crate::units::{Offset, Timestamp};
-use crate::view::configs::ConfigSource;
+use crate::view::reports::configs::ConfigSource;
 
 /// One line with the policy of a log, the source of each value, and the size of the log.
 pub(super) fn log(survey: &Survey, due: &Due) -> String {

@@ -4,8 +4,8 @@ use serde::de::{self, IgnoredAny, MapAccess};
 
 use super::{AnyValue, FORMATS, Mapping, OrEmpty, Seed, next_name};
 use crate::config::value::Value;
-use crate::view::format::Formats;
-use crate::view::template::Template;
+use crate::view::formats::format::Formats;
+use crate::view::formats::template::Template;
 
 /// Formats the section for [`super::write`]. `None` if there are no formats.
 pub(super) fn yaml(formats: &Formats) -> Option<serde_yaml::Value> {

@@ -10,7 +10,7 @@ use crate::config::suggestion;
 use crate::config::value::Value;
 use crate::fs::options::Options;
 use crate::fs::options::topic_options::{TopicChoices, TopicPattern, TopicRule};
-use crate::view::format::Formats;
+use crate::view::formats::format::Formats;
 
 /// Formats the section for [`super::write`]. `None` if there are no rules.
 pub(super) fn yaml(rules: &[TopicRule]) -> Option<serde_yaml::Value> {

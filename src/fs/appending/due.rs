@@ -16,13 +16,13 @@ use crate::fs::options::topic_options::TopicRule;
 use crate::log::append::config::LogConfig;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::{now, topics};
-use crate::log::cluster::ClusterConfigs;
+use crate::log::metadata::ClusterConfigs;
 use crate::log::upkeep::policy::Policy;
 use crate::log::upkeep::survey::Bounds;
 use crate::log::upkeep::tiered::looks_tiered;
 use crate::log::upkeep::work::{Job, UpkeepError};
 use crate::units::{Timestamp, TopicPartition};
-use crate::view::configs::ConfigSource;
+use crate::view::reports::configs::ConfigSource;
 
 /// The configs that decide which records compaction removes, and when.
 const OF_COMPACTION: [&str; 4] =

@@ -50,7 +50,7 @@ use crate::log::append::now;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::remote::RemoteCluster;
 use crate::log::append::sink::Sink;
-use crate::log::cluster::Cluster;
+use crate::log::metadata::Cluster;
 use crate::units::TopicPartition;
 use crate::view::lines::writer::{LineWriter, WriteError};
 

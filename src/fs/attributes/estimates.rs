@@ -12,8 +12,8 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::{AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::names::source_files;
 use crate::units::Offset;
-use crate::view::format::Format;
-use crate::view::snapshot::Snapshot;
+use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
 
 /// The bytes that an offset is assumed to take on a broker that doesn't report sizes.
 const ASSUMED_RECORD_BYTES: u64 = 1024;

@@ -16,8 +16,7 @@ use crate::fs::names::{current, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::measuring::Measurable;
 use crate::fs::open_files::waiting::IsWanted;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// How much more of a file is downloaded after its caller has gone, at most.
 const DOWNLOAD_STEP: u64 = 16 * 1024 * 1024;

@@ -24,9 +24,8 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::open_files::handles::{Content, Handle, Read};
 use crate::fs::open_files::waiting::IsWanted;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
-use crate::view::reply_bytes::ReplyBytes;
+use crate::view::caches::reply_bytes::ReplyBytes;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// The smallest guess. All sizes that are stored but the last are whole pages: if a byte is stored at the start of a
 /// page, the kernel takes the rest of that page for zeros.

@@ -19,8 +19,7 @@ use crate::fs::open_files::handles::Content;
 use crate::fs::options::Passthrough;
 use crate::log::files::{FileId, SourceFile};
 use crate::units::Offset;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// The size of a stand-in. It is not 0, since some programs skip empty files without opening them.
 const UNREADABLE_BYTES: u64 = 1;

@@ -19,8 +19,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use crate::format::record::{Record, TimestampType};
 use crate::fs::names::grammar::push_escaped;
-use crate::view::record_json::timestamp_type_name;
-use crate::view::snapshot::RecordPlace;
+use crate::view::formats::record_json::{RecordPlace, timestamp_type_name};
 
 /// The prefix of all names.
 pub(crate) const PREFIX: &str = "user.kafka.";

@@ -22,20 +22,20 @@ use crate::fs::names::node::{
 use crate::fs::names::source_files;
 use crate::fs::open_files::handles::{Content, Handles};
 use crate::log::files::FileId;
+use crate::log::listed::SharedSource;
 use crate::log::segment::Segment;
-use crate::log::source::SharedSource;
 use crate::log::source::local::{LocalSource, segment_at};
 use crate::units::Offset;
 use crate::view::dump::entry::ShownParts;
 use crate::view::dump::file::{DumpFile, Named};
 use crate::view::dump::kind::Kind;
-use crate::view::filtered::Filtered;
-use crate::view::format::Format;
-use crate::view::key_history::KeyHistory;
-use crate::view::merged::Merged;
-use crate::view::passing::{Filter, Passing};
-use crate::view::record_file::RecordFile;
-use crate::view::snapshot::Snapshot;
+use crate::view::files::record_file::RecordFile;
+use crate::view::find::filtered::Filtered;
+use crate::view::find::key_history::KeyHistory;
+use crate::view::find::merged::Merged;
+use crate::view::find::passing::{Filter, Passing};
+use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
 
 /// The contents of larger records are not cached.
 const KEPT_RECORD_BYTES: usize = 64 * 1024;
@@ -396,7 +396,7 @@ mod tests {
     use crate::fs::attributes::xattrs::Xattrs;
     use crate::fs::names::grammar::RecordForm;
     use crate::fs::names::node::{Item, PartitionKey};
-    use crate::view::snapshot::Isolation;
+    use crate::view::scope::Isolation;
 
     fn node(offset: i64) -> Node {
         let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };

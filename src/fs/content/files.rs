@@ -13,8 +13,8 @@ use crate::log::catalog::Tree;
 use crate::log::problem::{Kind, Problem};
 use crate::log::side_threads::SideThread;
 use crate::log::verify;
-use crate::view::partition_view::PartitionView;
-use crate::view::problems;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::reports::problems;
 
 #[doc(hidden)]
 pub use crate::fs::content::readmes::{

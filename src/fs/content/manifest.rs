@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::fs::call::Call;
-use crate::log::files::FilePool;
+use crate::log::files::pool::FilePool;
 use crate::log::manifest::{self, Examination, Item, Links};
-use crate::view::manifest::Form;
+use crate::view::reports::manifest::Form;
 
 /// An open manifest.
 #[derive(Debug)]

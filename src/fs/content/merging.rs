@@ -9,10 +9,11 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::{AllKey, AllKind, AllRecords};
 use crate::log::partition::announce;
 use crate::units::Offset;
-use crate::view::format::Format;
-use crate::view::merged::{Merged, Share};
-use crate::view::passing::{Filter, Passing};
-use crate::view::snapshot::{Isolation, Snapshot};
+use crate::view::find::merged::{Merged, Share};
+use crate::view::find::passing::{Filter, Passing};
+use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
 
 /// Where the records of a tail begin in each partition.
 pub(crate) fn last_records(

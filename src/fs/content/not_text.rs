@@ -15,7 +15,7 @@ use crate::fs::open_files::handles::Content;
 use crate::log::bounded;
 use crate::log::problem::{Kind, Problem};
 use crate::units::Position;
-use crate::view::format::Format;
+use crate::view::formats::format::Format;
 use crate::view::formats::table_text::{self, Field};
 
 /// The number of files whose warning is kept. A file that was dropped is reported again.

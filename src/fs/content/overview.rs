@@ -13,11 +13,11 @@ use crate::log::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::side_threads::SideThread;
 use crate::log::source::on_demand::Detail;
-use crate::view::configs::TopicDetails;
-use crate::view::overview::{self, PartitionRow};
-use crate::view::partition_view::{PartitionView, Scope};
-use crate::view::record_file::Effort;
-use crate::view::snapshot::Isolation;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::reports::configs::TopicDetails;
+use crate::view::reports::overview;
+use crate::view::reports::overview::PartitionRow;
+use crate::view::scope::{Effort, Isolation, Scope};
 
 #[doc(hidden)]
 pub use crate::fs::names::node::OverviewForm;

@@ -13,10 +13,10 @@ use crate::log::LogError;
 use crate::log::files::memory;
 use crate::view::dump;
 use crate::view::dump::entry::Tools;
-use crate::view::format::Format;
-use crate::view::partition_view::PartitionView;
-use crate::view::record_json;
-use crate::view::snapshot::RecordPlace;
+use crate::view::formats::format::Format;
+use crate::view::formats::record_json;
+use crate::view::formats::record_json::RecordPlace;
+use crate::view::records::partition_view::PartitionView;
 
 /// The content and the attributes of a single record's file.
 #[derive(Debug)]

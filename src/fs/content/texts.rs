@@ -9,9 +9,9 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, Item, Node};
 use crate::fs::names::{grammar, offsets};
 use crate::log::coordinators::TRANSACTIONS_TOPIC;
-use crate::view::configs::TopicDetails;
-use crate::view::format::Format;
-use crate::view::info;
+use crate::view::formats::format::Format;
+use crate::view::reports::configs::TopicDetails;
+use crate::view::reports::info;
 
 /// Returns the text of a file that is made anew at each open.
 pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8>, FsError> {

@@ -12,18 +12,18 @@ use crate::fs::names::key_names::NamedKey;
 use crate::fs::names::node::{CoordinatorNode, GroupFile};
 use crate::log::append::now;
 use crate::log::catalog::Tree;
-use crate::log::cluster::{Cluster, ClusterConfigs};
 use crate::log::coordinators::open_transactions::OpenTransactions;
 use crate::log::coordinators::spread::Spread;
 use crate::log::coordinators::state_topic::copies;
 use crate::log::coordinators::transactional_ids::TransactionalId;
 use crate::log::coordinators::{CoordinatorEntries, OFFSETS_TOPIC};
+use crate::log::metadata::{Cluster, ClusterConfigs};
 use crate::log::transactions::OpenTxn;
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
-use crate::view::coordinators::files;
-use crate::view::coordinators::lag::{GroupContext, GroupLag};
-use crate::view::coordinators::transactions::{self, Orphan};
-use crate::view::partition_view::CHEAP_BYTES;
+use crate::view::reports::coordinators::lag::{GroupContext, GroupLag};
+use crate::view::reports::coordinators::transactions::Orphan;
+use crate::view::reports::coordinators::{files, transactions};
+use crate::view::scope::CHEAP_BYTES;
 
 /// How many bytes of `__transaction_state` are read to name the transactions in a partition's `info`.
 const NAME_BYTES: u64 = 16 * CHEAP_BYTES;

@@ -9,13 +9,13 @@ use crate::format::uuid::Uuid;
 use crate::fs::call::Call;
 use crate::log::append::topics::topic_id;
 use crate::log::catalog::Tree;
-use crate::log::cluster::ClusterConfigs;
 use crate::log::coordinators;
 use crate::log::coordinators::state_topic::copies;
+use crate::log::metadata::ClusterConfigs;
 use crate::log::partition::Partition;
 use crate::log::quick_summary::QuickSummary;
 use crate::units::{Offset, PartitionId};
-use crate::view::coordinators::lag::LogEnds;
+use crate::view::reports::coordinators::lag::LogEnds;
 
 /// Caches the results for all groups of one request.
 pub(super) struct LookUps<'a> {

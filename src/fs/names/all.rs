@@ -17,9 +17,9 @@ use crate::fs::names::{by_key, key_names};
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, Period};
-use crate::view::format::Format;
-use crate::view::keys::{KeyRange, SearchedKey};
-use crate::view::passing::Filter;
+use crate::view::find::keys::{KeyRange, SearchedKey};
+use crate::view::find::passing::Filter;
+use crate::view::formats::format::Format;
 
 /// The directories in `all/` by name.
 const DIRECTORIES: [(&str, AllItem); 2] = [("by-time", AllItem::ByTime), ("by-key", AllItem::ByKey)];

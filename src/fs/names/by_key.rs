@@ -14,7 +14,7 @@ use crate::fs::error::FsError;
 use crate::fs::names::grammar::{README, RecordForm};
 use crate::fs::names::key_names;
 use crate::fs::names::node::{Item, KeyRecords, Node, PartitionKey};
-use crate::view::keys::SearchedKey;
+use crate::view::find::keys::SearchedKey;
 
 #[doc(hidden)]
 pub use crate::fs::names::key_listing::KeyListing;

@@ -18,8 +18,8 @@ use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, Peri
 use crate::fs::names::time_names::{ByTime, Clock, Unit};
 use crate::fs::options::Listing;
 use crate::units::{Offset, Period, Timestamp};
-use crate::view::format::Formats;
-use crate::view::snapshot::Snapshot;
+use crate::view::formats::format::Formats;
+use crate::view::records::snapshot::Snapshot;
 
 const HOUR_MS: i64 = 3600 * 1000;
 

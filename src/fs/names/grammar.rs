@@ -14,7 +14,7 @@
 //! range may also be `last-N`, `-N`, `A~N` or `A+N`.
 
 use crate::units::Offset;
-use crate::view::format::{Format, Formats};
+use crate::view::formats::format::{Format, Formats};
 use crate::view::lines::LineFormat;
 
 /// The largest number of records that the directory of a range lists. A longer range lists shorter ranges.
@@ -249,7 +249,7 @@ pub(crate) fn find_name<T>(table: impl IntoIterator<Item = (&'static str, T)>, n
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::template::Template;
+    use crate::view::formats::template::Template;
 
     /// The built-in formats and a configured one.
     fn formats() -> Formats {

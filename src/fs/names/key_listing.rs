@@ -11,9 +11,9 @@ use crate::fs::names::grammar::{README, RecordForm};
 use crate::fs::names::inodes::{Entry, Inodes};
 use crate::fs::names::key_names;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, ROOT_INO};
-use crate::view::format::Formats;
-use crate::view::key_list::{KeysAt, LiveKey};
-use crate::view::partition_view::PartitionView;
+use crate::view::find::key_list::{KeysAt, LiveKey};
+use crate::view::formats::format::Formats;
+use crate::view::records::partition_view::PartitionView;
 
 /// How many keys are looked up at once. An open directory keeps only their names in memory. The partitions of a topic
 /// share this number.

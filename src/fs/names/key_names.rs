@@ -18,7 +18,7 @@
 
 use crate::fs::names::grammar::{RecordForm, push_escaped, push_hex};
 use crate::log::keys::hash::{LONG_KEY, hash, of_long};
-use crate::view::format::Formats;
+use crate::view::formats::format::Formats;
 
 /// Longer names are shortened. Every key of up to 64 bytes fits, and leaves room for an extension.
 const MAX_NAME: usize = 3 * LONG_KEY;
@@ -143,7 +143,7 @@ mod tests {
     fn build(key: &[u8]) -> String {
         super::build(key, &Formats::default())
     }
-    use crate::view::format::Format;
+    use crate::view::formats::format::Format;
     use proptest::prelude::*;
 
     #[test]

@@ -17,8 +17,8 @@ use crate::fs::options::Listing;
 use crate::log::LogError;
 use crate::log::source::on_demand::Visit;
 use crate::units::Offset;
+use crate::view::files::measuring::Goal;
 use crate::view::lines::LineFormat;
-use crate::view::segment_map::Goal;
 
 /// Returns the entries of the directory with inode number `ino`. `.` and `..` come first.
 ///
@@ -210,7 +210,7 @@ fn parts_of_range(key: &PartitionKey, start: Offset, end: Offset) -> Vec<(OsStri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::snapshot::Isolation;
+    use crate::view::scope::Isolation;
 
     fn parts(start: i64, end: i64) -> Vec<String> {
         let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };

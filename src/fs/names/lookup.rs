@@ -22,8 +22,9 @@ use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files};
 use crate::fs::open_files::handles::Handles;
 use crate::log::files::FileId;
 use crate::units::Offset;
-use crate::view::format::Format;
-use crate::view::snapshot::{Isolation, Snapshot};
+use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
 
 /// Our own names in the root, in the order of its listing.
 pub(super) const IN_ROOT: [(&str, Node); 5] = [

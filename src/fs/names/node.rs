@@ -13,10 +13,10 @@ use crate::fs::names::time_names::Unit;
 use crate::log::files::FileId;
 use crate::units::{LeaderEpoch, Offset, Period, Timestamp};
 use crate::view::dump::entry::Level;
-use crate::view::format::Format;
+use crate::view::formats::format::Format;
 use crate::view::lines::LineFormat;
-use crate::view::manifest::Form;
-use crate::view::snapshot::Isolation;
+use crate::view::reports::manifest::Form;
+use crate::view::scope::Isolation;
 
 #[doc(hidden)]
 pub use {FollowStart as Since, PeriodFile as Timed};

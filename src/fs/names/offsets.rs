@@ -8,9 +8,8 @@ use crate::fs::names::grammar::{OffsetExpr, find_name};
 use crate::fs::names::node::{Item, Node, Number, PartitionKey};
 use crate::fs::names::time_names::instant;
 use crate::units::{LeaderEpoch, Offset};
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
-use crate::view::snapshot::{Isolation, Snapshot};
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::{CHEAP_BYTES, Effort, Isolation};
 
 /// The files that each partition has, unless the offset doesn't exist.
 const NAMED: [(&str, Number); 5] = [

@@ -25,9 +25,8 @@ use crate::fs::names::node::{
 use crate::fs::open_files::handles::{Content, Handle, Handles, PinnedSegments};
 use crate::log::catalog::Tree;
 use crate::units::Offset;
-use crate::view::format::Format;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::formats::format::Format;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// The partitions that a tail shows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

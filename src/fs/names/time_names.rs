@@ -19,7 +19,7 @@ use jiff::tz::{Offset as UtcOffset, TimeZone};
 use jiff::{Span, ZonedDateTime};
 
 use crate::units::{Period, Timestamp};
-use crate::view::format::{Format, Formats};
+use crate::view::formats::format::{Format, Formats};
 
 /// The first millisecond of the year 10000.
 const END_OF_CALENDAR_MS: i64 = 253_402_300_800_000;

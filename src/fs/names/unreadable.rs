@@ -16,8 +16,7 @@ use crate::fs::names::grammar::README;
 use crate::fs::names::lookup;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, UnreadableName};
 use crate::log::LogError;
-use crate::view::partition_view::CHEAP_BYTES;
-use crate::view::record_file::Effort;
+use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Returns the stand-in for a name whose look-up has failed. Returns the error if it doesn't say that the source is
 /// unreadable.

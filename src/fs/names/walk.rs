@@ -11,9 +11,9 @@ use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node, Records, RecordsKind};
 use crate::fs::names::{listing, unreadable};
 use crate::fs::open_files::handles::Content;
-use crate::view::ahead::Reader;
-use crate::view::format::Format;
-use crate::view::record_file::Effort;
+use crate::view::files::ahead::Reader;
+use crate::view::formats::format::Format;
+use crate::view::scope::Effort;
 
 #[doc(hidden)]
 pub use ExistingPath as Found;

@@ -12,9 +12,10 @@ use crate::fs::open_files::watches::Watches;
 use crate::log::LogError;
 use crate::log::partition::announce;
 use crate::units::{Offset, Period};
-use crate::view::following::{FollowResult, Following};
-use crate::view::passing::Filter;
-use crate::view::snapshot::{Isolation, Snapshot};
+use crate::view::find::following::{FollowResult, Following};
+use crate::view::find::passing::Filter;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
 
 #[doc(hidden)]
 pub use {FollowRead as Come, SourceChanges as Seen};

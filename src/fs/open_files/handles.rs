@@ -19,14 +19,16 @@ use crate::fs::names::node::Node;
 use crate::fs::open_files::follow::{FollowFile, SourceChanges};
 use crate::log::files::{self, SourceFile};
 use crate::log::segment::{LogFile, Segment};
-use crate::view::ahead::Reader;
+use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::dump::file::DumpFile;
-use crate::view::filtered::Filtered;
-use crate::view::key_history::KeyHistory;
-use crate::view::merged::Merged;
-use crate::view::partition_view::{PartitionView, ViewError};
-use crate::view::record_file::{Effort, RecordFile};
-use crate::view::reply_bytes::ReplyBytes;
+use crate::view::error::ViewError;
+use crate::view::files::ahead::Reader;
+use crate::view::files::record_file::RecordFile;
+use crate::view::find::filtered::Filtered;
+use crate::view::find::key_history::KeyHistory;
+use crate::view::find::merged::Merged;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::scope::Effort;
 
 #[doc(hidden)]
 pub use crate::fs::names::inodes::Entry;

@@ -18,10 +18,10 @@ use crate::log::LogError;
 use crate::log::background::Kind;
 use crate::log::signal::Signal;
 use crate::units::Timestamp;
-use crate::view::partition_view::{PartitionView, ViewError};
-use crate::view::record_file::Effort;
-use crate::view::reply_bytes::ReplyBytes;
-use crate::view::snapshot::Isolation;
+use crate::view::caches::reply_bytes::ReplyBytes;
+use crate::view::error::ViewError;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::scope::{Effort, Isolation};
 
 /// Two threads can measure segments of the same partition side by side.
 const MEASURE: Kind = Kind { threads: 2, has_idle_priority: true, ..Kind::serial("measure") };

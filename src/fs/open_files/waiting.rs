@@ -18,7 +18,7 @@ use crate::fs::names::node::{AllItem, Item, Node, PartitionKey};
 use crate::fs::names::time_names::instant;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::fs::open_files::measuring::{Measurable, Measurement, Measuring};
-use crate::view::snapshot::Isolation;
+use crate::view::scope::Isolation;
 
 /// How many bytes of the source a request may read itself.
 const NEAR_BYTES: u64 = 16 * 1024 * 1024;

@@ -9,7 +9,7 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
 use crate::log::known_partitions::KnownPartitions;
 use crate::log::watch::Watched;
-use crate::view::partition_view::PartitionView;
+use crate::view::records::partition_view::PartitionView;
 
 /// The watches for one file. They end when this is dropped.
 #[derive(Debug)]

@@ -19,7 +19,7 @@ use crate::log::files::page_cache;
 use crate::log::files::unpacked::Room;
 use crate::log::keys::KeySpace;
 use crate::log::upkeep::compaction;
-use crate::view::format::Formats;
+use crate::view::formats::format::Formats;
 pub use crate::view::snapshot::Isolation;
 pub use choices::{
     ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Passthrough, TimestampType, UpTo,

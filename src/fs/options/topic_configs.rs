@@ -23,9 +23,9 @@ use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::fs::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
 use crate::fs::options::{CleanupPolicy, CompressionType, Options, TimestampType};
 use crate::log::append::config::LogConfig;
-use crate::log::cluster::{Cluster, Layer, TopicInCluster};
+use crate::log::metadata::{Cluster, Layer, TopicInCluster};
 use crate::log::upkeep::policy::Policy;
-use crate::view::configs::{ConfigRow, ConfigSource, TopicDetails};
+use crate::view::reports::configs::{ConfigRow, ConfigSource, TopicDetails};
 
 /// The config that says whether old records are deleted or compacted.
 pub const CLEANUP_POLICY: &str = "cleanup.policy";

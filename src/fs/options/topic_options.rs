@@ -14,8 +14,8 @@ use crate::fs::options::choices::{
 use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::log::append::config::LogConfig;
 use crate::log::upkeep::policy::{Policy, Ratio};
-use crate::view::encoding::Encoding;
-use crate::view::snapshot::Isolation;
+use crate::view::formats::encoding::Encoding;
+use crate::view::scope::Isolation;
 
 #[doc(hidden)]
 pub use crate::fs::views::OfTopic;

@@ -28,7 +28,7 @@ pub(in crate::log) fn nameless_in(directories: &[PathBuf]) -> io::Result<File> {
         match create_nameless(directory) {
             Ok(file) => return Ok(file),
             Err(error) => {
-                failed = io::Error::new(error.kind(), format!("in {}: {error}", directory.display()))
+                failed = io::Error::new(error.kind(), format!("in {}: {error}", directory.display()));
             }
         }
     }

@@ -216,7 +216,7 @@ fn measure(
         match (result, &damage) {
             (None, None) => totals.add_hidden(batch),
             (_, Some(BatchDamage::Messages(bad))) if totals.records == 0 => {
-                damage = Some(BatchDamage::Records(bad.error.clone()))
+                damage = Some(BatchDamage::Records(bad.error));
             }
             _ => {}
         }

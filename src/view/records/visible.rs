@@ -69,7 +69,7 @@ pub(crate) struct Visited<T> {
 }
 
 /// Damage in a batch whose checksum is right.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) enum BatchDamage {
     /// The records can't be read, so none of them is shown.
     Records(BatchError),

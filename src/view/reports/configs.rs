@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Serialize, Serializer};
 
 use crate::format::uuid::Uuid;
-use crate::log::cluster::Layer;
+use crate::log::metadata::Layer;
 
 /// Where a config is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

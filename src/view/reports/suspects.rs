@@ -158,7 +158,7 @@ fn render(
         suspects::for_each(&file, region, &segment.limits(), decoder, |suspect, decoder| {
             scratch.clear();
             let push_lines = |records: &mut Visible<'_>| {
-                records.for_each(|record| push_line(&reader, suspect, &record, scratch))
+                records.for_each(|record| push_line(&reader, suspect, &record, scratch));
             };
             match reader.visit(&suspect.batch, decoder, push_lines) {
                 Ok(_) => visit(suspect, scratch),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::names::key_names;
-use topicfs::view::format::Formats;
+use topicfs::view::formats::format::Formats;
 
 use super::shown::{Shown, names, read};
 use crate::oracle::Plain;

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
-use topicfs::view::record_file::Effort;
+use topicfs::view::scope::Effort;
 
 use super::{Sound, TAIL};
 use crate::archive::Archive;

@@ -70,8 +70,7 @@ fn check_dumps(fs: &Fs, archive: &Archive) {
         let path = format!("t/0/dump/{name}");
         let text = read(fs, &path);
         let node = fs.resolve(&path).expect("it is listed");
-        let size =
-            fs.attributes(0, &node, topicfs::view::record_file::Effort::All).expect("it has a size").size;
+        let size = fs.attributes(0, &node, topicfs::view::scope::Effort::All).expect("it has a size").size;
         assert_eq!(size, text.len() as u64, "{path} of {} files", archive.files.len());
         assert!(text == read(fs, &path), "{path}: not the same again");
     }

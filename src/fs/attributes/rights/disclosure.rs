@@ -11,8 +11,8 @@ use crate::fs::attributes::rights::{Origin, Rights};
 use crate::fs::call::Call;
 use crate::fs::metadata;
 use crate::fs::options::Access;
-use crate::log::cluster::Layer;
-use crate::view::configs::{ConfigRow, ConfigSource};
+use crate::log::metadata::Layer;
+use crate::view::reports::configs::{ConfigRow, ConfigSource};
 
 /// Whether everybody who may read `own` through the mount may also read `other`.
 pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &Origin) -> bool {
