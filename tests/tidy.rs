@@ -99,7 +99,11 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
         let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
         let lines: Vec<_> =
             code.lines().map(|line| line.split("//").next().unwrap_or_default().trim()).collect();
-        let code = lines.join("\n").replace("(in crate", "(").replace("#[doc(hidden)]\npub use crate", "");
+        let code = lines.join("\n").replace("(in crate", "(");
+        let mut parts = code.split("#[doc(hidden)]\npub use ");
+        let first = parts.next();
+        let code: String =
+            first.into_iter().chain(parts.filter_map(|part| Some(part.split_once(';')?.1))).collect();
         let statements = code
             .split("use ")
             .skip(1)

@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use super::args::upkeep::CleanArgs;
 use super::own::Configs;
-use super::{FOUND_WRONG, named, own, progress};
+use super::status::FOUND_WRONG;
+use super::{named, own, progress};
 use crate::config::{Caller, Config};
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
 use crate::log::append::owned::OwnedDirectory;

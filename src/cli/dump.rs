@@ -9,7 +9,7 @@ use anyhow::bail;
 
 use super::args::{DecoderArgs, DumpArgs};
 use super::output::Stdout;
-use super::{COULD_NOT_RUN, FOUND_WRONG};
+use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::client::Settings;
 use crate::format::batch::Limits;
 use crate::format::schema::InternalTopic;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use super::args::GroupsArgs;
 use super::mount::open;
-use super::{COULD_NOT_RUN, FOUND_WRONG};
+use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::config::Caller;
 use crate::fs::error::FsError;
 use crate::log::coordinators::OFFSETS_TOPIC;

@@ -7,7 +7,7 @@ use super::args::IndexArgs;
 use super::messages::counted;
 use super::mount::open;
 use super::progress;
-use super::report_path_error;
+use super::status::report_path_error;
 use crate::config::Caller;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;

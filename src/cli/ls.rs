@@ -10,7 +10,7 @@ use super::args::{LsArgs, TopicFs};
 use super::mount::open;
 use super::output::Stdout;
 use super::paths::existing_paths;
-use super::report_path_error;
+use super::status::report_path_error;
 use crate::config::Caller;
 use crate::fs::attributes::Attributes;
 use crate::fs::error::FsError;
@@ -36,7 +36,7 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
         // Without this, the usage line of the help would lack `topicfs`.
         topicfs.build();
         if let Some(command) = topicfs.find_subcommand_mut("ls") {
-            super::print_help(&command.render_help());
+            super::messages::print_help(&command.render_help());
         }
         return Ok(ExitCode::SUCCESS);
     };

@@ -3,11 +3,11 @@
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
-use super::FOUND_WRONG;
 use super::args::{ManifestArgs, ManifestFormat};
 use super::mount::default_cache_dir;
 use super::output::Stdout;
 use super::progress;
+use super::status::FOUND_WRONG;
 use crate::config::Caller;
 use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::manifest::{self, Entry, Examination, Item, Links};

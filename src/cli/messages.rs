@@ -47,6 +47,14 @@ pub(super) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: 
     format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
 }
 
+/// Prints a help text, with its colours if the terminal and the environment allow them.
+pub(super) fn print_help(text: &clap::builder::StyledStr) {
+    match anstream::AutoStream::choice(&std::io::stdout()) {
+        anstream::ColorChoice::Never => result_bytes(text.to_string()),
+        _ => result_bytes(text.ansi().to_string()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,7 +17,7 @@
 //! | [`reindex`] | rebuilds indexes from logs |
 //! | [`diff`] | compares two copies of partitions |
 //! | [`truncate`] | truncates a log at an offset |
-//! | `paths` | reports invalid paths, with suggestions |
+//! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
 //! | `own`, `named` | lock data directories for writing; select partitions by name |
 //! | [`dump`] | prints single files like kafka-dump-log |
 //! | [`verify`] | checks all files |
@@ -70,6 +70,7 @@ mod readers;
 pub mod recover;
 pub mod reindex;
 pub mod salvage;
+mod status;
 pub mod tail;
 pub mod truncate;
 pub mod verify;
@@ -81,16 +82,12 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser};
 
-use crate::fs::error::FsError;
 use crate::fs::names::suggest::near;
 use crate::mount::sys::{self, ClosedPipe};
 use args::{Command, HelperArgs, TopicFs};
-use messages::with_causes;
-
-/// The exit code if a command found a problem.
-pub const FOUND_WRONG: u8 = 1;
-/// The exit code if a command could not do its work.
-pub const COULD_NOT_RUN: u8 = 2;
+use messages::{print_help, with_causes};
+use status::missing_path;
+pub use status::{COULD_NOT_RUN, FOUND_WRONG};
 
 /// Runs the command in the arguments of this process.
 pub fn main() -> ExitCode {
@@ -175,12 +172,6 @@ fn fail(text: &str) -> ExitCode {
     ExitCode::from(COULD_NOT_RUN)
 }
 
-/// Reports a path that the command skips. Returns the exit code to end with.
-fn report_path_error(path: &str, error: &FsError) -> ExitCode {
-    eprintln!("topicfs: {path}: {error}");
-    ExitCode::from(if matches!(error, FsError::BadName { .. }) { COULD_NOT_RUN } else { FOUND_WRONG })
-}
-
 /// Prints the help or version text of clap, or its error on one line.
 fn usage(mut error: clap::Error) -> ExitCode {
     if !error.use_stderr() {
@@ -196,14 +187,6 @@ fn usage(mut error: clap::Error) -> ExitCode {
     fail(&one_line_of_clap(&error.render().to_string()))
 }
 
-/// Prints a help text, with its colours if the terminal and the environment allow them.
-fn print_help(text: &clap::builder::StyledStr) {
-    match anstream::AutoStream::choice(&std::io::stdout()) {
-        anstream::ColorChoice::Never => messages::result_bytes(text.to_string()),
-        _ => messages::result_bytes(text.ansi().to_string()),
-    }
-}
-
 /// Replaces clap's guess at a mistyped command by the nearest one. For `cta`, clap would suggest `tail`.
 fn suggest_command(error: &mut clap::Error) {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return };
@@ -211,13 +194,6 @@ fn suggest_command(error: &mut clap::Error) {
     let near = near(word, command.get_subcommands().map(clap::Command::get_name));
     let near = near.map_or(ContextValue::None, |near| ContextValue::Strings(vec![near.to_owned()]));
     error.insert(ContextKind::SuggestedSubcommand, near);
-}
-
-/// Returns the message for `cat` and `tail` with only one argument, where the source or the path is missing.
-fn missing_path(command: &str) -> String {
-    format!(
-        "{command} needs a source and a path in it, as in `topicfs {command} /var/lib/kafka/data orders/0/log`"
-    )
 }
 
 /// Shortens an error message of clap to one line, without its usage text. A tip is appended after a

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 
-use super::COULD_NOT_RUN;
 use super::args::{HelperArgs, MountArgs, UmountArgs};
 use super::logging::{self, Level, LogDestination, Syslog, open_file};
 use super::messages::with_causes;
 use super::readers;
+use super::status::COULD_NOT_RUN;
 use super::{closed, own};
 use crate::config::{Caller, Config, MountOptions};
 use crate::fs::mounted::Fs;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::{FOUND_WRONG, report_path_error};
+use super::status::{FOUND_WRONG, report_path_error};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 
 use super::args::RecoverArgs;
+use super::own;
 use super::own::Configs;
-use super::{FOUND_WRONG, own};
+use super::status::FOUND_WRONG;
 use crate::config::{Caller, Config};
 use crate::log::append::owned::plan_recovery;
 use crate::log::append::recovery::{Plan, RecoveryError};

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use super::args::ReindexArgs;
 use super::own::Configs;
-use super::{COULD_NOT_RUN, FOUND_WRONG, named, own, progress};
+use super::status::{COULD_NOT_RUN, FOUND_WRONG};
+use super::{named, own, progress};
 use crate::config::{Caller, Config};
 use crate::format::names::PartitionDir;
 use crate::log::LogError;

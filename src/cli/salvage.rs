@@ -8,7 +8,8 @@ use anyhow::bail;
 use serde_json::{Value, json};
 
 use super::args::{ReportFormat, SalvageArgs};
-use super::{FOUND_WRONG, own, progress};
+use super::status::FOUND_WRONG;
+use super::{own, progress};
 use crate::config::{Caller, Config};
 use crate::log::LogError;
 use crate::log::catalog::Catalog;

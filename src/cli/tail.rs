@@ -10,7 +10,7 @@ use super::args::{Lines, TailArgs};
 use super::mount::open;
 use super::output::Stdout;
 use super::paths::{existing_paths, report_invalid_path};
-use super::{missing_path, report_path_error};
+use super::status::{missing_path, report_path_error};
 use crate::config::Caller;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;

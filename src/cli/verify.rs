@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use super::FOUND_WRONG;
 use super::args::{ReportFormat, VerifyArgs};
 use super::messages::counted;
 use super::output::Stdout;
 use super::progress;
+use super::status::FOUND_WRONG;
 use crate::config::Caller;
 use crate::log::catalog::Catalog;
 use crate::log::problem::{Problem, Severity};

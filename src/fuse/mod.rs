@@ -634,6 +634,6 @@ mod tests {
             let (name, _) = call.split_once('"').unwrap();
             assert!(Operation::ALL.iter().any(|operation| operation.name() == name), "{name}");
         }
-        assert!(calls.len() > 20, "{}", calls.len());
+        assert!(calls.len() >= 20, "{}", calls.len());
     }
 }

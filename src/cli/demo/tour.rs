@@ -7,8 +7,8 @@ use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 
-use crate::cli::FOUND_WRONG;
 use crate::cli::output::Stdout;
+use crate::cli::status::FOUND_WRONG;
 use crate::units::printable::escape_lines;
 
 /// The place in which the tour runs.

@@ -1,0 +1,24 @@
+//! Exit codes, and the errors about paths that several commands share.
+
+use std::process::ExitCode;
+
+use crate::fs::error::FsError;
+
+/// The exit code if a command found a problem.
+pub const FOUND_WRONG: u8 = 1;
+
+/// The exit code if a command could not do its work.
+pub const COULD_NOT_RUN: u8 = 2;
+
+/// Reports a path that the command skips. Returns the exit code to end with.
+pub(super) fn report_path_error(path: &str, error: &FsError) -> ExitCode {
+    eprintln!("topicfs: {path}: {error}");
+    ExitCode::from(if matches!(error, FsError::BadName { .. }) { COULD_NOT_RUN } else { FOUND_WRONG })
+}
+
+/// Returns the message for `cat` and `tail` with only one argument, where the source or the path is missing.
+pub(super) fn missing_path(command: &str) -> String {
+    format!(
+        "{command} needs a source and a path in it, as in `topicfs {command} /var/lib/kafka/data orders/0/log`"
+    )
+}
