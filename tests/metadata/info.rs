@@ -335,10 +335,7 @@ fn large_partitions_are_counted_while_reading_and_the_counts_are_saved() {
     }
     // Damaged files in the cache are ignored.
     for entry in fs::read_dir(cache.path().join("c")).unwrap() {
-        let path = entry.unwrap().path();
-        if path.to_str().unwrap().contains("summary") {
-            fs::write(&path, b"nonsense").unwrap();
-        }
+        fs::write(entry.unwrap().path(), b"nonsense").unwrap();
     }
     assert_eq!(info(&shown::open(directory.spec(), options()), "t/0")["measured_to"], 0);
 }

@@ -56,7 +56,7 @@ fn maps_times_transactions_and_keys_are_not_made_again() {
     assert!(first.starts_with(&(before.clone() + &aborted + &committed)), "{first}");
     assert!(first.contains(&(before + &committed)) && measured > 0.0, "{first}");
     let files = saved(cache.path());
-    for kind in ["-all", "-summary-all", "-committed-", "-transactions", "-keys", "-times"] {
+    for kind in ["-all", "-committed-", "-transactions", "-keys", "-times"] {
         assert!(files.keys().filter(|name| name.contains(kind)).count() > 1, "{kind}: {files:?}");
     }
     assert_eq!(mount_and_read(&cluster, cache.path(), &paths), (first, 0.0));
