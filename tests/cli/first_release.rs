@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::common::mounted;
 use serde_json::Value;
@@ -246,7 +246,7 @@ fn scratch(binary: &Path) -> Scratch {
 fn run(command: &str, scratch: &Path) -> CommandResult {
     let path = std::env::var("PATH").unwrap_or_default();
     let functions = "fresh() { rm -rf copy; cp -a data copy; }\n";
-    let output = Command::new("sh")
+    let output = mounted::interruptible("sh")
         .args(["-c", &format!("{functions}{command}")])
         .current_dir(scratch)
         .env_clear()

@@ -217,19 +217,9 @@ pub fn template(records: &[ShownRecord]) -> Vec<u8> {
 pub fn tsv(records: &[ShownRecord]) -> Vec<u8> {
     let field = |bytes: &Option<Vec<u8>>| match bytes {
         None => b"\\N".to_vec(),
-        Some(bytes) => {
-            let mut out = Vec::with_capacity(bytes.len());
-            for byte in bytes {
-                match byte {
-                    b'\t' => out.extend(b"\\t"),
-                    b'\n' => out.extend(b"\\n"),
-                    b'\r' => out.extend(b"\\r"),
-                    b'\\' => out.extend(b"\\\\"),
-                    other => out.push(*other),
-                }
-            }
-            out
-        }
+        Some(bytes) => [(b'\\', b"\\\\"), (b'\t', b"\\t"), (b'\n', b"\\n"), (b'\r', b"\\r")]
+            .iter()
+            .fold(bytes.clone(), |bytes, (byte, escape)| replace(&bytes, *byte, *escape)),
     };
     let mut out = Vec::new();
     for record in records {
@@ -240,6 +230,18 @@ pub fn tsv(records: &[ShownRecord]) -> Vec<u8> {
         out.extend(field(&record.value));
         out.push(b'\n');
     }
+    out
+}
+
+/// Replaces a byte by its escape. A loop over megabytes of single bytes is slow in code that isn't optimised.
+fn replace(bytes: &[u8], byte: u8, escape: &[u8]) -> Vec<u8> {
+    let (mut out, mut rest) = (Vec::with_capacity(bytes.len()), bytes);
+    while let Some(at) = memchr::memchr(byte, rest) {
+        out.extend_from_slice(&rest[..at]);
+        out.extend_from_slice(escape);
+        rest = &rest[at + 1..];
+    }
+    out.extend_from_slice(rest);
     out
 }
 

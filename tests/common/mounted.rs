@@ -67,8 +67,11 @@ pub fn run(words: &[&str]) -> (i32, String) {
 }
 
 /// Runs a program that signals can end, even if this process ignores them, as under `nohup` or behind `&`.
+///
+/// Use this too for a program that gets another `PATH`. Rust would search for it in a fork of this process, and copying its
+/// page tables takes longer than most programs run.
 pub fn interruptible(program: &str) -> Command {
-    let mut command = Command::new("env");
+    let mut command = Command::new("/usr/bin/env");
     command.args(["--default-signal", program]);
     command
 }

@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
 use crate::common::fixtures;
-use crate::common::mounted::{can_mount, has, is_root};
+use crate::common::mounted::{can_mount, has, interruptible, is_root};
 use crate::common::process::{Process, Run};
 use tempfile::TempDir;
 
@@ -81,7 +81,7 @@ impl Namespace {
             mounted() { until grep -q " $W/mnt " /proc/self/mountinfo; do sleep 0.02; done; }
             gone() { while grep -q " $W/mnt " /proc/self/mountinfo; do sleep 0.02; done; }
         "#;
-        Command::new("nsenter")
+        interruptible("nsenter")
             .args(["--mount", "--target", &self.keeper.id().to_string(), "setpriv", "--clear-groups"])
             .args(["--reuid", &user, "--regid", &user, "timeout", "-s", "KILL", "50", "sh", "-c"])
             .arg(format!("{helper}\n{script}"))

@@ -3,9 +3,9 @@
 use std::env;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
-use crate::common::mounted::{has, skip};
+use crate::common::mounted::{has, interruptible, skip};
 
 /// The directory with the `coreutils` binary of uutils: `TOPICFS_UUTILS`, `target/uutils/bin`, or a directory
 /// in `PATH`.
@@ -42,7 +42,7 @@ pub fn path() -> OsString {
 /// directory. The script is killed after ten minutes.
 pub fn run(script: &str, directory: &Path, file: &str, plain: &Path) -> Output {
     let scratch = tempfile::tempdir().expect("temporary directory");
-    Command::new("timeout")
+    interruptible("timeout")
         .args(["-s", "KILL", "600", "sh", "-c", script])
         .current_dir(directory)
         .env("f", file)
