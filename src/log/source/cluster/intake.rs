@@ -86,7 +86,7 @@ impl Shared {
             log_start: bounds.start,
             high_watermark,
             leader_epoch: at.term.epoch,
-            is_irregular: at.partition.topic.is_irregular(),
+            is_irregular: state.is_irregular,
             doubted: None,
             limits: self.limits,
         })
@@ -105,6 +105,7 @@ impl Shared {
         let checked = expected.map(|expected| check(&fetched.records, &Expected { doubted, ..expected }));
         if let Some(checked) = &checked {
             at.partition.topic.note_batches(checked);
+            at.partition.state.lock().is_irregular |= checked.is_irregular;
             self.store(at, checked, &fetched.records, keep);
         }
         let mut state = at.partition.state.lock();

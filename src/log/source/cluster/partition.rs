@@ -55,6 +55,8 @@ pub(super) struct State {
     pub(super) cut_run: Option<Arc<Run>>,
     /// Set if a broker has called a known offset out of range.
     pub(super) is_suspect: bool,
+    /// See [`Expected::is_irregular`](super::check::Expected::is_irregular). Gaps in other partitions prove nothing about this one.
+    pub(super) is_irregular: bool,
     /// The ends of epochs, by the epoch of the leader that was asked and the epoch in question.
     pub(super) epoch_ends: HashMap<(Option<LeaderEpoch>, LeaderEpoch), EpochEnd>,
     pub(super) answers: Answers,

@@ -118,7 +118,6 @@ pub(super) struct ClusterTopic {
     pub(super) sweep: Mutex<Sweep>,
     /// The size of the largest batch in the last answer; 0 before the first one.
     batch_bytes: AtomicU64,
-    is_irregular: AtomicBool,
     /// Whether the topic may be compacted, and when that was requested.
     policy: Mutex<Option<(bool, Instant)>>,
     /// The partition that a broker was asked about last, or `None` for all of them, and when.
@@ -138,7 +137,6 @@ impl ClusterTopic {
             store: TopicStore::new([&cluster_id, &folder]),
             sweep: Mutex::default(),
             batch_bytes: AtomicU64::new(0),
-            is_irregular: AtomicBool::new(false),
             policy: Mutex::default(),
             last_question: Mutex::default(),
         }
@@ -148,14 +146,8 @@ impl ClusterTopic {
         self.batch_bytes.load(Ordering::Relaxed)
     }
 
-    /// See [`Expected::is_irregular`](super::check::Expected::is_irregular).
-    pub(super) fn is_irregular(&self) -> bool {
-        self.is_irregular.load(Ordering::Relaxed)
-    }
-
     /// Learns from the batches of one partition what to expect of the others.
     pub(super) fn note_batches(&self, checked: &Checked) {
-        self.is_irregular.fetch_or(checked.is_irregular, Ordering::Relaxed);
         if checked.largest_batch > 0 {
             self.batch_bytes.store(checked.largest_batch as u64, Ordering::Relaxed);
         }
