@@ -112,7 +112,7 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
         let words = code.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
         let paths = statements
             .flat_map(|(tree, _)| expand(tree))
-            .chain(words.filter(|word| word.contains("::")).map(str::to_owned));
+            .chain(words.filter(|word| word.contains("::") && !word.ends_with(':')).map(str::to_owned));
         let resolve = |path: String| {
             let parent = module.rsplit_once("::").map_or("", |(parent, _)| parent);
             let mut path = match path.split_once("::")? {
