@@ -1,4 +1,4 @@
-//! The methods of [`Fs`] for the calls of the kernel. Those that write are in `appending/operations.rs`.
+//! The methods of [`Fs`] for the calls of the kernel. The methods for writing are in `appending/operations.rs`.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

@@ -44,7 +44,7 @@ impl Reader {
         self.printed.lock().clone()
     }
 
-    /// The same as text.
+    /// The program's output so far, as text.
     pub fn text(&self) -> String {
         lossy(&self.printed.lock())
     }

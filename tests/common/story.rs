@@ -353,7 +353,7 @@ pub fn verify(data: &Path) -> Vec<String> {
     found
 }
 
-/// The same as [`verify`], but without the lack of `meta.properties`, which only a broker writes.
+/// Returns the findings of [`verify`], except those about `meta.properties`. Only a broker writes that file.
 pub fn problems(data: &Path) -> Vec<String> {
     verify(data).into_iter().filter(|line| !line.contains("meta.properties")).collect()
 }

@@ -201,8 +201,8 @@ pub(super) fn period_names(
     names.into_iter().map(node).collect()
 }
 
-/// Returns where `tail` begins. That is fixed while the file is open; otherwise it is `tail_records` before the
-/// end.
+/// Returns where `tail` begins. An open `tail` keeps its start. A closed one begins `tail_records` records before
+/// the end.
 fn tail_start(call: &Call<'_>, tails: &Tails, key: &AllKey, stamp: u64) -> Result<TailStart, FsError> {
     let snapshots = call.snapshots(key)?;
     let (log_starts, ends) = (starts_of(&snapshots)?, ends_of(&snapshots)?);

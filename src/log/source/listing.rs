@@ -108,7 +108,7 @@ pub struct SegmentInfo {
 pub enum Cost {
     /// The bytes are on this machine.
     Local,
-    /// The bytes are fetched, or unpacked, before the first read. That is never done only to learn a size.
+    /// The bytes are fetched, or unpacked, before the first read. topicfs never fetches or unpacks them only to learn a size.
     Fetched,
     /// The segment stands for offsets that were not fetched yet, however many. Opening it fetches all of them. Later listings
     /// have the fetched parts as segments of their own.

@@ -69,8 +69,8 @@ impl Snapshot {
         map
     }
 
-    /// Returns a map in which `offset` is cheap to reach. That is the map of the whole segment if it is almost
-    /// measured up to `offset`, and otherwise a new one that begins near `offset`.
+    /// Returns a map in which `offset` is cheap to reach. The map of the whole segment is used if it is measured
+    /// almost up to `offset`. Otherwise a new map begins near `offset`.
     ///
     /// # Errors
     /// If the segment can't be read.
@@ -308,7 +308,7 @@ impl SegmentMap {
         Ok((at.position.since(start.position), unprepared))
     }
 
-    /// Returns the position at which measuring continues. That is the start of the last block if it may have grown.
+    /// Returns the position at which measuring continues. The last block is measured again if it may have grown.
     fn reopen(&self, next_segment_offset: Offset) -> Reopened {
         let mut measured = self.measured.write();
         let start = Start { next_segment_offset, ..measured.at.unwrap_or(self.start) };
