@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
@@ -26,8 +27,10 @@ use crate::view::scope::Isolation;
 const SMALL: usize = 1024 * 1024;
 /// Memory for large blocks: enough for 32 readers of batches of 4 MiB.
 const LARGE_BYTES: usize = 144 * 1024 * 1024;
-/// Memory for small blocks. They may also use what large ones leave free.
+/// Memory for small blocks. Those that are in use may also take the memory that large ones leave free.
 const SMALL_BYTES: usize = 16 * 1024 * 1024;
+/// A small block is in use for so long after its last read. Readers of ranges and of growing logs never finish theirs.
+const IN_USE: Duration = Duration::from_secs(5);
 /// An offered block is dropped unless a reader begins with it before this many bytes more are offered.
 const OFFERED_BYTES: usize = 32 * 1024 * 1024;
 /// The maximum number of cached blocks.
@@ -63,12 +66,17 @@ struct Blocks {
     /// The blocks that were offered last, with the memory of each.
     offered: VecDeque<(RenderedKey, usize)>,
     offered_bytes: usize,
+    /// [`IN_USE`], except in tests.
+    in_use: Duration,
 }
 
 #[derive(Debug)]
 struct Entry {
     block: Arc<Block>,
     len: usize,
+    /// The memory that it counts for. A small block may lie in a reused buffer of many times its length.
+    memory: usize,
+    used: Instant,
     /// False once the block moves to a file.
     is_in_memory: bool,
     /// Whether a reader has taken a piece of it.
@@ -178,24 +186,42 @@ impl Blocks {
 
     /// Returns the block with this key. Adds it if necessary.
     fn block(&mut self, key: RenderedKey, len: usize) -> Arc<Block> {
-        if let Some(entry) = self.by_use.get(&key) {
+        let used = Instant::now();
+        if let Some(entry) = self.by_use.get_mut(&key) {
+            entry.used = used;
             return entry.block.clone();
         }
         let block = Arc::<Block>::default();
-        self.by_use.put(key, Entry { block: block.clone(), len, is_in_memory: true, is_read: false });
+        let entry =
+            Entry { block: block.clone(), len, memory: len, used, is_in_memory: true, is_read: false };
+        self.by_use.put(key, entry);
         *self.bytes(len) += len;
-        let most = LARGE_BYTES.saturating_sub(self.large_bytes) + SMALL_BYTES;
-        while self.small_bytes > most || self.by_use.len() > MOST_BLOCKS {
-            let oldest = self.by_use.iter().rev().find(|(_, entry)| !is_large(entry.len));
-            let Some(oldest) = oldest.map(|(key, _)| *key) else { break };
-            self.forget(&oldest);
-        }
+        self.drop_surplus_small();
         block
     }
 
+    fn drop_surplus_small(&mut self) {
+        let most = LARGE_BYTES.saturating_sub(self.large_bytes) + SMALL_BYTES;
+        while self.small_bytes > SMALL_BYTES || self.by_use.len() > MOST_BLOCKS {
+            let is_full = self.small_bytes > most || self.by_use.len() > MOST_BLOCKS;
+            let oldest = self.by_use.iter().rev().find(|(_, entry)| !is_large(entry.len));
+            let oldest = oldest.filter(|(_, entry)| is_full || entry.used.elapsed() >= self.in_use);
+            let Some(oldest) = oldest.map(|(key, _)| *key) else { break };
+            self.forget(&oldest);
+        }
+    }
+
+    /// Counts the whole buffer of a small block.
+    fn count_buffer(&mut self, key: &RenderedKey, buffer: &Buffer) {
+        if let Some(entry) = self.by_use.peek_mut(key).filter(|entry| !is_large(entry.len)) {
+            self.small_bytes = self.small_bytes - entry.memory + buffer.capacity();
+            entry.memory = buffer.capacity();
+        }
+    }
+
     fn forget(&mut self, key: &RenderedKey) {
-        if let Some(Entry { len, is_in_memory: true, .. }) = self.by_use.pop(key) {
-            *self.bytes(len) -= len;
+        if let Some(Entry { len, memory, is_in_memory: true, .. }) = self.by_use.pop(key) {
+            *self.bytes(len) -= memory;
         }
     }
 
@@ -237,6 +263,7 @@ impl RenderedBlocks {
             large_bytes: 0,
             offered: VecDeque::new(),
             offered_bytes: 0,
+            in_use: IN_USE,
         };
         Self { blocks: Mutex::new(blocks), buffers, files }
     }
@@ -351,6 +378,7 @@ impl RenderedBlocks {
     pub fn offer(&self, key: RenderedKey, buffer: Buffer) {
         let mut blocks = self.blocks.lock();
         let block = blocks.block(key, buffer.len());
+        blocks.count_buffer(&key, &buffer);
         blocks.offered.push_back((key, buffer.capacity()));
         blocks.offered_bytes += buffer.capacity();
         while (blocks.offered_bytes > OFFERED_BYTES || blocks.offered.len() > MOST_BLOCKS)
@@ -384,6 +412,7 @@ impl RenderedBlocks {
             self.blocks.lock().forget(key);
             return Err(error);
         }
+        self.blocks.lock().count_buffer(key, &buffer);
         Ok(self.keep_in_memory(block, buffer))
     }
 
@@ -435,7 +464,9 @@ mod tests {
     fn blocks(limit_bytes: u64) -> (RenderedBlocks, tempfile::TempDir) {
         let directory = tempfile::tempdir().unwrap();
         let room = Room { directories: vec![directory.path().to_owned()], limit_bytes };
-        (RenderedBlocks::new(Buffers::default(), Arc::new(UnpackedFiles::new(room))), directory)
+        let blocks = RenderedBlocks::new(Buffers::default(), Arc::new(UnpackedFiles::new(room)));
+        blocks.blocks.lock().in_use = Duration::MAX;
+        (blocks, directory)
     }
 
     fn keys(count: u64) -> Vec<RenderedKey> {
@@ -489,6 +520,20 @@ mod tests {
         let keys = keys(1);
         assert!(read(&blocks, keys[0], LARGE_BYTES + MIB, 0..MIB));
         assert!(!read(&blocks, keys[0], LARGE_BYTES + MIB, MIB..2 * MIB));
+    }
+
+    #[test]
+    fn unfinished_small_blocks_count_with_their_buffers_and_are_dropped_after_their_use() {
+        let (blocks, _directory) = blocks(0);
+        for key in keys(40) {
+            blocks.buffers.take().reserve_exact(MIB);
+            read(&blocks, key, 100, 0..1);
+        }
+        let mut kept = blocks.blocks.lock();
+        assert_eq!(kept.small_bytes, 40 * MIB);
+        kept.in_use = Duration::ZERO;
+        kept.drop_surplus_small();
+        assert_eq!(kept.small_bytes, SMALL_BYTES);
     }
 
     #[test]
