@@ -15,6 +15,7 @@ mod changes;
 mod cli;
 mod cluster;
 mod common;
+mod connect;
 mod damage;
 mod formats;
 mod inspect;

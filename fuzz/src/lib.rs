@@ -25,7 +25,7 @@ pub const MEMORY: usize = 1 << 20;
 pub type Target = (&'static str, fn(&[u8]), usize);
 
 /// All targets. Each also has a program in `fuzz_targets/`.
-pub const TARGETS: [Target; 27] = [
+pub const TARGETS: [Target; 29] = [
     ("batch", targets::batch::check, 512),
     ("message_set", targets::message_set::check, 512),
     ("gzip", targets::compressed::gzip, 512),
@@ -49,6 +49,8 @@ pub const TARGETS: [Target; 27] = [
     ("paths", targets::grammars::paths, 64),
     ("config_yaml", targets::config::yaml, 256),
     ("config_words", targets::config::words, 64),
+    ("jaas", targets::client_files::jaas, 128),
+    ("jks", targets::client_files::jks, 256),
     ("template", targets::template::check, 128),
     ("append_lines", targets::append_lines::check, 256),
     ("answers", targets::answers::check, 512),

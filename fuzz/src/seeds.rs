@@ -13,7 +13,7 @@ use topicfs::format::batch::{Batch, Codec, Decoder, Limits};
 
 use crate::archive::Archive;
 use crate::oracle;
-use crate::targets::answers;
+use crate::targets::{answers, client_files};
 
 /// The largest number of seeds for a target.
 const MOST: usize = 150;
@@ -61,6 +61,9 @@ pub fn all() -> Corpora {
     add_texts(&mut corpora, root);
     for seed in answers::seeds() {
         add(&mut corpora, "answers", seed, MAX_LEN);
+    }
+    for (target, seed) in client_files::seeds() {
+        add(&mut corpora, target, seed, MAX_LEN);
     }
     for seeds in corpora.values_mut() {
         if let Some(first_left_out) = seeds.keys().nth(MOST).copied() {

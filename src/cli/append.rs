@@ -12,7 +12,7 @@ use super::args::AppendArgs;
 use super::own::Configs;
 use super::{own, progress};
 use crate::client::Cluster;
-use crate::config::{Caller, Config};
+use crate::config::Config;
 use crate::format::names::{self, PartitionDir};
 use crate::fs::appending::{chosen_config, replicas_warning};
 use crate::log::append::appender::Appender;
@@ -33,7 +33,8 @@ const PIECE: usize = 1024 * 1024;
 /// # Errors
 /// If the command can't run, or at the first invalid line. The records before that line are appended.
 pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
-    let config = args.options.load(Caller::Person)?;
+    let (source, config) = args.options.load_for(&args.source)?;
+    let args = &AppendArgs { source, ..args.clone() };
     let (name, format) = target(&args.partition)?;
     if let Some(settings) = own::brokers_for_appending(&args.source, &config)? {
         let cluster = RemoteCluster::new(Cluster::new(settings));

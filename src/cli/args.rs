@@ -88,7 +88,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 #[command(after_help = mount_examples())]
 pub struct MountArgs {
-    /// A data directory, several separated by commas, a server.properties, a partition directory, a segment file, or a live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf
+    /// A data directory, several separated by commas, a server.properties, a partition directory, a segment file, or a live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf. @NAME is a source in ~/.config/topicfs/config.yaml, and @ the default
     pub source: String,
     /// Where to mount: an empty directory
     pub mountpoint: PathBuf,
@@ -107,7 +107,7 @@ pub struct MountArgs {
 }
 
 /// `topicfs append`
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = APPEND_EXAMPLES)]
 pub struct AppendArgs {
     /// A data directory, several separated by commas, or a server.properties; the broker must be stopped. Or a live cluster: kafka://HOST:PORT
@@ -123,7 +123,7 @@ pub struct AppendArgs {
 }
 
 /// `topicfs recover`
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = RECOVER_EXAMPLES)]
 pub struct RecoverArgs {
     /// A data directory, several separated by commas, or a server.properties. The broker must be stopped

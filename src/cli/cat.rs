@@ -4,10 +4,9 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
-use super::mount::open;
+use super::mount::open_named;
 use super::output::Stdout;
 use super::paths::{existing_paths, report_invalid_path};
-use crate::config::Caller;
 use crate::fs::names::walk::ReadError;
 
 /// Runs `topicfs cat`. The output is the same as through a mount. If a path can't be read, the command
@@ -16,7 +15,7 @@ use crate::fs::names::walk::ReadError;
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
-    let fs = open(&args.source, &args.options.load(Caller::Person)?)?;
+    let fs = open_named(&args.source, &args.options)?;
     let mut code = ExitCode::SUCCESS;
     for pattern in &args.paths {
         for file in existing_paths(&fs, pattern, &mut code) {

@@ -8,7 +8,7 @@ use super::args::upkeep::CleanArgs;
 use super::own::Configs;
 use super::status::FOUND_WRONG;
 use super::{named, own, progress};
-use crate::config::{Caller, Config};
+use crate::config::Config;
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::written_down::{self, Checkpoints};
@@ -25,7 +25,8 @@ mod explained;
 /// If the command can't run.
 pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
-    let config = args.options.load(Caller::Person)?;
+    let (source, config) = args.options.load_for(&args.source)?;
+    let args = &CleanArgs { source, ..args.clone() };
     let all_done = if args.dry_run { dry_run::run(args, &config)? } else { clean(args, &config)? };
     Ok(if all_done { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }

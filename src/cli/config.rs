@@ -6,7 +6,6 @@ use std::process::ExitCode;
 use super::args::{CheckArgs, ConfigArgs, ConfigCommand};
 use crate::config::{Caller, Config};
 use crate::fs::options::topic_options::TopicRule;
-use crate::log::catalog::Catalog;
 
 /// Runs `topicfs config`.
 ///
@@ -27,7 +26,8 @@ fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let config = Config::load(Some(&args.file), &[], Caller::Person)?;
     let mut lines = vec![format!("{}: fine", args.file.display())];
     if let Some(source) = &args.source {
-        let source = Catalog::open(source, config.options.of_source())?;
+        let (source, mut own) = Config::load_for(source, Some(&args.file), &[], Caller::Person)?;
+        let source = own.options.open_source(&source)?;
         let topics: BTreeSet<String> = source.tree().topics.keys().cloned().collect();
         lines.extend(config.options.topics.iter().map(|rule| matched(rule, &topics)));
     }

@@ -12,7 +12,6 @@ use super::named::{self, Partitions};
 use super::output::Stdout;
 use super::progress;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
-use crate::config::Caller;
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
 use crate::log::derived::epochs::Epochs;
@@ -30,8 +29,10 @@ const NAMES: [&str; 2] = ["A", "B"];
 /// # Errors
 /// If the command can't run.
 pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
-    let config = args.options.load(Caller::Person)?.options;
-    let open = |spec: &str| Catalog::open(spec, config.of_source());
+    let open = |spec: &str| {
+        let (spec, mut config) = args.options.load_for(spec)?;
+        anyhow::Ok(config.options.open_source(&spec)?)
+    };
     let sources = [open(&args.a)?, open(&args.b)?];
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
     let [a, b] = sources.each_ref().map(|source| partitions(source, &args.partitions));

@@ -3,9 +3,8 @@
 use std::process::ExitCode;
 
 use super::args::GroupsArgs;
-use super::mount::open;
+use super::mount::open_named;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
-use crate::config::Caller;
 use crate::fs::error::FsError;
 use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::coordinators::groups::GroupType;
@@ -17,7 +16,7 @@ use crate::view::reports::coordinators::{gaps, table};
 /// # Errors
 /// If the source can't be read, or has no groups.
 pub fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
-    let fs = open(&args.source, &args.options.load(Caller::Person)?)?;
+    let fs = open_named(&args.source, &args.options)?;
     let now = match args.group.as_ref().map_or_else(|| fs.groups(), |name| fs.group(name)) {
         Ok(now) => now,
         Err(FsError::NotFound) => {

@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use super::args::IndexArgs;
 use super::messages::counted;
-use super::mount::open;
+use super::mount::open_named;
 use super::progress;
 use super::status::report_path_error;
-use crate::config::Caller;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar;
@@ -22,7 +21,7 @@ use crate::view::scope::{CHEAP_BYTES, Effort};
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
-    let fs = open(&args.source, &args.options.load(Caller::Person)?)?;
+    let fs = open_named(&args.source, &args.options)?;
     let mut failed = Vec::new();
     let partitions = partitions(&fs, &mut failed);
     let bytes: u64 = partitions.iter().map(|partition| partition.bytes).sum();

@@ -7,11 +7,10 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 
 use super::args::{LsArgs, TopicFs};
-use super::mount::open;
+use super::mount::open_named;
 use super::output::Stdout;
 use super::paths::existing_paths;
 use super::status::report_path_error;
-use crate::config::Caller;
 use crate::fs::attributes::Attributes;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -40,7 +39,7 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
         }
         return Ok(ExitCode::SUCCESS);
     };
-    let fs = open(source, &args.options.load(Caller::Person)?)?;
+    let fs = open_named(source, &args.options)?;
     let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
     let root = [String::new()];

@@ -34,7 +34,8 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     let links = if options.follow_symlinks { Links::Followed } else { Links::Listed };
     let mut items = Vec::new();
     for source in &args.sources {
-        items.extend(manifest::paths(source)?.iter().flat_map(|path| manifest::list(path, links)));
+        let (source, _) = args.options.load_for(source)?;
+        items.extend(manifest::paths(&source)?.iter().flat_map(|path| manifest::list(path, links)));
     }
     let bar = progress::bar(items.iter().map(|item| item.len).sum());
     let form = form_of(args.format);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 
-use super::args::{HelperArgs, MountArgs, UmountArgs};
+use super::args::{HelperArgs, MountArgs, OptionArgs, UmountArgs};
 use super::logging::{self, Level, LogDestination, Syslog, open_file};
 use super::messages::with_causes;
 use super::readers;
@@ -20,7 +20,7 @@ use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
 use crate::log::append::appender::AppendError;
 use crate::log::append::remote::RemoteCluster;
-use crate::log::source::cluster::CLUSTER_SCHEME;
+use crate::log::source::cluster::{CLUSTER_SCHEME, names_cluster};
 use crate::mount::MountError;
 use crate::mount::background::{self, Process, Reporter};
 use crate::mount::checks::{self, MountpointOptions};
@@ -54,10 +54,10 @@ struct Log {
 /// # Errors
 /// If mounting fails.
 pub fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
-    let mut config = args.options.load(Caller::Person)?;
+    let (source, mut config) = args.options.load_for(&args.source)?;
     config.mount.append |= args.rw;
     let log = Log { file: log_file(args.log_file.as_deref(), &config)?, level };
-    let job = prepare(&args.source, &args.mountpoint, config, log)?;
+    let job = prepare(&source, &args.mountpoint, config, log)?;
     if args.foreground { serve(job, Reporter::Foreground) } else { in_background(job) }
 }
 
@@ -67,9 +67,9 @@ pub fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
 /// If mounting fails.
 pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
     let caller = if args.sloppy { Caller::SloppyMountHelper } else { Caller::MountHelper };
-    let config = Config::load(None, &args.options, caller)?;
+    let (source, config) = Config::load_for(&args.source, None, &args.options, caller)?;
     let log = Log { file: log_file(None, &config)?, level: None };
-    let job = prepare(&args.source, &args.mountpoint, config, log)?;
+    let job = prepare(&source, &args.mountpoint, config, log)?;
     if args.verbose {
         println!("topicfs: {} on {}", job.source, job.mountpoint.display());
     }
@@ -111,16 +111,26 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// If the source can't be read, or contains no Kafka data.
 pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
-    let mut options = config.options.clone();
-    options.cache_dir = options.cache_dir.or_else(default_cache_dir);
-    match Fs::open(source, options, config.to_yaml()) {
-        Ok(fs) => Ok(Arc::new(fs)),
+    let mut config = config.clone();
+    match config.options.open_source(source) {
+        Ok(catalog) => {
+            let text = config.to_yaml();
+            config.options.cache_dir = config.options.cache_dir.or_else(default_cache_dir);
+            catalog.unpack_in(config.options.unpack_room());
+            Ok(Arc::new(Fs::of(catalog, config.options, text)))
+        }
         Err(error) => {
             // A source in a topicfs mount explains the error better.
             checks::check_outside_mounts(&source_paths(source))?;
             Err(error.into())
         }
     }
+}
+
+/// Like [`open`], for a SOURCE and options as the user has typed them.
+pub(super) fn open_named(source: &str, options: &OptionArgs) -> anyhow::Result<Arc<Fs>> {
+    let (source, config) = options.load_for(source)?;
+    open(&source, &config)
 }
 
 /// Returns the default cache directory: the system's for root, and otherwise the user's own.
@@ -173,6 +183,9 @@ fn source_paths(source: &str) -> Vec<PathBuf> {
 }
 
 fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
+    if names_cluster(&job.source) {
+        job.config.options.client.log_in()?;
+    }
     match background::split().context("going to the background")? {
         Process::Parent(waiter) => match waiter.wait() {
             Ok(()) => Ok(ExitCode::SUCCESS),

@@ -22,7 +22,6 @@ use crate::log::files::access::Access;
 use crate::log::files::disk::SystemDisk;
 use crate::log::metadata::Cluster;
 use crate::log::source;
-use crate::log::source::cluster::settings_of;
 use crate::log::upkeep::destination;
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::units::TopicPartition;
@@ -58,7 +57,7 @@ impl<'a> Configs<'a> {
 /// # Errors
 /// If the address can't be used, or names the replicas of one broker.
 pub(super) fn brokers_for_appending(source: &str, config: &Config) -> anyhow::Result<Option<Settings>> {
-    let settings = settings_of(source, config.options.cluster_timeout)?;
+    let settings = config.options.cluster_settings(source)?;
     match settings.as_ref().and_then(|settings| settings.replica) {
         Some(id) => {
             Err(anyhow!("{source}: a single replica can only be read; leave out /broker-{id} to append"))

@@ -6,7 +6,7 @@ use super::args::RecoverArgs;
 use super::own;
 use super::own::Configs;
 use super::status::FOUND_WRONG;
-use crate::config::{Caller, Config};
+use crate::config::Config;
 use crate::log::append::owned::plan_recovery;
 use crate::log::append::recovery::{Plan, RecoveryError};
 use crate::log::source;
@@ -18,7 +18,8 @@ use crate::units::TopicPartition;
 /// If the command can't run.
 pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
-    let config = args.options.load(Caller::Person)?;
+    let (source, config) = args.options.load_for(&args.source)?;
+    let args = &RecoverArgs { source, ..args.clone() };
     let all_done = if args.dry_run { dry_run(args, &config)? } else { recover(args, &config)? };
     Ok(if all_done { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }

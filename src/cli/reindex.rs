@@ -7,7 +7,7 @@ use super::args::ReindexArgs;
 use super::own::Configs;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use super::{named, own, progress};
-use crate::config::{Caller, Config};
+use crate::config::Config;
 use crate::format::names::PartitionDir;
 use crate::log::LogError;
 use crate::log::append::owned::OwnedDirectory;
@@ -26,7 +26,8 @@ use crate::units::TopicPartition;
 /// If the command can't run.
 pub fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
-    let config = args.options.load(Caller::Person)?;
+    let (source, config) = args.options.load_for(&args.source)?;
+    let args = &ReindexArgs { source, ..args.clone() };
     let mut results = Results { would_be: if args.dry_run { "would be " } else { "" }, ..Results::default() };
     if let Some(out) = &args.into {
         elsewhere(args, out, &config, &mut results)?;

@@ -12,7 +12,6 @@ use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::{Caller, Config};
 use crate::log::LogError;
-use crate::log::catalog::Catalog;
 use crate::log::salvage::plan::{self, Job, Plan};
 use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report};
 use crate::log::salvage::{self, LeaderEpochs, Writing, copy};
@@ -25,8 +24,10 @@ use crate::units::printable::{Printable, escape_json};
 /// If the command can't run. The text says what would work.
 pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
-    let config = Config::load(args.config.as_deref(), &args.options, Caller::Person)?.options;
-    let source = Catalog::open(&args.source, config.of_source())?;
+    let (spec, config) =
+        Config::load_for(&args.source, args.config.as_deref(), &args.options, Caller::Person)?;
+    let mut config = config.options;
+    let source = config.open_source(&spec)?;
     if !source.has_local_files() {
         bail!("{}: a live cluster has no files to salvage; copy records from a mount of it", args.source);
     }

@@ -7,11 +7,10 @@ use std::time::Duration;
 use anyhow::bail;
 
 use super::args::{Lines, TailArgs};
-use super::mount::open;
+use super::mount::open_named;
 use super::output::Stdout;
 use super::paths::{existing_paths, report_invalid_path};
 use super::status::{missing_path, report_path_error};
-use crate::config::Caller;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
@@ -34,7 +33,7 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// If the command can't run. The text says what would work.
 pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let TailRequest { source, paths, lines } = TailRequest::of(args)?;
-    let fs = open(source, &args.options.load(Caller::Person)?)?;
+    let fs = open_named(source, &args.options)?;
     let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
     let mut files = Vec::new();

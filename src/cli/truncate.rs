@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use super::args::TruncateArgs;
 use super::own::Configs;
 use super::{named, own};
-use crate::config::{Caller, Config};
+use crate::config::Config;
 use crate::fs::appending::topics::cluster_of;
 use crate::log::append::owned::{OwnedDirectory, recovery_input_in};
 use crate::log::append::written_down;
@@ -25,7 +25,8 @@ use crate::units::{Offset, Timestamp, TopicPartition};
 /// If the command can't run, or the user doesn't confirm.
 pub fn run(args: &TruncateArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
-    let config = args.options.load(Caller::Person)?;
+    let (source, config) = args.options.load_for(&args.source)?;
+    let args = &TruncateArgs { source, ..args.clone() };
     let name = named::parse(&args.partition)?;
     if args.dry_run {
         dry_run(args, &name, &config)?;

@@ -48,9 +48,17 @@ struct Summary {
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    let config = args.options.load(Caller::Person)?;
-    let options = config.options.of_source();
-    let sources = Sources::open(&args.sources, options)?;
+    let (mut specs, mut options) = (Vec::new(), args.options.load(Caller::Person)?.options.of_source());
+    for spec in &args.sources {
+        let (spec, config) = args.options.load_for(spec)?;
+        // Several sources are checked together, so only a single one can bring its own limits.
+        if args.sources.len() == 1 {
+            options = config.options.of_source();
+        }
+        let cluster = config.options.cluster_settings(&spec)?;
+        specs.push((spec, cluster));
+    }
+    let sources = Sources::open(specs, options)?;
     let mut total = Counts::default();
     let mut out = io::BufWriter::new(Stdout);
     for file in &sources.files {

@@ -31,6 +31,20 @@ impl Cluster {
     where
         R: Api + Clone + Send + Sync + 'static,
     {
+        self.ask_any_of(self.addresses(), request, limit, accept)
+    }
+
+    /// Like [`Self::ask_any`], for the brokers at these addresses.
+    pub(super) fn ask_any_of<R, T: Send + 'static>(
+        &self,
+        addresses: Vec<String>,
+        request: &R,
+        limit: &TimeLimit,
+        accept: fn(R::Answer) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError>
+    where
+        R: Api + Clone + Send + Sync + 'static,
+    {
         let accepted = Arc::new(Mutex::new(None));
         let (cluster, request, slot, own_limit) =
             (self.clone(), request.clone(), accepted.clone(), limit.clone());
@@ -39,13 +53,13 @@ impl Cluster {
             *slot.lock() = Some(answer);
             Ok(())
         };
-        self.race(&(Arc::new(ask) as Ask), limit)?;
+        self.race(addresses, &(Arc::new(ask) as Ask), limit)?;
         accepted.lock().take().ok_or_else(unanswered)
     }
 
     /// Calls `ask` for one broker after the other, until one call succeeds or fails for good.
-    fn race(&self, ask: &Ask, limit: &TimeLimit) -> Result<(), ClientError> {
-        let mut addresses = self.addresses().into_iter();
+    fn race(&self, addresses: Vec<String>, ask: &Ask, limit: &TimeLimit) -> Result<(), ClientError> {
+        let mut addresses = addresses.into_iter();
         let (sender, answers) = mpsc::channel();
         let (mut head_start, mut under_way) = (HEAD_START, 0_usize);
         let mut failure = ClientError::new(ErrorKind::TimedOut, "no broker has answered in time");
@@ -63,7 +77,8 @@ impl Cluster {
             } else if under_way == 0 || Instant::now() > limit.end() + HEAD_START {
                 return Err(failure);
             }
-            let Ok((address, answer)) = answers.recv_timeout(head_start) else {
+            let Ok((address, answer)) = answers.recv_timeout(head_start.min(limit.remaining() + HEAD_START))
+            else {
                 head_start = if addresses.len() > 0 { head_start * 2 } else { HEAD_START };
                 continue;
             };

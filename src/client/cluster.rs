@@ -12,7 +12,9 @@ use super::api::Api;
 use super::context::Context;
 use super::error::{ClientError, ErrorCode, ErrorKind, unanswered};
 use super::metadata::{Broker, BrokerId, Metadata, Partition};
+use super::mismatch;
 use super::node::Node;
+use super::reach::Reach;
 use super::settings::Settings;
 use super::time_limit::{Excused, Pauses, TimeLimit};
 use super::traffic::Traffic;
@@ -46,6 +48,7 @@ struct Shared {
     refresh_excused: Arc<Excused>,
     /// The address that has answered the last request to any broker.
     preferred: Mutex<Option<String>>,
+    reach: Reach,
     produced: AtomicU64,
 }
 
@@ -81,6 +84,7 @@ impl Cluster {
             refreshing: Mutex::default(),
             refresh_excused: Arc::default(),
             preferred: Mutex::default(),
+            reach: Reach::default(),
             produced: AtomicU64::new(0),
         };
         Self { shared: Arc::new(shared), timeout }
@@ -223,7 +227,19 @@ impl Cluster {
         let found = attempt.metadata.broker(broker);
         let found = found.ok_or_else(|| ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE))?;
         attempt.asked.store(broker, Ordering::Relaxed);
-        self.node(&found.address()).ask_all(requests, &attempt.limit)
+        let (address, began) = (found.address(), Instant::now());
+        let probe = |addresses, patience| self.probe(addresses, patience);
+        self.shared.reach.check(&address, &attempt.metadata, &self.shared.context, &probe)?;
+        attempt.limit.excuse(began, Instant::now());
+        let node = self.node(&address);
+        node.ask_all(requests, &attempt.limit).map_err(|error| node.advise(error))
+    }
+
+    /// Succeeds if a broker of this cluster answers at one of the addresses.
+    fn probe(&self, addresses: Vec<String>, patience: Duration) -> Result<(), ClientError> {
+        let request =
+            MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
+        self.ask_any_of(addresses, &request, &TimeLimit::new(Instant::now() + patience), |_| Ok(()))
     }
 
     /// Sends a request to `host:port`.
@@ -281,10 +297,11 @@ impl Cluster {
     }
 
     fn node(&self, address: &str) -> Arc<Node> {
+        let address = self.shared.reach.address(address);
         let mut nodes = self.shared.nodes.lock();
         let node = nodes
-            .entry(address.to_owned())
-            .or_insert_with(|| Arc::new(Node::new(address.to_owned(), self.shared.context.clone())));
+            .entry(address)
+            .or_insert_with_key(|address| Arc::new(Node::new(address.clone(), self.shared.context.clone())));
         Arc::clone(node)
     }
 
@@ -320,28 +337,47 @@ impl Cluster {
             return Ok(cached);
         }
         let requested = Instant::now();
-        let metadata = Arc::new(self.request_metadata(limit)?);
+        let was_reached = self.shared.cached.lock().is_some();
+        let metadata =
+            if was_reached { self.request_metadata(limit, |_| true) } else { self.first_metadata(limit) };
+        let metadata = Arc::new(metadata?);
         let cached = Cached { metadata, requested };
         *self.shared.cached.lock() = Some(cached.clone());
         Ok(cached)
     }
 
-    /// Repeats the request until a broker answers it.
-    fn request_metadata(&self, limit: &TimeLimit) -> Result<Metadata, ClientError> {
+    /// Makes the first contact. It doesn't wait for a broker that refuses connections, since the address may be wrong.
+    fn first_metadata(&self, limit: &TimeLimit) -> Result<Metadata, ClientError> {
+        let asked = Instant::now();
+        self.settings().route.log_in().map_err(|error| ClientError::of_io(&error))?;
+        let began = Instant::now();
+        limit.excuse(asked, began);
+        let metadata = self.request_metadata(limit, |error| error.kind() != ErrorKind::Unreachable);
+        let metadata =
+            metadata.map_err(|error| mismatch::explain(&error, &self.shared.context).unwrap_or(error))?;
+        self.shared.reach.begin(self.shared.preferred.lock().clone().unwrap_or_default(), began.elapsed());
+        Ok(metadata)
+    }
+
+    /// Repeats the request until a broker answers it, or until `is_worth_repeating` refuses a passing error.
+    fn request_metadata(
+        &self,
+        limit: &TimeLimit,
+        is_worth_repeating: fn(&ClientError) -> bool,
+    ) -> Result<Metadata, ClientError> {
         let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
         // A broker that has just started may not know the others yet.
         let accept = |answer: MetadataResponse| match answer.brokers.is_empty() {
             true => Err(ClientError::of_code(ErrorCode::BROKER_NOT_AVAILABLE)),
             false => Ok(Metadata::of(answer)),
         };
-        let was_reached = self.shared.cached.lock().is_some();
         let mut pauses = Pauses::new();
         loop {
             let error = match self.ask_any(&request, &limit.of_attempt(), accept) {
                 Err(error) if error.is_passing() => error,
                 result => return result,
             };
-            if !was_reached && error.kind() == ErrorKind::Unreachable || !pauses.sleep_before(limit.end()) {
+            if !is_worth_repeating(&error) || !pauses.sleep_before(limit.end()) {
                 return Err(error.in_request(MetadataRequest::NAME, None));
             }
         }

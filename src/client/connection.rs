@@ -11,14 +11,15 @@ use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use rustls::ClientConfig;
 
 use super::api::{Api, writes};
 use super::context::Context;
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::frames::{Frames, Ticket, decoded};
-use super::sasl;
+use super::login::exchange::exchange;
 use super::time_limit::TimeLimit;
-use crate::net::socket::uptime;
+use crate::net::socket::{host_and_port, uptime};
 use crate::net::stream::Stream;
 
 /// How many bytes of requests may be without an answer, unless they are one request. A broker reads nothing while it
@@ -44,6 +45,8 @@ const UNSUPPORTED_VERSION: i16 = 35;
 pub(super) struct Connection {
     frames: Frames,
     context: Arc<Context>,
+    /// The name of the broker, which some logins sign.
+    host: String,
     state: State,
     /// How long connecting took.
     setup: Duration,
@@ -65,6 +68,8 @@ enum State {
     New,
     /// The broker hasn't answered since the connection was idle.
     Idle,
+    /// The client is logging in again.
+    Renewing,
     Checked,
 }
 
@@ -79,12 +84,26 @@ pub(super) struct Answer<T> {
 
 impl Connection {
     pub(super) fn open(address: &str, context: Arc<Context>, deadline: Instant) -> Result<Self, ClientError> {
+        let tls = context.settings.security.tls.clone();
+        let mut connection = Self::greet(address, tls.as_ref(), context, deadline)?;
+        connection.authenticate(deadline)?;
+        Ok(connection)
+    }
+
+    /// Connects and learns the broker's versions, without a login.
+    pub(super) fn greet(
+        address: &str,
+        tls: Option<&Arc<ClientConfig>>,
+        context: Arc<Context>,
+        deadline: Instant,
+    ) -> Result<Self, ClientError> {
         let began = Instant::now();
-        let stream = Stream::connect(address, context.settings.security.tls.as_ref(), deadline);
+        let stream = context.connect(address, deadline).and_then(|socket| Stream::over(socket, address, tls));
         let stream = stream.map_err(|error| ClientError::of_io(&error))?;
         let mut connection = Self {
             frames: Frames::new(stream, &context.settings.client_id),
             context,
+            host: host_and_port(address).map_or(address, |(host, _)| host).to_owned(),
             state: State::New,
             setup: Duration::ZERO,
             versions: HashMap::new(),
@@ -95,8 +114,14 @@ impl Connection {
         };
         connection.learn_versions()?;
         connection.setup = began.elapsed();
-        connection.authenticate(deadline)?;
         Ok(connection)
+    }
+
+    /// Returns the mechanisms that the listener offers, or `None` if it has no SASL. The broker closes the connection.
+    pub(super) fn sasl_mechanisms(mut self) -> Result<Option<Vec<String>>, ClientError> {
+        let answer = self.exchange_known(&SaslHandshakeRequest::default())?;
+        let has_sasl = ErrorCode(answer.error_code) != ErrorCode::ILLEGAL_SASL_STATE;
+        Ok(has_sasl.then(|| answer.mechanisms.iter().map(ToString::to_string).collect()))
     }
 
     /// Says who the client is, if the settings have credentials.
@@ -112,7 +137,7 @@ impl Connection {
             return Err(error.in_request(SaslHandshakeRequest::NAME, None));
         }
         let mut lifetime_ms = 0;
-        sasl::exchange(credentials, deadline, |message| {
+        exchange(credentials, &self.host.clone(), deadline, |message| {
             let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
             let answer = self.exchange_known(&request).map_err(|error| (error, String::new()))?;
             if let Some(code) = ErrorCode::of(answer.error_code) {
@@ -140,8 +165,9 @@ impl Connection {
         if let Some(last) = self.reauthenticated {
             std::thread::sleep(REAUTHENTICATION_INTERVAL.saturating_sub(last.elapsed()));
         }
+        let state = std::mem::replace(&mut self.state, State::Renewing);
         self.authenticate(limit.end())?;
-        self.reauthenticated = Some(Instant::now());
+        (self.state, self.reauthenticated) = (state, Some(Instant::now()));
         Ok(())
     }
 
@@ -163,6 +189,12 @@ impl Connection {
     /// Whether [`Self::ask_all`] has failed in the check of an idle connection. No request that writes was sent then.
     pub(super) fn has_died_idle(&self) -> bool {
         self.state == State::Idle
+    }
+
+    /// Whether [`Self::ask_all`] has failed in a second login, before it sent a request. A broker refuses that login if
+    /// the principal has changed, but accepts it on a new connection.
+    pub(super) fn has_failed_to_renew(&self) -> bool {
+        self.state == State::Renewing
     }
 
     /// Sends requests and waits for their answers. Calls `heard` whenever bytes of them arrive. The broker may be silent
@@ -216,7 +248,7 @@ impl Connection {
         }
         let patience = match self.state {
             State::Idle => patience.min(CHECK_PATIENCE.max(self.setup * 4)),
-            State::New | State::Checked => patience,
+            State::New | State::Renewing | State::Checked => patience,
         };
         self.frames.stream.set_patience(patience);
         self.prolong_session(limit)?;

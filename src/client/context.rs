@@ -1,14 +1,16 @@
 //! The state that all connections to a cluster share.
 
+use std::collections::HashSet;
+use std::io;
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::error::{ClientError, ErrorCode};
 use super::settings::Settings;
 use super::traffic::Traffic;
-use crate::net::socket::uptime;
+use crate::net::socket::{Socket, uptime};
 
 #[derive(Debug)]
 pub(super) struct Context {
@@ -18,6 +20,8 @@ pub(super) struct Context {
     cluster_id: OnceLock<String>,
     /// The [`uptime`] at which a connection was last found dead.
     found_dead: Mutex<Duration>,
+    /// The addresses that have accepted a connection.
+    connected: Mutex<HashSet<String>>,
 }
 
 impl Context {
@@ -27,7 +31,20 @@ impl Context {
             traffic: Mutex::default(),
             cluster_id: OnceLock::new(),
             found_dead: Mutex::default(),
+            connected: Mutex::default(),
         }
+    }
+
+    /// Opens a socket to `host:port`, through the user's tunnel.
+    pub(super) fn connect(&self, address: &str, deadline: Instant) -> io::Result<Socket> {
+        let socket = self.settings.route.connect(address, deadline)?;
+        self.connected.lock().insert(address.to_owned());
+        Ok(socket)
+    }
+
+    /// Whether this address has ever accepted a connection.
+    pub(super) fn has_connected(&self, address: &str) -> bool {
+        self.connected.lock().contains(address)
     }
 
     /// Checks that a broker belongs to the cluster that has answered first. A cluster that advertises `localhost:9092`

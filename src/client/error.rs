@@ -17,6 +17,7 @@ impl ErrorCode {
     pub(super) const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
     pub(super) const BROKER_NOT_AVAILABLE: Self = Self(8);
     pub(super) const NOT_ENOUGH_REPLICAS: Self = Self(19);
+    pub(super) const ILLEGAL_SASL_STATE: Self = Self(34);
     /// The client uses this code for a broker of another cluster.
     pub(crate) const INCONSISTENT_CLUSTER_ID: Self = Self(104);
 
@@ -203,6 +204,17 @@ impl ClientError {
             None => api.into(),
         });
         self
+    }
+
+    /// Adds a sentence that says what may help.
+    pub(super) fn with_advice(mut self, advice: &str) -> Self {
+        self.reason = format!("{}. {advice}", self.reason).into();
+        self
+    }
+
+    /// The message without the broker and the request.
+    pub(super) fn reason(&self) -> &str {
+        &self.reason
     }
 
     /// What to do about the error.

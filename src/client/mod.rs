@@ -13,11 +13,10 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `settings` | addresses and time limits |
-//! | `properties` | reads `client.properties` and `kcat.conf` |
-//! | `security` | what protects a connection |
-//! | `sasl` | the messages that say who the client is |
-//! | `token` | tokens for `OAUTHBEARER`, and the request to an identity provider |
+//! | `settings`, `options` | addresses and time limits; the user's choices on the command line |
+//! | `properties` | reads `client.properties`, `kcat.conf` and their like |
+//! | `security`, `login` | what protects a connection; the messages that say who the client is |
+//! | `reach`, `mismatch` | advertised addresses that can't be reached; a wrong `security.protocol` |
 //! | `cluster` | [`Cluster`]: which broker gets a request, and when it is repeated |
 //! | `metadata` | brokers, topics and partitions |
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
@@ -52,14 +51,17 @@ pub(crate) mod fake_broker;
 mod fetch;
 mod frames;
 mod groups;
+mod login;
 mod metadata;
+mod mismatch;
 mod node;
 mod offsets;
+mod options;
 mod partial;
 mod pool;
 mod produce;
 mod properties;
-mod sasl;
+mod reach;
 mod security;
 mod session;
 mod settings;
@@ -67,7 +69,6 @@ mod targets;
 #[cfg(test)]
 mod tests;
 mod time_limit;
-mod token;
 mod traffic;
 mod transactions;
 
@@ -78,6 +79,7 @@ pub use fetch::{FetchOptions, Fetched, Isolation};
 pub use groups::{Committed, Description, Group, Member};
 pub use metadata::{Broker, BrokerId, Metadata, Partition, Topic};
 pub use offsets::At;
+pub use options::ClientOptions;
 pub use partial::Partial;
 pub use security::Security;
 pub use settings::{Settings, SettingsError};
@@ -87,5 +89,6 @@ pub use transactions::{ActiveProducer, Transaction};
 
 pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
+pub(crate) use properties::is_client_file;
 pub(crate) use session::FetchSession;
 pub(crate) use targets::{FetchPosition, Target};

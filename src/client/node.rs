@@ -2,8 +2,8 @@
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -31,6 +31,7 @@ pub(super) struct Node {
     /// When the last byte of an answer arrived, for each API.
     heard: Mutex<HashMap<i16, Instant>>,
     is_silent: AtomicBool,
+    advised: Once,
     context: Arc<Context>,
 }
 
@@ -42,6 +43,7 @@ impl Node {
             throttled: Mutex::default(),
             heard: Mutex::default(),
             is_silent: false.into(),
+            advised: Once::new(),
             context,
         }
     }
@@ -93,6 +95,9 @@ impl Node {
             match &answers {
                 Ok(_) => permit.keep(connection),
                 Err(error) if error.kind() == ErrorKind::Unsupported => permit.keep(connection),
+                Err(_) if is_reused && connection.has_failed_to_renew() && !limit.remaining().is_zero() => {
+                    continue;
+                }
                 Err(error) if error.is_passing() && is_reused => {
                     self.context.retire_idle();
                     if connection.has_died_idle() && !limit.remaining().is_zero() {
@@ -123,6 +128,23 @@ impl Node {
         traffic.requests += 1;
         traffic.unanswered += u64::from(error.is_passing());
         error.in_request(api, None).at_broker(&self.address)
+    }
+
+    /// Adds a remedy to the error of an advertised address that has never answered. The first time it also warns, since
+    /// the request is repeated until its time limit.
+    pub(super) fn advise(&self, error: ClientError) -> ClientError {
+        let address = &self.address;
+        if !error.is_passing()
+            || self.context.settings.bootstrap.contains(address)
+            || !self.heard.lock().is_empty()
+        {
+            return error;
+        }
+        let error = error.with_advice(&format!(
+            "The broker advertises this address. If it is running, use -o connect_to={address}=HOST:PORT"
+        ));
+        self.advised.call_once(|| tracing::warn!("{error}"));
+        error
     }
 
     fn wait_while_throttled(&self, api_key: i16, limit: &TimeLimit) {

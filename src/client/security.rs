@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use rustls::ClientConfig;
 
-use super::token::Token;
+use super::login::token::Token;
+use crate::net::aws::Credentials;
 use crate::net::secret::Secret;
 
 /// How connections are protected. The default is neither TLS nor authentication (`PLAINTEXT`).
@@ -28,6 +29,8 @@ pub(super) enum Sasl {
         mechanism: PasswordMechanism,
         username: String,
         password: Secret,
+        /// Whether the two are the id and the HMAC of a delegation token (KIP-48). Only SCRAM has these.
+        is_delegation_token: bool,
     },
     /// `OAUTHBEARER`.
     Token {
@@ -35,6 +38,8 @@ pub(super) enum Sasl {
         /// Names and values that the broker gets with the token (KIP-342), such as `logicalCluster`.
         extensions: Vec<(String, String)>,
     },
+    /// `AWS_MSK_IAM`.
+    Iam(Arc<Credentials>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +57,7 @@ impl Sasl {
             Self::Password { mechanism: PasswordMechanism::ScramSha256, .. } => "SCRAM-SHA-256",
             Self::Password { mechanism: PasswordMechanism::ScramSha512, .. } => "SCRAM-SHA-512",
             Self::Token { .. } => "OAUTHBEARER",
+            Self::Iam(_) => "AWS_MSK_IAM",
         }
     }
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 use super::metadata::BrokerId;
 use super::security::Security;
 use crate::format::properties::PropertiesError;
+use crate::net::route::Route;
+use crate::net::socket::host_and_port;
 
 /// Kafka's usual port, for addresses without one.
 const DEFAULT_PORT: u16 = 9092;
@@ -33,6 +35,9 @@ pub struct Settings {
     pub(super) max_idle: Duration,
     /// Whether batches are written with a producer id.
     pub(crate) is_idempotent: bool,
+    /// Whether `isolation.level` is `read_committed`.
+    pub(crate) reads_committed: bool,
+    pub(super) route: Route,
 }
 
 /// The settings can't be used. The message contains no value that may be a secret.
@@ -40,7 +45,10 @@ pub struct Settings {
 #[non_exhaustive]
 pub enum SettingsError {
     /// The text has no address of a broker.
-    #[error("there is no address of a broker: expected kafka://HOST:PORT or bootstrap.servers")]
+    #[error(
+        "there is no address of a broker: add the line bootstrap.servers=HOST:PORT, or give kafka://HOST:PORT as SOURCE \
+         and the file as --command-config"
+    )]
     NoBroker,
     /// An address has no host, or a port that is no number.
     #[error("{0:?} is not the HOST:PORT of a broker")]
@@ -62,6 +70,14 @@ pub enum SettingsError {
         /// The key in the file.
         key: &'static str,
         /// The fault, or the values that are allowed.
+        reason: String,
+    },
+    /// Like [`Self::Value`], for a key that topicfs has no name for, or for a line.
+    #[error("{key}: {reason}")]
+    Key {
+        /// The place in the file.
+        key: String,
+        /// The fault.
         reason: String,
     },
     /// A certificate, a key or a key store can't be used. The message names the file.
@@ -104,6 +120,8 @@ impl Settings {
             replica: None,
             max_idle: DEFAULT_MAX_IDLE,
             is_idempotent: true,
+            reads_committed: false,
+            route: Route::default(),
         })
     }
 }
@@ -113,16 +131,11 @@ fn with_port(address: &str) -> Result<String, SettingsError> {
     // After a backslash at the end of a line, the value includes the next line, which may have a password.
     let shown =
         address.split_once(' ').map_or_else(|| address.to_owned(), |(first, _)| format!("{first} ..."));
-    let wrong = || SettingsError::Address(shown.clone());
     // Java allows the name of a listener in front: PLAINTEXT://host:port.
     let broker = address.rsplit("://").next().unwrap_or(address);
-    let (host, port) = match broker.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => (host, port.parse::<u16>().map_err(|_| wrong())?),
-        _ => (broker, DEFAULT_PORT),
-    };
-    let is_ipv6 = host.starts_with('[') && host.ends_with(']');
-    let is_host = !host.is_empty() && !host.contains(['/', ' ']) && (is_ipv6 || !host.contains(':'));
-    if is_host { Ok(format!("{host}:{port}")) } else { Err(wrong()) }
+    let has_port = broker.contains(':') && !broker.ends_with(']');
+    let broker = if has_port { broker.to_owned() } else { format!("{broker}:{DEFAULT_PORT}") };
+    host_and_port(&broker).map(|(host, port)| format!("{host}:{port}")).ok_or(SettingsError::Address(shown))
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@
 
 use std::fmt::Write as _;
 
-use super::Config;
 use super::kind::Kind;
+use super::{Config, client};
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
 use crate::fs::options::{
     ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Passthrough, TimestampType,
@@ -243,6 +243,20 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "how long to wait for a live cluster; else request.timeout.ms or 30s",
         optional!(TimeLimit, options.cluster_timeout),
     ),
+    key("client_config", "a client's file; the same as --command-config", Kind::Texts(client::FILE)),
+    key("client_property", "one key of a client's file; the same as -X", Kind::Texts(client::PROPERTY)),
+    key(
+        "token_command",
+        "a shell command that prints a token for OAUTHBEARER",
+        Kind::Texts(client::TOKEN_COMMAND),
+    ),
+    key(
+        "connect_to",
+        "reach a broker at another HOST:PORT; can be repeated",
+        Kind::Texts(client::CONNECT_TO),
+    ),
+    key("proxy", "reach the cluster through a SOCKS proxy", Kind::Texts(client::PROXY)),
+    key("ssh", "reach the cluster through this host, with your own ssh", Kind::Texts(client::SSH)),
     key("noxattr", "no extended attributes, which makes `ls -l` faster", of_mount!(Flag, options.noxattr)),
     key(
         "allow_other",
@@ -273,6 +287,11 @@ impl AnyKey {
             Self::Topic(key) => key.name,
             Self::Mount(key) => key.name,
         }
+    }
+
+    /// Whether messages must not quote a value of this option.
+    pub(super) const fn may_be_secret(self) -> bool {
+        matches!(self, Self::Mount(Key { kind: Kind::Texts(_), .. }))
     }
 
     /// Sets the option to `value`.
@@ -307,6 +326,10 @@ const GROUPS: &[(&str, &[&str])] = &[
             "allow_other",
             "nonempty",
         ],
+    ),
+    (
+        "Reaching a cluster",
+        &["client_config", "client_property", "token_command", "connect_to", "proxy", "ssh"],
     ),
     (
         "What is shown",

@@ -44,6 +44,39 @@ pub(super) enum Kind<T> {
     Formats(Get<T, Vec<String>>, Set<T, Vec<String>>),
     Zone(Get<T, TimeZone>, Set<T, TimeZone>),
     Choice(&'static [&'static str], Get<T, &'static str>, fn(&mut T, &str) -> Option<()>),
+    Texts(Texts<T>),
+}
+
+/// A text, or a list of texts, that may contain a secret.
+pub(super) struct Texts<T> {
+    /// The part after the option's name in the help text.
+    pub(super) syntax: &'static str,
+    /// Whether each value is added to the earlier ones. Otherwise it replaces them.
+    pub(super) is_list: bool,
+    /// Returns the values without their secrets.
+    pub(super) show: fn(&T) -> Vec<String>,
+    /// Takes one value. `None` unsets the option.
+    pub(super) set: fn(&mut T, Option<&str>) -> Result<(), String>,
+}
+
+impl<T> Texts<T> {
+    fn assign(&self, place: &mut T, value: &Value) -> Result<(), String> {
+        match value {
+            Value::Null => (self.set)(place, None),
+            Value::Argument(text) | Value::Text(text) => {
+                (self.set)(place, Some(&**text).filter(|text| !text.is_empty()))
+            }
+            Value::List(items) if self.is_list => {
+                items.iter().try_for_each(|item| (self.set)(place, Some(item)))
+            }
+            _ => Err(format!("expected {}", &self.syntax[1..])),
+        }
+    }
+
+    fn yaml(&self, place: &T) -> Option<serde_yaml::Value> {
+        let mut texts = Some((self.show)(place)).filter(|texts| !texts.is_empty())?;
+        if self.is_list { Some(texts.into()) } else { texts.pop().map(Into::into) }
+    }
 }
 
 impl<T> Kind<T> {
@@ -60,6 +93,7 @@ impl<T> Kind<T> {
             Self::Formats(..) => "=F:F..".to_owned(),
             Self::Zone(..) => "=ZONE".to_owned(),
             Self::Choice(names, ..) => format!("={}", names.join("|")),
+            Self::Texts(texts) => texts.syntax.to_owned(),
         }
     }
 
@@ -73,7 +107,10 @@ impl<T> Kind<T> {
     /// # Errors
     /// If the value is invalid. The message says what was expected.
     pub(super) fn assign(&self, place: &mut T, value: &Value, formats: &Formats) -> Result<(), String> {
-        self.try_assign(place, value, formats).ok_or_else(|| self.expected(value, formats))
+        match self {
+            Self::Texts(texts) => texts.assign(place, value),
+            _ => self.try_assign(place, value, formats).ok_or_else(|| self.expected(value, formats)),
+        }
     }
 
     fn try_assign(&self, place: &mut T, value: &Value, formats: &Formats) -> Option<()> {
@@ -102,6 +139,7 @@ impl<T> Kind<T> {
             Self::Formats(_, set) => set(place, listable(value, formats)?),
             Self::Zone(_, set) => set(place, timezone(value.text()?)?),
             Self::Choice(_, _, set) => set(place, value.text()?)?,
+            Self::Texts(_) => return None,
         }
         Some(())
     }
@@ -130,6 +168,7 @@ impl<T> Kind<T> {
             }
             Self::Zone(..) => "a timezone such as UTC or Europe/Berlin".to_owned(),
             Self::Choice(names, ..) => alternatives(names),
+            Self::Texts(texts) => texts.syntax.to_owned(),
         };
         let near = match (self, value.text()) {
             (Self::Choice(names, ..), Some(text)) => suggestion(text, names.iter().copied()),
@@ -156,6 +195,7 @@ impl<T> Kind<T> {
             Self::Formats(get, _) => get(place).map(Into::into),
             Self::Zone(get, _) => get(place).map(|zone| zone.iana_name().unwrap_or("UTC").into()),
             Self::Choice(_, get, _) => get(place).map(Into::into),
+            Self::Texts(texts) => texts.yaml(place),
         };
         value.unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! The user's configuration: defaults, then a YAML file, then `-o` options.
+//! The user's configuration: defaults, then the options of a named source, then a YAML file, then `-o` options.
 //!
 //! [`keys`] defines all options in two tables: one for options that can differ between topics, one for the
 //! rest. The YAML file and `-o` both set values through these tables. The effective configuration
@@ -8,15 +8,19 @@
 //! |---|---|
 //! | `keys` | the tables: name, kind of value and field of each option |
 //! | `kind` | the kinds of values |
+//! | `client` | the options that say how a cluster is reached |
+//! | `named` | `@prod` and `@`, from the user's own file |
 //! | `text` | reads the text of a file, and recognizes files of other programs |
 //! | `value` | values as users write them: `64MiB`, `10s`, lists |
 //! | `words` | `-o opt,opt=value`, and the options that fstab and mount(8) add |
 //! | `yaml` | the YAML file with its sections `topics:` and `formats:` |
 //!
-//! This module opens no file except the given configuration file.
+//! This module opens no file except the given configuration file, and for a named source the user's own.
 
+mod client;
 mod keys;
 mod kind;
+mod named;
 mod text;
 mod value;
 mod words;
@@ -79,6 +83,14 @@ pub enum ConfigError {
         /// Says what is wrong and what was expected.
         message: String,
     },
+    /// A SOURCE that begins with `@` names nothing.
+    #[error("@{name}: {message}")]
+    Name {
+        /// The text after the `@`.
+        name: String,
+        /// Says where it was looked for.
+        message: String,
+    },
     /// An `-o` option is unknown or has an invalid value.
     #[error("-o {option}: {message}")]
     CommandLine {
@@ -97,8 +109,23 @@ impl Config {
     /// # Errors
     /// If the file can't be read, or for the first invalid option.
     pub fn load(file: Option<&Path>, options: &[String], caller: Caller) -> Result<Self, ConfigError> {
-        let words = words::parse(options, caller)?;
+        Self::default().with(file, options, caller)
+    }
+
+    /// Like [`Config::load`], for a SOURCE that may be a name. Returns the SOURCE that it stands for.
+    pub(crate) fn load_for(
+        source: &str,
+        file: Option<&Path>,
+        options: &[String],
+        caller: Caller,
+    ) -> Result<(String, Self), ConfigError> {
         let mut config = Self::default();
+        let source = named::resolve(source, &mut config)?;
+        Ok((source, config.with(file, options, caller)?))
+    }
+
+    fn with(self, file: Option<&Path>, options: &[String], caller: Caller) -> Result<Self, ConfigError> {
+        let (mut config, words) = (self, words::parse(options, caller)?);
         if let Some(path) = file.or(words.config_file.as_deref()) {
             let text = text::read(path);
             let text = text.map_err(|cause| ConfigError::Unreadable { path: path.to_owned(), cause })?;
@@ -110,15 +137,16 @@ impl Config {
         }
         for (key, input) in words.settings {
             let message = key.assign(&mut config, &input.value());
-            message
-                .map_err(|message| ConfigError::CommandLine { option: input.shown(key.name()), message })?;
+            message.map_err(|message| ConfigError::CommandLine { option: input.shown(key), message })?;
         }
+        client::anchor_file(&mut config, Path::new(""));
         let from_source = config.mount.allow_other;
         config.options.access = if from_source { Access::FromSource } else { Access::OwnerOnly };
         Ok(config)
     }
 
-    /// Formats the whole configuration as YAML. [`Config::load`] parses it to the same configuration.
+    /// Formats the whole configuration as YAML. [`Config::load`] parses it to the same configuration, except that
+    /// `token_command` and the password of a proxy are hidden.
     pub fn to_yaml(&self) -> String {
         yaml::write(self)
     }

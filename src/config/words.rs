@@ -83,10 +83,15 @@ impl OptionValue {
         self.0.clone().map_or(Value::Bare, Value::Argument)
     }
 
-    /// The option as the user wrote it.
-    pub(super) fn shown(&self, name: &str) -> String {
-        let value = self.0.as_ref().map(|value| format!("={value}")).unwrap_or_default();
-        format!("{name}{value}").escape_debug().to_string()
+    /// The option as the user wrote it, unless its value may be a secret.
+    pub(super) fn shown(&self, key: AnyKey) -> String {
+        let value = self
+            .0
+            .as_ref()
+            .filter(|_| !key.may_be_secret())
+            .map(|value| format!("={value}"))
+            .unwrap_or_default();
+        format!("{}{value}", key.name()).escape_debug().to_string()
     }
 }
 
@@ -133,7 +138,8 @@ fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), Conf
             None if caller == Caller::SloppyMountHelper => {}
             None => {
                 // People also try the settings of a client here.
-                let is_secret = SECRET_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word));
+                let is_secret = SECRET_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word))
+                    || word.contains('@');
                 let option = if is_secret { name } else { word }.escape_debug().to_string();
                 let message = format!("unknown option{}", suggest_option(name));
                 return Err(ConfigError::CommandLine { option, message });

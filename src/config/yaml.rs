@@ -6,6 +6,7 @@
 //! third pass reads everything else.
 
 mod formats;
+mod sources;
 mod topics;
 
 use std::fmt;
@@ -15,35 +16,66 @@ use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqA
 
 use super::keys::{self, AnyKey, KEYS, Key, TOPIC_KEYS};
 use super::value::Value;
-use super::{Config, ConfigError, suggestion, text};
+use super::{Config, ConfigError, client, suggestion, text};
 use crate::fs::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
 use crate::view::formats::format::Formats;
+use sources::{Below, Sources};
 
 /// The section with user-defined formats.
 const FORMATS: &str = "formats";
 /// The section with options for single topics.
 const TOPICS: &str = "topics";
+/// The section with named sources, which only the user's own file has.
+const SOURCES: &str = "sources";
+/// The key beside the options of a named source.
+const SOURCE: &str = "source";
 /// Describes the keys of most mappings, for messages.
 const OPTION_NAME: &str = "the name of an option";
 
-/// Parses `text` into `config`. `path` is only used in messages.
+/// Parses `text` into `config`. Relative paths start from the directory of `path`.
 pub(super) fn read(config: &mut Config, path: &Path, text: &str) -> Result<(), ConfigError> {
-    if let Some((line, column)) = text::find_excessive_nesting(text) {
-        let message = "more `[` and `{` than any option has".to_owned();
-        return Err(ConfigError::File { path: path.to_owned(), line, column, message });
-    }
-    let names = serde_yaml::Deserializer::from_str(text).deserialize_any(Names);
+    read_below(&[], config, path, text)
+}
+
+/// Parses the user's file of named sources.
+pub(super) fn read_sources(path: &Path, text: &str) -> Result<Sources, ConfigError> {
+    check_nesting(path, text)?;
+    let file = serde_yaml::Deserializer::from_str(text);
+    file.deserialize_any(OrEmpty(sources::File)).map_err(|error| located(path, &error))
+}
+
+/// Parses the options of one named source into `config`.
+pub(super) fn read_source(
+    config: &mut Config,
+    path: &Path,
+    text: &str,
+    name: &str,
+) -> Result<(), ConfigError> {
+    read_below(&[SOURCES, name], config, path, text)
+}
+
+/// Parses the options below these nested keys.
+fn read_below(keys: &[&str], config: &mut Config, path: &Path, text: &str) -> Result<(), ConfigError> {
+    check_nesting(path, text)?;
+    let file = || serde_yaml::Deserializer::from_str(text);
+    let names = Below(keys, Names { allows_source: !keys.is_empty() }).deserialize(file());
     names.map_err(|error| match text::is_broker_config(text) {
         true => ConfigError::BrokerConfig(path.to_owned()),
         false => located(path, &error),
     })?;
-    let mut formats = Formats::default();
-    let file = serde_yaml::Deserializer::from_str(text);
-    file.deserialize_any(OrEmpty(formats::File { formats: &mut formats }))
-        .map_err(|error| located(path, &error))?;
+    let mut formats = Formats::clone(&config.options.formats);
+    let section = Below(keys, OrEmpty(formats::File { formats: &mut formats }));
+    section.deserialize(file()).map_err(|error| located(path, &error))?;
     config.options.formats = formats.into();
-    let file = serde_yaml::Deserializer::from_str(text);
-    file.deserialize_any(OrEmpty(File { config })).map_err(|error| located(path, &error))
+    Below(keys, OrEmpty(File { config })).deserialize(file()).map_err(|error| located(path, &error))?;
+    client::anchor_file(config, path.parent().unwrap_or(path));
+    Ok(())
+}
+
+fn check_nesting(path: &Path, text: &str) -> Result<(), ConfigError> {
+    let Some((line, column)) = text::find_excessive_nesting(text) else { return Ok(()) };
+    let message = "more `[` and `{` than any option has".to_owned();
+    Err(ConfigError::File { path: path.to_owned(), line, column, message })
 }
 
 /// Formats `config` as a file that [`read`] can parse.
@@ -135,7 +167,10 @@ impl<'de, M: Mapping> Visitor<'de> for OrEmpty<M> {
 }
 
 /// Checks all names at the top level of the file, and ignores the values.
-struct Names;
+struct Names {
+    /// Whether these are the options of a named source.
+    allows_source: bool,
+}
 
 impl Names {
     fn no_mapping<E: de::Error>() -> E {
@@ -152,7 +187,13 @@ impl<'de> Visitor<'de> for Names {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let mut seen = Vec::new();
-        while let Some(entry) = next_name(&mut map, OPTION_NAME, |name| Entry::parse(name, &seen))? {
+        let parse = |name: &str, seen: &[&str]| match name {
+            SOURCE | SOURCES if !self.allows_source => {
+                Err(format!("`{name}` belongs to the named sources in ~/.config/topicfs/config.yaml"))
+            }
+            _ => Entry::parse(name, seen),
+        };
+        while let Some(entry) = next_name(&mut map, OPTION_NAME, |name| parse(name, &seen))? {
             seen.push(entry.name());
             map.next_value::<IgnoredAny>()?;
         }
@@ -213,7 +254,7 @@ impl Mapping for File<'_> {
                         options: &mut self.config.options,
                     })))?;
                 }
-                Entry::Formats => {
+                Entry::Formats | Entry::Source => {
                     map.next_value::<IgnoredAny>()?;
                 }
             }
@@ -229,6 +270,8 @@ enum Entry {
     Topics,
     /// Already read by the second pass.
     Formats,
+    /// Already read with the names of the sources.
+    Source,
 }
 
 impl Entry {
@@ -237,6 +280,7 @@ impl Entry {
             Self::Option(key) => key.name(),
             Self::Topics => TOPICS,
             Self::Formats => FORMATS,
+            Self::Source => SOURCE,
         }
     }
 
@@ -244,6 +288,7 @@ impl Entry {
         match name {
             TOPICS => Some(Self::Topics),
             FORMATS => Some(Self::Formats),
+            SOURCE => Some(Self::Source),
             _ => AnyKey::find(name).map(Self::Option),
         }
     }

@@ -78,8 +78,8 @@ impl Fs {
     ///
     /// # Errors
     /// If the source can't be opened, see [`Catalog::open`].
-    pub fn open(spec: &str, options: Options, config_text: String) -> Result<Self, LogError> {
-        let source = Catalog::open(spec, options.of_source())?;
+    pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, LogError> {
+        let source = options.open_source(spec)?;
         source.unpack_in(options.unpack_room());
         Ok(Self::of(source, options, config_text))
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use crate::client::Cluster;
+use crate::client::Settings;
 use crate::format::batch::Limits;
 use crate::format::names::{self, Kind, PartitionDir};
 use crate::log::LogError;
@@ -170,7 +171,16 @@ impl Catalog {
     /// # Errors
     /// [`LogError::NotASource`] with the reason, or the I/O error.
     pub fn open(spec: &str, options: SourceOptions) -> Result<Self, LogError> {
-        if let Some(settings) = settings_of(spec, options.cluster_timeout)? {
+        Self::open_with(spec, settings_of(spec, options.cluster_timeout)?, options)
+    }
+
+    /// Opens a SOURCE whose settings are known. `cluster` is `None` if it names directories or files.
+    pub(crate) fn open_with(
+        spec: &str,
+        cluster: Option<Settings>,
+        options: SourceOptions,
+    ) -> Result<Self, LogError> {
+        if let Some(settings) = cluster {
             let source = Arc::new(ClusterSource::open(settings, options.limits)?);
             let name = source.path().clone();
             return Ok(Self::of(spec, vec![(source, name)], options.limits));

@@ -1,26 +1,27 @@
 //! HTTP requests, with `ureq`. Redirects are never followed, since they could take credentials to another server.
 //!
 //! `ureq`'s own TLS can't take a finished configuration of `rustls`. So [`TlsConnector`] adds TLS to its connections,
-//! and HTTP servers get the same checks and messages as brokers.
+//! and HTTP servers get the same checks and messages as brokers. [`RouteConnector`] opens them, with the same tunnels.
 
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Instant;
 
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use ureq::http::Uri;
-use ureq::unversioned::resolver::DefaultResolver;
+use rustls::ClientConfig;
+use ureq::config::Config;
+use ureq::http::{Request, Response, Uri, header};
+use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{
     Buffers, ConnectProxyConnector, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout,
-    TcpConnector, Transport, TransportAdapter,
+    Transport, TransportAdapter,
 };
 use ureq::{Agent, Proxy, ProxyProtocol};
 
 use super::proxy::ProxySetting;
+use super::route::Route;
 use super::secret::Secret;
-use super::socket::remaining;
-use super::{sys, tls};
+use super::tls;
 
 /// The largest answer. Tokens have a few kilobytes.
 const MAX_ANSWER_BYTES: u64 = 1024 * 1024;
@@ -30,6 +31,7 @@ pub(crate) struct Endpoint {
     uri: Uri,
     tls: Option<Arc<ClientConfig>>,
     proxy: Option<ProxySetting>,
+    route: Route,
 }
 
 /// A request has got no answer that can be used.
@@ -43,13 +45,19 @@ pub(crate) enum HttpError {
 
 impl Endpoint {
     /// Parses a URL without its scheme. `None` if it has no host, a bad port, credentials or blanks.
-    pub(crate) fn new(rest: &str, tls: Option<Arc<ClientConfig>>) -> Option<Self> {
+    pub(crate) fn new(rest: &str, tls: Option<Arc<ClientConfig>>, route: Route) -> Option<Self> {
         let scheme = if tls.is_some() { "https" } else { "http" };
         let uri: Uri = format!("{scheme}://{rest}").parse().ok().filter(|_| !rest.contains('@'))?;
         let host = uri.host().filter(|host| !host.is_empty())?;
         let has_sound_port = uri.port().is_some() || uri.authority()? == host;
+        has_sound_port.then(|| Self::of(uri, tls, route))
+    }
+
+    /// A tunnel replaces the proxy of the environment.
+    pub(super) fn of(uri: Uri, tls: Option<Arc<ClientConfig>>, route: Route) -> Self {
+        let (scheme, host) = (uri.scheme_str().unwrap_or_default(), uri.host().unwrap_or_default());
         let proxy = ProxySetting::for_host(scheme, host, |name| std::env::var(name).ok());
-        has_sound_port.then_some(Self { uri, tls, proxy })
+        Self { proxy: proxy.filter(|_| !route.has_tunnel()), uri, tls, route }
     }
 
     /// Sends a form. Returns the status and the body of the answer.
@@ -59,10 +67,25 @@ impl Endpoint {
         form: &str,
         deadline: Instant,
     ) -> Result<(u16, Vec<u8>), HttpError> {
-        let request = self.agent(deadline)?.post(&self.uri).header("Authorization", authorization.reveal());
-        let mut answer = request.content_type("application/x-www-form-urlencoded").send(form)?;
-        let body = answer.body_mut().with_config().limit(MAX_ANSWER_BYTES).read_to_vec()?;
-        Ok((answer.status().as_u16(), body))
+        let request = Request::post(&self.uri)
+            .header(header::AUTHORIZATION, authorization.reveal())
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .header(header::ACCEPT, "application/json");
+        let answer = self.send(request.body(form.into()).map_err(ureq::Error::from)?, deadline)?;
+        Ok((answer.status().as_u16(), answer.into_body()))
+    }
+
+    /// Sends a request for this URL.
+    pub(super) fn send(
+        &self,
+        request: Request<Vec<u8>>,
+        deadline: Instant,
+    ) -> Result<Response<Vec<u8>>, HttpError> {
+        let agent = self.agent(deadline)?;
+        let answer =
+            if request.method() == "GET" { agent.run(request.map(drop)) } else { agent.run(request) };
+        let (head, mut body) = answer?.into_parts();
+        Ok(Response::from_parts(head, body.with_config().limit(MAX_ANSWER_BYTES).read_to_vec()?))
     }
 
     fn agent(&self, deadline: Instant) -> Result<Agent, HttpError> {
@@ -73,16 +96,13 @@ impl Endpoint {
         };
         let config = Agent::config_builder()
             .proxy(self.proxy.as_ref().map(parse).transpose()?)
-            .timeout_global(Some(remaining(deadline).map_err(HttpError::Io)?))
             .max_redirects(0)
             .http_status_as_error(false)
-            .user_agent("topicfs")
-            .accept("application/json");
+            .user_agent("topicfs");
         let connector = ConnectProxyConnector::default()
-            .chain(TcpConnector::default())
+            .chain(RouteConnector { route: self.route.clone(), deadline })
             .chain(TlsConnector(self.tls.clone()));
-        sys::prepare_look_up();
-        Ok(Agent::with_parts(config.build(), ().chain(connector), DefaultResolver::default()))
+        Ok(Agent::with_parts(config.build(), ().chain(connector), NoResolver))
     }
 }
 
@@ -109,14 +129,47 @@ impl From<ureq::Error> for HttpError {
                 Self::Io(io::Error::other("the answer is cut off"))
             }
             Error::Io(error) => Self::Io(error),
-            Error::Timeout(_) => Self::Io(io::ErrorKind::TimedOut.into()),
             // This text has only the status of the proxy's answer.
             Error::ConnectProxyFailed(status) => Self::Io(io::Error::other(status)),
-            Error::HostNotFound => Self::Io(io::Error::other("the name has no address")),
             Error::BodyExceedsLimit(_) => Self::Lasting("the answer is larger than 1 MiB"),
             Error::LargeResponseHeader(..) => Self::Lasting("the headers of the answer are too large"),
             _ => Self::Lasting("the answer is not HTTP"),
         }
+    }
+}
+
+/// Leaves host names to [`RouteConnector`], since they may resolve only behind a tunnel.
+#[derive(Debug)]
+struct NoResolver;
+
+impl Resolver for NoResolver {
+    fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, ureq::Error> {
+        Ok(self.empty())
+    }
+}
+
+/// Opens the connection to the server or to its HTTP proxy. The socket keeps the deadline of the whole request.
+#[derive(Debug)]
+struct RouteConnector {
+    route: Route,
+    deadline: Instant,
+}
+
+impl<In: Transport> Connector<In> for RouteConnector {
+    type Out = Either<In, Box<dyn Transport>>;
+
+    fn connect(
+        &self,
+        details: &ConnectionDetails<'_>,
+        proxied: Option<In>,
+    ) -> Result<Option<Self::Out>, ureq::Error> {
+        if let Some(proxied) = proxied {
+            return Ok(Some(Either::A(proxied)));
+        }
+        let port = details.uri.port_u16().unwrap_or(if details.needs_tls() { 443 } else { 80 });
+        let address = format!("{}:{port}", details.uri.host().unwrap_or_default());
+        let socket = self.route.connect(&address, self.deadline)?;
+        Ok(Some(Either::B(Buffered::new(socket, details).boxed())))
     }
 }
 
@@ -125,7 +178,7 @@ impl From<ureq::Error> for HttpError {
 struct TlsConnector(Option<Arc<ClientConfig>>);
 
 impl<In: Transport> Connector<In> for TlsConnector {
-    type Out = Either<In, TlsTransport>;
+    type Out = Either<In, Box<dyn Transport>>;
 
     fn connect(
         &self,
@@ -136,50 +189,56 @@ impl<In: Transport> Connector<In> for TlsConnector {
         let Some(config) = self.0.as_ref().filter(|_| details.needs_tls()) else {
             return Ok(Some(Either::A(plain)));
         };
-        let mut socket = TransportAdapter::new(plain.boxed(), details.current_time.clone());
-        socket.set_timeout(details.timeout);
+        let socket = TransportAdapter::new(plain.boxed(), details.current_time.clone());
         let stream = tls::handshake(socket, details.uri.host().unwrap_or_default(), config)?;
-        let buffers =
-            LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
-        Ok(Some(Either::B(TlsTransport { stream, buffers })))
+        Ok(Some(Either::B(Buffered::new(stream, details).boxed())))
     }
 }
 
-struct TlsTransport {
-    stream: StreamOwned<ClientConnection, TransportAdapter>,
+/// A stream in the form that `ureq` needs. It serves one request.
+struct Buffered<S> {
+    stream: S,
     buffers: LazyBuffers,
+    is_tls: bool,
 }
 
-impl Transport for TlsTransport {
+impl<S> Buffered<S> {
+    fn new(stream: S, details: &ConnectionDetails<'_>) -> Self {
+        let buffers =
+            LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
+        // `TlsConnector` always follows `RouteConnector`.
+        Self { stream, buffers, is_tls: details.needs_tls() }
+    }
+}
+
+impl<S: Read + Write + Send + Sync + 'static> Transport for Buffered<S> {
     fn buffers(&mut self) -> &mut dyn Buffers {
         &mut self.buffers
     }
 
-    fn transmit_output(&mut self, len: usize, timeout: NextTimeout) -> Result<(), ureq::Error> {
-        self.stream.sock.set_timeout(timeout);
+    fn transmit_output(&mut self, len: usize, _: NextTimeout) -> Result<(), ureq::Error> {
         self.stream.write_all(&self.buffers.output()[..len])?;
         Ok(self.stream.flush()?)
     }
 
-    fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, ureq::Error> {
-        self.stream.sock.set_timeout(timeout);
+    fn await_input(&mut self, _: NextTimeout) -> Result<bool, ureq::Error> {
         let len = self.stream.read(self.buffers.input_append_buf())?;
         self.buffers.input_appended(len);
         Ok(len > 0)
     }
 
     fn is_open(&mut self) -> bool {
-        self.stream.sock.get_mut().is_open()
+        false
     }
 
     fn is_tls(&self) -> bool {
-        true
+        self.is_tls
     }
 }
 
 /// Leaves out the buffers, which contain credentials.
-impl fmt::Debug for TlsTransport {
+impl<S> fmt::Debug for Buffered<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TlsTransport")
+        f.write_str("Buffered")
     }
 }

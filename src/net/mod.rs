@@ -3,20 +3,28 @@
 //! | module | content |
 //! |---|---|
 //! | `http` | requests with `ureq` |
-//! | `proxy` | the proxy that the environment names for a host |
-//! | `stream` | TCP with or without TLS |
+//! | `proxy` | the HTTP proxy that the environment names for a host |
+//! | `aws` | AWS credentials, and signatures with them |
+//! | `stream` | a connection with or without TLS |
+//! | `route`, `socks`, `ssh` | the way to an address: directly, or through a tunnel |
 //! | `socket` | reads and writes that end in time |
-//! | `tls`, `ec_key` | certificates, keys, and the check of the server's certificate |
-//! | `secret` | passwords and files that no message may show |
-//! | `sys` | look-ups of host names in a static binary |
+//! | `tls` | certificates, keys, and the check of the server's certificate |
+//! | `secret`, `renewed` | passwords and files that no message may show; secrets that expire |
+//! | `program` | runs the user's programs, with a time limit |
+//! | `sys` | look-ups of host names in a static binary; the signals of a child process |
 
-mod ec_key;
+pub(crate) mod aws;
 #[cfg(test)]
 pub(crate) mod fake_server;
 pub(crate) mod http;
+pub(crate) mod program;
 mod proxy;
+pub(crate) mod renewed;
+pub(crate) mod route;
 pub(crate) mod secret;
 pub(crate) mod socket;
+pub(crate) mod socks;
+pub(crate) mod ssh;
 pub(crate) mod stream;
 mod sys;
 pub(crate) mod tls;

@@ -7,6 +7,9 @@ use std::net::IpAddr;
 
 use super::secret::Secret;
 
+/// Loopback, and the link-local addresses at which clouds hand out credentials. A proxy would reach its own.
+const NEVER_PROXIED: [&str; 5] = ["localhost", "127.0.0.0/8", "::1", "169.254.0.0/16", "fd00:ec2::/32"];
+
 /// A proxy from the environment.
 #[derive(Debug)]
 pub(super) struct ProxySetting {
@@ -31,8 +34,7 @@ impl ProxySetting {
         };
         let host = host.to_ascii_lowercase();
         let exceptions = get("no_proxy").unwrap_or_default().to_ascii_lowercase();
-        let mut exceptions =
-            ["localhost", "127.0.0.0/8", "::1"].into_iter().chain(exceptions.split([',', ' ']));
+        let mut exceptions = NEVER_PROXIED.into_iter().chain(exceptions.split([',', ' ']));
         if exceptions.any(|exception| covers(exception, &host)) {
             return None;
         }

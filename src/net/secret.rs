@@ -1,7 +1,12 @@
 //! Passwords, tokens and the files that contain them. No message shows them.
 
 use std::fmt;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
+
+/// The largest file that is read. The certificates that a system trusts take 250 KiB.
+const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// A text that is never shown: `Debug` writes `***`.
 #[derive(Clone, PartialEq, Eq)]
@@ -32,14 +37,41 @@ pub(crate) struct SecretFile {
 }
 
 impl SecretFile {
-    /// `value` is the value of `setting`. A relative path starts from `directory`.
+    /// `value` is the value of `setting`. A relative path starts from `directory`. If the file is only in the working
+    /// directory, where Java and kcat look for it, it starts from there.
     pub(crate) fn new(setting: &'static str, value: &str, directory: &Path) -> Self {
-        Self { path: directory.join(value.strip_prefix("file://").unwrap_or(value)), setting }
+        let value = value.strip_prefix("file://").unwrap_or(value);
+        let (beside, here) = (directory.join(value), std::path::absolute(value).ok());
+        Self { path: here.filter(|here| !beside.exists() && here.exists()).unwrap_or(beside), setting }
+    }
+
+    /// Returns the content, or a message that names the file.
+    pub(crate) fn read(&self) -> Result<Vec<u8>, String> {
+        let mut bytes = Vec::new();
+        match File::open(&self.path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)) {
+            Ok(len) if len as u64 > MAX_FILE_BYTES => Err(format!("{self}: it is larger than 16 MiB")),
+            Ok(_) => Ok(bytes),
+            Err(error) => Err(format!("{self}: {error}")),
+        }
     }
 
     fn is_surely_a_path(&self) -> bool {
-        const EXTENSIONS: [&str; 11] =
-            ["cer", "crt", "der", "jks", "jwt", "key", "p12", "pem", "pfx", "token", "txt"];
+        const EXTENSIONS: [&str; 14] = [
+            "cer",
+            "conf",
+            "crl",
+            "crt",
+            "der",
+            "jks",
+            "jwt",
+            "key",
+            "p12",
+            "pem",
+            "pfx",
+            "properties",
+            "token",
+            "txt",
+        ];
         let has_extension = EXTENSIONS.iter().any(|known| self.path.extension() == Some(known.as_ref()));
         // After a backslash at the end of a line, the value includes the next line, such as `password=...`.
         let has_next_line = self.path.to_string_lossy().contains(['=', '\n']);

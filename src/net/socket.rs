@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
+use super::ssh::{Forwarder, Ssh};
 use super::sys;
 
 /// A socket's timeout doesn't count the time that the machine sleeps, so a long wait looks at the clock this often.
@@ -14,6 +15,8 @@ const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Socket {
     stream: TcpStream,
     limit: Limit,
+    /// The process at the other end of `stream`, if the connection goes through `ssh`.
+    forwarder: Option<Forwarder>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -39,12 +42,19 @@ impl Socket {
                 Ok(stream) => {
                     // Requests are written in one piece, so waiting for more data only costs time.
                     stream.set_nodelay(true)?;
-                    return Ok(Self { stream, limit: Limit::Deadline(deadline) });
+                    return Ok(Self { stream, limit: Limit::Deadline(deadline), forwarder: None });
                 }
                 Err(error) => failure = error,
             }
         }
         Err(failure)
+    }
+
+    /// Connects to `host:port` through `ssh`.
+    pub(super) fn through(ssh: &Ssh, address: &str, deadline: Instant) -> io::Result<Self> {
+        let (socket, forwarder) = ssh.connect(address, deadline)?;
+        // The calls that this type makes work on a Unix socket too.
+        Ok(Self { stream: socket.into(), limit: Limit::Deadline(deadline), forwarder: Some(forwarder) })
     }
 
     /// Replaces the deadline: from now on, each read or write may wait so long.
@@ -74,6 +84,9 @@ impl Socket {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                     left = end.saturating_sub(uptime()).max(Duration::from_millis(1));
                 }
+                result @ (Ok(0) | Err(_)) => {
+                    return self.forwarder.as_ref().and_then(Forwarder::failure).map_or(result, Err);
+                }
                 result => return result,
             }
         }
@@ -88,6 +101,15 @@ impl Socket {
         let is_silent = matches!(peeked, Err(error) if error.kind() == io::ErrorKind::WouldBlock);
         is_silent && self.stream.set_nonblocking(false).is_ok()
     }
+}
+
+/// Splits `host:port` or `[::1]:port`. `None` if the text has another form.
+pub(crate) fn host_and_port(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let is_ipv6 = host.starts_with('[') && host.ends_with(']');
+    let is_host =
+        !host.is_empty() && !host.contains(['/', ' ', '=', '@']) && (is_ipv6 || !host.contains(':'));
+    Some((host, port.parse().ok()?)).filter(|_| is_host)
 }
 
 /// The time until `deadline`.

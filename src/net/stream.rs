@@ -2,11 +2,11 @@
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-use super::socket::Socket;
+use super::socket::{Socket, host_and_port};
 use super::tls::handshake;
 
 #[derive(Debug)]
@@ -16,15 +16,10 @@ pub(crate) enum Stream {
 }
 
 impl Stream {
-    /// Connects to `host:port`, and makes the handshake if `tls` is set.
-    pub(crate) fn connect(
-        address: &str,
-        tls: Option<&Arc<ClientConfig>>,
-        deadline: Instant,
-    ) -> io::Result<Self> {
-        let socket = Socket::connect(address, deadline)?;
+    /// Makes the handshake with the server at `host:port`, if `tls` is set.
+    pub(crate) fn over(socket: Socket, address: &str, tls: Option<&Arc<ClientConfig>>) -> io::Result<Self> {
         let Some(config) = tls else { return Ok(Self::Plain(socket)) };
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let host = host_and_port(address).map_or(address, |(host, _)| host);
         Ok(Self::Tls(Box::new(handshake(socket, host, config)?)))
     }
 

@@ -1,9 +1,27 @@
-//! Makes look-ups of host names safe in a static binary. This is the only unsafe code of the `net` layer.
-//!
-//! Even a static glibc loads the modules that the host's `/etc/nsswitch.conf` names. They belong to the host's glibc,
-//! so the process can abort. Since glibc 2.34, the services `files` and `dns` are built in and load nothing.
+//! The only unsafe code of the `net` layer.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+/// Lets a program receive all signals. It would inherit the mask of a mount, which blocks `SIGINT` and `SIGTERM`.
+pub(super) fn unblock_signals(command: &mut Command) {
+    let unblock = || {
+        let mut none = std::mem::MaybeUninit::uninit();
+        // SAFETY: the first call initialises the set, and the second only reads it.
+        unsafe {
+            libc::sigemptyset(none.as_mut_ptr());
+            libc::sigprocmask(libc::SIG_SETMASK, none.as_ptr(), std::ptr::null_mut());
+        }
+        Ok(())
+    };
+    // SAFETY: both calls are async-signal-safe, so they may run between `fork` and `exec`.
+    unsafe { command.pre_exec(unblock) };
+}
 
 /// Restricts a static glibc to `/etc/hosts` and DNS, like musl. Call it before each look-up.
+///
+/// Even a static glibc loads the modules that the host's `/etc/nsswitch.conf` names. They belong to the host's glibc,
+/// so the process can abort. Since glibc 2.34, the services `files` and `dns` are built in and load nothing.
 pub(super) fn prepare_look_up() {
     #[cfg(target_env = "gnu")]
     {

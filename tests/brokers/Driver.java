@@ -58,6 +58,12 @@
 //   leave                               stops all members
 //   describe BOOT TYPE GROUP OPTION..   returns the output of kafka-TYPE-groups --describe (TYPE: consumer, share or streams)
 //
+// Logins. FILE is a client's file with its bootstrap.servers.
+//
+//   connect FILE                        connects with Java's admin client, and returns the cluster's id
+//   delegation-token FILE               creates a delegation token, and returns [id, HMAC]
+//   last-login                          returns the key id, the region and the signed host of the last login with AWS IAM
+//
 // Tools:
 //
 //   transactions WORD..                 returns the output of kafka-transactions
@@ -145,6 +151,9 @@ public class Driver {
             case "describe" -> describe(w[1], w[2], w[3], Arrays.copyOfRange(w, 4, w.length));
             case "transactions" -> Coordinators.transactions(Arrays.copyOfRange(w, 1, w.length));
             case "console" -> Coordinators.format(w[1], w[2]);
+            case "connect" -> Logins.connect(w[1]);
+            case "delegation-token" -> Logins.delegationToken(w[1]);
+            case "last-login" -> q(Logins.last);
             case "leader" -> awaitLeader(w[1], w[2], Integer.parseInt(w[3]), w[4]);
             default -> throw new IllegalArgumentException(w[0]);
         };

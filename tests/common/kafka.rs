@@ -99,6 +99,9 @@ impl Jvm {
             .args(JVM_OPTIONS)
             .arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
             .args(["-Dfile.encoding=UTF-8", "-cp", classes, "Driver"])
+            // AWS's login module gets keys of its own, and never asks a cloud for others.
+            .envs([("AWS_ACCESS_KEY_ID", "JAVA"), ("AWS_SECRET_ACCESS_KEY", "secret/of+JAVA")])
+            .envs([("AWS_REGION", "us-west-2"), ("AWS_EC2_METADATA_DISABLED", "true")])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log.try_clone().expect("a descriptor"))
@@ -282,7 +285,7 @@ pub fn classes() -> Option<String> {
 /// long as everything else.
 fn compiled_driver(jars: &Path) -> PathBuf {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/brokers");
-    let sources = ["Coordinators.java", "Driver.java"].map(|name| directory.join(name));
+    let sources = ["Coordinators.java", "Driver.java", "Logins.java"].map(|name| directory.join(name));
     let text: Vec<u8> = sources.iter().flat_map(|source| fs::read(source).expect("the driver")).collect();
     let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let classes = target.join(format!("driver-{:08x}", crc32c::crc32c(&text)));

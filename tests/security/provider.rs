@@ -80,7 +80,7 @@ fn the_providers_certificate_is_checked_with_its_own_trust_store() {
     for (shown, trusted, expected) in [
         (&own, "own", None),
         (&own, "misnamed", Some("The trust store lacks the issuer's certificate")),
-        (&misnamed, "misnamed", Some("Only subjectAltName counts")),
+        (&misnamed, "misnamed", Some("certificate is only valid for DnsName(\"other.test\")")),
     ] {
         let (port, requests) = fake_server::start(vec![TOKEN.to_owned()], Some(shown.clone()));
         let settings = settings(&broker, &format!("https://127.0.0.1:{port}"));

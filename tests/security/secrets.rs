@@ -98,9 +98,9 @@ fn broken_keys_are_refused_with_their_cause_and_not_shown() {
     let Some(secrets) = Secrets::new() else { return };
     let (rsa, ec) = (secrets.text("rsa.pem"), secrets.text("ec.pem"));
     let cases = [
-        (rsa.replace('\n', " "), "lines of their own"),
-        (ec.replace('\n', ""), "lines of their own"),
-        (rsa.replacen("-----\n", "----- ", 1), "lines of their own"),
+        (ec.replace('\n', " "), "belongs to none of the certificates"),
+        (ec.replace('\n', ""), "belongs to none of the certificates"),
+        (ec.replacen("-----\n", "----- ", 1), "belongs to none of the certificates"),
         (rsa.replacen("PRIVATE KEY-----\n", "", 1).replacen('\n', "-----\n", 1), "cut off"),
         (rsa[..rsa.len() / 2].to_owned(), "cut off"),
         (rsa.replacen("MII", "M*I", 1), "not base64"),
@@ -108,7 +108,7 @@ fn broken_keys_are_refused_with_their_cause_and_not_shown() {
         (body(&rsa), "neither a certificate nor a private key"),
         (secrets.text("odd.pem"), "P-256"),
         (secrets.text("encrypted.pem"), "its key is encrypted"),
-        (ec, "doesn't belong to the first certificate"),
+        (ec, "belongs to none of the certificates"),
     ];
     for (key, cause) in cases {
         secrets.write("key.pem", &key);
@@ -127,7 +127,10 @@ fn broken_keys_are_refused_with_their_cause_and_not_shown() {
         }
     }
     let continued = secrets.refusal(&format!("ssl.keystore.key={}", rsa.trim().replace('\n', " \\\n")));
-    assert!(continued.contains("ssl.keystore.key: ") && continued.contains("\\n"), "{continued}");
+    assert!(
+        continued.contains("ssl.keystore.key: ") && continued.contains("no certificate for the private key"),
+        "{continued}"
+    );
 }
 
 #[test]

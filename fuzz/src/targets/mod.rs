@@ -3,6 +3,7 @@
 pub mod answers;
 pub mod append_lines;
 pub mod batch;
+pub mod client_files;
 pub mod compressed;
 pub mod config;
 pub mod directory;

@@ -38,7 +38,7 @@ Examples:
   topicfs diff --format json data-1 data-2 | jq 'select(.parts)'";
 
 /// `topicfs truncate`
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = TRUNCATE_EXAMPLES)]
 #[group(id = "cut_bytes", multiple = true, required = true, args = ["keep", "discard", "dry_run"])]
 pub struct TruncateArgs {
@@ -84,7 +84,7 @@ Examples:
 `topicfs diff` prints the offset at which two copies part.";
 
 /// `topicfs reindex`
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = REINDEX_EXAMPLES)]
 pub struct ReindexArgs {
     /// A data directory, several separated by commas, or a server.properties. The broker must be stopped.

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::{Context, anyhow};
 use clap::Args;
 
 use crate::config::{Caller, Config};
@@ -15,6 +16,12 @@ pub struct OptionArgs {
     /// A YAML file with the same options; -o overrides it
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+    /// A client's file for a SOURCE kafka://HOST:PORT, as for Kafka's tools
+    #[arg(long, value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
+    /// One key of a client's file, as for kcat; a secret is written as '${env:NAME}'
+    #[arg(short = 'X', value_name = "KEY=VALUE")]
+    pub client_properties: Vec<String>,
 }
 
 impl OptionArgs {
@@ -23,7 +30,25 @@ impl OptionArgs {
     /// # Errors
     /// If the file can't be read, or for the first invalid option.
     pub fn load(&self, caller: Caller) -> anyhow::Result<Config> {
-        Ok(Config::load(self.config.as_deref(), &self.options, caller)?)
+        self.with_client_flags(Config::load(self.config.as_deref(), &self.options, caller)?)
+    }
+
+    /// Loads the configuration for a SOURCE that may be a name. Returns the SOURCE that it stands for.
+    pub(crate) fn load_for(&self, source: &str) -> anyhow::Result<(String, Config)> {
+        let (source, config) =
+            Config::load_for(source, self.config.as_deref(), &self.options, Caller::Person)?;
+        Ok((source, self.with_client_flags(config)?))
+    }
+
+    fn with_client_flags(&self, mut config: Config) -> anyhow::Result<Config> {
+        let client = &mut config.options.client;
+        if let Some(file) = &self.command_config {
+            client.file = Some(std::path::absolute(file).context("--command-config")?);
+        }
+        for pair in &self.client_properties {
+            client.add_property(pair).map_err(|message| anyhow!("-X: {message}"))?;
+        }
+        Ok(config)
     }
 }
 

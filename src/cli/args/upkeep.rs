@@ -5,7 +5,7 @@ use clap::Args;
 use super::OptionArgs;
 
 /// `topicfs clean`
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(after_help = CLEAN_EXAMPLES)]
 pub struct CleanArgs {
     /// A data directory, several separated by commas, or a server.properties. The broker must be stopped

@@ -13,7 +13,7 @@ fn with_properties(broker: &FakeBroker, properties: &str) -> Cluster {
     Cluster::new(Settings::from_properties(&text, std::path::Path::new(".")).unwrap())
 }
 
-/// A broker of the cluster `id`. It says that the broker at `advertised`, or else itself, leads `orders-0`.
+/// A broker of the cluster `id`. It says that a second broker at `advertised`, or else itself, leads `orders-0`.
 fn broker_of(id: &'static str, advertised: Option<i32>) -> FakeBroker {
     FakeBroker::start(move |request| match request.api {
         ApiKey::ApiVersions => request.answer(&versions(&[
@@ -23,7 +23,9 @@ fn broker_of(id: &'static str, advertised: Option<i32>) -> FakeBroker {
             (ApiKey::Produce, 3, 12),
         ])),
         ApiKey::Metadata => {
-            let answer = metadata(&[(1, advertised.unwrap_or(request.port))], &[1]);
+            let brokers =
+                advertised.map_or(vec![(1, request.port)], |port| vec![(1, port), (2, request.port)]);
+            let answer = metadata(&brokers, &[1]);
             request.answer(&answer.with_cluster_id(Some(id.into())))
         }
         ApiKey::ListOffsets => request.answer(&offsets(request, 5)),

@@ -12,12 +12,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client::{ClientOptions, Settings};
 use crate::format::batch::Limits;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
-use crate::log::catalog::SourceOptions;
+use crate::log::LogError;
+use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::page_cache;
 use crate::log::files::unpacked::Room;
 use crate::log::keys::KeySpace;
+use crate::log::source::cluster::settings_with;
 use crate::log::upkeep::compaction;
 use crate::view::formats::format::Formats;
 pub use crate::view::snapshot::Isolation;
@@ -48,6 +51,8 @@ pub struct Options {
     pub measure_wait: Duration,
     /// The time limit of a request to a live cluster, with all its repetitions.
     pub cluster_timeout: Option<Duration>,
+    /// How a live cluster is reached.
+    pub client: ClientOptions,
     /// The largest batch that is read, in bytes on disk.
     pub max_batch_bytes: usize,
     /// The largest batch that is read, in bytes after decompression.
@@ -117,6 +122,20 @@ impl Options {
         }
     }
 
+    /// Returns the settings of the cluster that a SOURCE names. `None` if it names directories or files.
+    pub(crate) fn cluster_settings(&self, spec: &str) -> Result<Option<Settings>, LogError> {
+        settings_with(spec, self.cluster_timeout, &self.client)
+    }
+
+    /// Opens a SOURCE. The `isolation.level` of a client's file becomes the default of `isolation`.
+    pub(crate) fn open_source(&mut self, spec: &str) -> Result<Catalog, LogError> {
+        let cluster = self.cluster_settings(spec)?;
+        if cluster.as_ref().is_some_and(|settings| settings.reads_committed) {
+            self.topic.isolation.get_or_insert(Isolation::ReadCommitted);
+        }
+        Catalog::open_with(spec, cluster, self.of_source())
+    }
+
     /// Returns where segments may be unpacked: in the cache's directory, or in the system's temporary directory.
     pub fn unpack_room(&self) -> Room {
         Room { directories: self.directories(), limit_bytes: self.unpack_limit }
@@ -155,6 +174,7 @@ impl Default for Options {
             by_key_max_memory: 64 << 20,
             follow_symlinks: false,
             cluster_timeout: None,
+            client: ClientOptions::default(),
             max_read_rate: None,
             retention_check_interval_ms: 300_000,
             cleaner_backoff_ms: 15_000,

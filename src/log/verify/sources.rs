@@ -7,13 +7,13 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::client::Settings;
 use crate::log::LogError;
 use crate::log::catalog::{Catalog, SourceOptions, Tree};
 use crate::log::files::real;
 use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;
-use crate::log::source::cluster::settings_of;
 use crate::log::source::spec::split_spec;
 use crate::log::verify::file_kind::is_single_file;
 
@@ -27,13 +27,17 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    /// Opens all sources, so that a wrong name is reported before the first one is checked.
-    pub(crate) fn open(specs: &[String], options: SourceOptions) -> Result<Self, LogError> {
+    /// Opens all sources, so that a wrong name is reported before the first one is checked. Each cluster comes with
+    /// its settings.
+    pub(crate) fn open(
+        specs: Vec<(String, Option<Settings>)>,
+        options: SourceOptions,
+    ) -> Result<Self, LogError> {
         let (mut sources, mut parts) = (Self::default(), Vec::new());
-        for spec in specs {
-            let own_parts = split_spec(spec);
-            if own_parts.is_empty() || settings_of(spec, None)?.is_some() {
-                sources.catalogs.push(Catalog::open(spec, options)?);
+        for (spec, cluster) in specs {
+            let own_parts = split_spec(&spec);
+            if own_parts.is_empty() || cluster.is_some() {
+                sources.catalogs.push(Catalog::open_with(&spec, cluster, options)?);
                 continue;
             }
             for part in own_parts {

@@ -1,10 +1,11 @@
 //! Recognises a SOURCE that names a cluster.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::client::{BrokerId, Settings, SettingsError};
-use crate::format::properties::{Properties, has_utf16_mark};
+use crate::client::{BrokerId, ClientOptions, Settings, SettingsError, is_client_file};
+use crate::format::properties::has_utf16_mark;
 use crate::log::LogError;
 use crate::log::files;
 use crate::log::source::spec::{CLUSTER_SCHEME, MAX_PROPERTIES_BYTES, not_a_source};
@@ -18,11 +19,26 @@ const BROKER_SUFFIX: &str = "/broker-";
 /// # Errors
 /// [`LogError::NotASource`] if the address or the file can't be used.
 pub fn settings_of(spec: &str, timeout: Option<Duration>) -> Result<Option<Settings>, LogError> {
+    settings_with(spec, timeout, &ClientOptions::default())
+}
+
+/// Like [`settings_of`], with the user's options.
+pub(crate) fn settings_with(
+    spec: &str,
+    timeout: Option<Duration>,
+    options: &ClientOptions,
+) -> Result<Option<Settings>, LogError> {
     let (cluster, replica) = split_broker(spec).map_or((spec, None), |(cluster, id)| (cluster, Some(id)));
-    let Some(mut settings) = settings_of_cluster(cluster)? else { return Ok(None) };
+    let Some(mut settings) = settings_of_cluster(cluster, options)? else { return Ok(None) };
     settings.replica = replica;
     settings.timeout = timeout.unwrap_or(settings.timeout);
     Ok(Some(settings))
+}
+
+/// Whether `spec` names a cluster, even one whose settings can't be used.
+pub(crate) fn names_cluster(spec: &str) -> bool {
+    let cluster = split_broker(spec).map_or(spec, |(cluster, _)| cluster);
+    cluster.starts_with(CLUSTER_SCHEME) || client_file(Path::new(cluster)).is_some()
 }
 
 /// Names a cluster in messages.
@@ -37,32 +53,49 @@ fn split_broker(spec: &str) -> Option<(&str, BrokerId)> {
     Some((cluster, id.parse().ok()?))
 }
 
-fn settings_of_cluster(spec: &str) -> Result<Option<Settings>, LogError> {
-    if spec.starts_with(CLUSTER_SCHEME) {
-        let refused =
-            |error: SettingsError| not_a_source(Path::new(Settings::shown_address(spec)), &error.to_string());
-        return Settings::from_address(spec).map(Some).map_err(refused);
-    }
-    let path = Path::new(spec);
-    // The caller reports a file that can't be read.
-    let bytes = path.is_file().then(|| files::read_small(path, MAX_PROPERTIES_BYTES).ok()).flatten();
-    let Some(bytes) = bytes.filter(|bytes| is_client_file(bytes)) else { return Ok(None) };
-    let settings = Settings::from_properties(bytes, path.parent().unwrap_or(Path::new("")));
-    settings.map(Some).map_err(|error| not_a_source(path, &error.to_string()))
+fn settings_of_cluster(spec: &str, options: &ClientOptions) -> Result<Option<Settings>, LogError> {
+    let address = spec.starts_with(CLUSTER_SCHEME).then_some(spec);
+    let shown = Path::new(address.map_or(spec, Settings::shown_address));
+    let refused = |place: &Path, error: SettingsError| not_a_source(place, &error.to_string());
+    // A fault of the address is not one of the file.
+    address.map(Settings::from_address).transpose().map_err(|error| refused(shown, error))?;
+    let (place, text) = match (address, options.file.as_deref()) {
+        (Some(_), Some(file)) => {
+            (file, read_given(file).map_err(|error| not_a_source(file, &error.to_string()))?)
+        }
+        (Some(_), None) => (shown, Vec::new()),
+        (None, other) => match client_file(shown) {
+            None => return Ok(None),
+            Some(text) if other.is_none() => (shown, text),
+            Some(_) => {
+                return Err(not_a_source(
+                    shown,
+                    "this is a client's file; with --command-config, SOURCE is kafka://HOST:PORT",
+                ));
+            }
+        },
+    };
+    let settings = Settings::assemble(address, &text, place.parent().unwrap_or(Path::new("")), options);
+    settings.map(Some).map_err(|error| refused(place, error))
 }
 
-/// Tells a client's settings from a broker's configuration and from a segment.
-fn is_client_file(bytes: &[u8]) -> bool {
-    // Every segment has zero bytes, and its records may contain any text.
-    if bytes.contains(&0) && !has_utf16_mark(bytes) {
-        return false;
+/// Reads the file of `--command-config`, which needs no particular key.
+fn read_given(path: &Path) -> io::Result<Vec<u8>> {
+    // Some commands read it twice, and a pipe would then be empty.
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("this is not a regular file"));
     }
-    // Only the keys matter here. Dropping byte-order marks, zeros and backslashes lets any such file be parsed.
-    let is_plain = |byte: &u8| byte.is_ascii() && !matches!(byte, 0 | b'\\');
-    let plain: Vec<u8> = bytes.iter().copied().filter(is_plain).collect();
-    let properties = Properties::parse(&plain).unwrap_or_default();
-    let has = |keys: &[&str]| keys.iter().any(|key| properties.get(key).is_some());
-    has(&["bootstrap.servers", "metadata.broker.list", "security.protocol"]) && !has(&["log.dirs", "log.dir"])
+    let text = files::read_small(path, MAX_PROPERTIES_BYTES)?;
+    if text.contains(&0) && !has_utf16_mark(&text) {
+        return Err(io::Error::other("this is a binary file, and no client's settings"));
+    }
+    Ok(text)
+}
+
+/// Returns the content of a client's file. The caller reports a file that can't be read.
+fn client_file(path: &Path) -> Option<Vec<u8>> {
+    let bytes = path.is_file().then(|| files::read_small(path, MAX_PROPERTIES_BYTES).ok()).flatten();
+    bytes.filter(|bytes| is_client_file(bytes))
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ mod wants;
 
 pub use crate::log::source::spec::CLUSTER_SCHEME;
 pub use address::settings_of;
+pub(crate) use address::{names_cluster, settings_with};
 pub(in crate::log) use failures::failure;
 
 use std::io;

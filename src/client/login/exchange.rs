@@ -1,4 +1,4 @@
-//! Who the client is: Kafka's SASL mechanisms.
+//! The messages of a login.
 //!
 //! The client names a mechanism in `SaslHandshake`, then exchanges the mechanism's messages in
 //! `SaslAuthenticate` (KIP-152). Brokers before 1.0 have another exchange, which isn't supported.
@@ -6,99 +6,89 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use rsasl::callback::{Context, Request, SessionCallback, SessionData};
-use rsasl::prelude::{Mechname, MessageSent, SASLClient, SASLConfig, Session, SessionError, State};
-use rsasl::property::{AuthId, OAuthBearerKV, OAuthBearerToken, Password};
 
-use super::error::{ClientError, ErrorKind};
-use super::security::Sasl;
-use super::token;
+use super::scram::{self, Scram};
+use super::token_command::Bearer;
+use super::{iam, token_provider};
+use crate::client::error::{ClientError, ErrorKind};
+use crate::client::security::{PasswordMechanism, Sasl};
 use crate::net::secret::Secret;
 
 const UNUSABLE: &str = "the credentials are empty, or have characters that this mechanism doesn't allow";
-const UNVERIFIED: &str = "the password has characters that this mechanism doesn't allow, or the broker's answer doesn't \
-                          prove that it knows the password";
-
-/// Answers the library's questions for the credentials.
-#[derive(Debug)]
-struct Credentials {
-    sasl: Sasl,
-    /// The password or the token.
-    secret: Secret,
-}
-
-impl SessionCallback for Credentials {
-    fn callback(
-        &self,
-        _: &SessionData,
-        _: &Context<'_>,
-        request: &mut Request<'_>,
-    ) -> Result<(), SessionError> {
-        match &self.sasl {
-            Sasl::Password { username, .. } => {
-                request.satisfy::<AuthId>(username)?.satisfy::<Password>(self.secret.reveal().as_bytes())?;
-            }
-            Sasl::Token { extensions, .. } => {
-                let pairs: Vec<_> = extensions.iter().map(|(name, value)| (&**name, &**value)).collect();
-                request
-                    .satisfy::<OAuthBearerKV>(&pairs)?
-                    .satisfy::<OAuthBearerToken>(self.secret.reveal())?;
-            }
-        }
-        Ok(())
-    }
-}
+const UNVERIFIED: &str = "the broker's answer doesn't prove that it knows the password";
 
 /// The broker's answer to a message: the next message, or an error with the broker's explanation.
-pub(super) type Answer = Result<Bytes, (ClientError, String)>;
+pub(in crate::client) type Answer = Result<Bytes, (ClientError, String)>;
 
-/// Exchanges the messages of the mechanism. `send` sends one to the broker and returns the answer.
-///
-/// The library's errors can quote the password or the broker's answer, so their text is never shown.
-pub(super) fn exchange(
+/// Exchanges the messages of the mechanism with the broker of this name. `send` sends one and returns the answer.
+pub(in crate::client) fn exchange(
     sasl: &Sasl,
+    broker: &str,
     deadline: Instant,
     mut send: impl FnMut(Vec<u8>) -> Answer,
 ) -> Result<(), ClientError> {
-    let secret = match sasl {
-        Sasl::Token { token, .. } => token.get(deadline)?,
-        Sasl::Password { password, .. } => password.clone(),
-    };
     let failed =
         |reason: &str| ClientError::new(ErrorKind::Authentication, format!("{}: {reason}", sasl.mechanism()));
-    let credentials = Credentials { sasl: sasl.clone(), secret: secret.clone() };
-    let mut session = start(credentials).ok_or_else(|| failed(UNUSABLE))?;
-    let mut answer: Option<Bytes> = None;
-    loop {
-        if let (Sasl::Token { .. }, Some(refusal)) =
-            (sasl, answer.as_ref().filter(|answer| !answer.is_empty()))
-        {
-            let refusal: serde_json::Value = serde_json::from_slice(refusal).unwrap_or_default();
-            let code = token::error_code(&refusal["status"]).unwrap_or("no error code of OAuth");
-            return Err(failed(&format!("the broker refuses the token: {code}")));
+    let mut send = |message: &str, secret: &Secret| {
+        send(message.into()).map_err(|(error, explanation)| error.because(shown(&explanation, secret)))
+    };
+    match sasl {
+        Sasl::Password { username, password, .. } if !are_fields(&[username, password.reveal()]) => {
+            Err(failed(UNUSABLE))
         }
-        let mut message = Vec::new();
-        let fault = if answer.is_none() { UNUSABLE } else { UNVERIFIED };
-        let state = session.step(answer.as_deref(), &mut message).map_err(|_| failed(fault))?;
-        if !matches!(state, State::Finished(MessageSent::No)) {
-            answer = Some(send(message).map_err(|(error, text)| error.because(shown(&text, &secret)))?);
+        Sasl::Password { mechanism: PasswordMechanism::Plain, username, password, .. } => {
+            send(&format!("\0{username}\0{}", password.reveal()), password).map(drop)
         }
-        if state.is_finished() {
-            return Ok(());
+        Sasl::Password { mechanism, username, password, is_delegation_token } => {
+            let hash =
+                if *mechanism == PasswordMechanism::ScramSha256 { scram::SHA_256 } else { scram::SHA_512 };
+            let scram = Scram::new(hash, username, if *is_delegation_token { ",tokenauth=true" } else { "" });
+            let scram = scram.ok_or_else(|| failed("the system has no random numbers"))?;
+            let proof = scram.prove(&send(&scram.first_message(), password)?, password);
+            let proof = proof.ok_or_else(|| failed("the broker's challenge is damaged or too weak"))?;
+            let answer = send(&proof.message, password)?;
+            let is_proved = answer.split(|byte| *byte == b',').next() == Some(proof.expected.as_bytes());
+            if is_proved { Ok(()) } else { Err(failed(UNVERIFIED)) }
+        }
+        Sasl::Token { token, extensions } => {
+            let bearer = token.get(broker, deadline)?;
+            let refusal =
+                send(&bearer_message(&bearer, extensions).ok_or_else(|| failed(UNUSABLE))?, &bearer.token)?;
+            if refusal.is_empty() {
+                return Ok(());
+            }
+            let refusal: serde_json::Value = serde_json::from_slice(&refusal).unwrap_or_default();
+            let code = token_provider::error_code(&refusal["status"]).unwrap_or("no error code of OAuth");
+            Err(failed(&format!("the broker refuses the token: {code}")))
+        }
+        Sasl::Iam(credentials) => {
+            let message = iam::message(credentials, broker, deadline)?;
+            send(message.reveal(), &message).map(drop)
         }
     }
 }
 
-fn start(credentials: Credentials) -> Option<Session> {
-    let name = Mechname::parse(credentials.sasl.mechanism().as_bytes()).ok()?;
-    let config = SASLConfig::builder().with_default_mechanisms().with_callback(credentials).ok()?;
-    SASLClient::new(config).start_suggested(&[name]).ok()
+/// Builds the message of `OAUTHBEARER` (RFC 7628).
+fn bearer_message(bearer: &Bearer, extensions: &[(String, String)]) -> Option<String> {
+    let pair =
+        |(name, value): &(String, String)| are_fields(&[name, value]).then(|| format!("{name}={value}\u{1}"));
+    let pairs: String = extensions.iter().chain(&bearer.extensions).map(pair).collect::<Option<_>>()?;
+    let token = bearer.token.reveal();
+    are_fields(&[token]).then(|| format!("n,,\u{1}{pairs}auth=Bearer {token}\u{1}\u{1}"))
+}
+
+/// Whether no text is empty or has a byte that separates the fields of a message.
+fn are_fields(texts: &[&str]) -> bool {
+    texts.iter().all(|text| !text.is_empty() && !text.contains(['\0', '\u{1}']))
 }
 
 /// Returns a broker's explanation if it consists of plain words that are no part of the secret. A login module or a
 /// proxy may quote the request, in any encoding.
 fn shown<'a>(explanation: &'a str, secret: &Secret) -> &'a str {
     const LONGEST_WORD: usize = 16;
+    // Amazon MSK puts the id of the request in front.
+    let without_id = explanation.strip_prefix('[').and_then(|rest| rest.split_once("]: "));
+    let explanation = without_id.map_or(explanation, |(_, rest)| rest);
     let is_plain = |word: &str| {
         let letters = word.trim_end_matches([':', ',', '.']);
         let is_ordinary = letters.len() <= LONGEST_WORD
@@ -116,13 +106,17 @@ fn shown<'a>(explanation: &'a str, secret: &Secret) -> &'a str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::security::PasswordMechanism;
     use super::super::token::Token;
     use super::*;
     use crate::net::secret::SecretFile;
 
     fn password(mechanism: PasswordMechanism) -> Sasl {
-        Sasl::Password { mechanism, username: "user".to_owned(), password: Secret::new("pencil") }
+        Sasl::Password {
+            mechanism,
+            username: "user".to_owned(),
+            password: Secret::new("pencil"),
+            is_delegation_token: false,
+        }
     }
 
     #[test]
@@ -132,7 +126,7 @@ mod tests {
             sent.push(message);
             Ok(Bytes::new())
         };
-        exchange(&password(PasswordMechanism::Plain), Instant::now(), send).unwrap();
+        exchange(&password(PasswordMechanism::Plain), "broker", Instant::now(), send).unwrap();
         assert_eq!(sent, [b"\0user\0pencil"]);
     }
 
@@ -148,7 +142,8 @@ mod tests {
                 _ => Bytes::from_static(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="),
             })
         };
-        let error = exchange(&password(PasswordMechanism::ScramSha256), Instant::now(), send).unwrap_err();
+        let error =
+            exchange(&password(PasswordMechanism::ScramSha256), "broker", Instant::now(), send).unwrap_err();
         assert_eq!((error.kind(), count), (ErrorKind::Authentication, 2));
         assert!(!error.to_string().contains("pencil"));
     }
@@ -157,7 +152,9 @@ mod tests {
     fn a_brokers_explanation_is_shown_unless_it_may_quote_the_password() {
         let refused = |text: &str| {
             let send = |_| Err((ClientError::new(ErrorKind::Authentication, "refused"), text.to_owned()));
-            exchange(&password(PasswordMechanism::Plain), Instant::now(), send).unwrap_err().to_string()
+            exchange(&password(PasswordMechanism::Plain), "broker", Instant::now(), send)
+                .unwrap_err()
+                .to_string()
         };
         for kafkas in [
             "Authentication failed: Invalid username or password",
@@ -181,7 +178,7 @@ mod tests {
             let send = |sent: Vec<u8>| {
                 Ok(form.replace("TOKEN", &String::from_utf8(sent).unwrap().replace('\u{1}', "")).into())
             };
-            let message = exchange(&sasl, Instant::now(), send).unwrap_err().to_string();
+            let message = exchange(&sasl, "broker", Instant::now(), send).unwrap_err().to_string();
             assert!(message.contains("refuses the token") && !message.contains("eyJ"), "{message}");
         }
     }
@@ -198,9 +195,9 @@ mod tests {
             sent.push(String::from_utf8(message).unwrap());
             Ok(Bytes::new())
         };
-        exchange(&sasl, Instant::now(), &mut send).unwrap();
+        exchange(&sasl, "broker", Instant::now(), &mut send).unwrap();
         std::fs::write(file.path(), "second").unwrap();
-        exchange(&sasl, Instant::now(), &mut send).unwrap();
+        exchange(&sasl, "broker", Instant::now(), &mut send).unwrap();
         assert_eq!(
             sent,
             [
@@ -208,9 +205,10 @@ mod tests {
                 "n,,\u{1}pool=7\u{1}auth=Bearer second\u{1}\u{1}"
             ]
         );
-        let refused =
-            exchange(&sasl, Instant::now(), |_| Ok(Bytes::from_static(b"{\"status\":\"invalid_token\"}")))
-                .unwrap_err();
+        let refused = exchange(&sasl, "broker", Instant::now(), |_| {
+            Ok(Bytes::from_static(b"{\"status\":\"invalid_token\"}"))
+        })
+        .unwrap_err();
         assert!(refused.to_string().contains("invalid_token"), "{refused}");
     }
 }

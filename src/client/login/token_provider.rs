@@ -1,21 +1,61 @@
-//! Tokens for `OAUTHBEARER`: from an identity provider, from a file, or without a signature.
+//! Takes tokens from an identity provider.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use parking_lot::Mutex;
-use serde_json::{Value, json};
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
 
-use super::error::{ClientError, ErrorKind};
+use crate::client::error::{ClientError, ErrorKind};
 use crate::net::http::{Endpoint, HttpError};
-use crate::net::secret::{Secret, SecretFile};
+use crate::net::renewed::Renewed;
+use crate::net::secret::Secret;
 
-/// The part of its lifetime for which a token is used, as in Java's client.
-const USED_LIFETIME: f64 = 0.8;
-/// The lifetime that is assumed if the provider states none.
-const UNKNOWN_LIFETIME: Duration = Duration::from_secs(60);
+/// An identity provider that exchanges a client's id and secret for a token (RFC 6749, section 4.4; KIP-768).
+#[derive(Debug)]
+pub(in crate::client) struct Provider {
+    endpoint: Endpoint,
+    authorization: Secret,
+    scope: Option<String>,
+    current: Renewed<Secret>,
+}
+
+impl Provider {
+    pub(in crate::client) fn new(endpoint: Endpoint, id: &str, secret: &str, scope: Option<&str>) -> Self {
+        let authorization = Secret::new(format!("Basic {}", STANDARD.encode(format!("{id}:{secret}"))));
+        Self { endpoint, authorization, scope: scope.map(str::to_owned), current: Renewed::default() }
+    }
+
+    pub(super) fn token(&self, deadline: Instant) -> Result<Secret, ClientError> {
+        let timed_out = || Err(ClientError::of_io(&std::io::ErrorKind::TimedOut.into()));
+        let token = self.current.get(deadline, || self.request(deadline)).unwrap_or_else(timed_out);
+        token.map_err(|error| error.in_request(&format!("POST {}", self.endpoint), None))
+    }
+
+    /// Returns a new token and its lifetime.
+    fn request(&self, deadline: Instant) -> Result<(Secret, Option<Duration>), ClientError> {
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        form.append_pair("grant_type", "client_credentials");
+        form.extend_pairs(self.scope.iter().map(|scope| ("scope", scope)));
+        let (status, body) = self.endpoint.post(&self.authorization, &form.finish(), deadline).map_err(
+            |error| match error {
+                HttpError::Io(error) => ClientError::of_io(&error),
+                HttpError::Lasting(reason) => ClientError::new(ErrorKind::Other, reason),
+            },
+        )?;
+        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let Some(token) = answer["access_token"].as_str().filter(|_| status == 200) {
+            // Some providers write the number as a string.
+            let seconds = answer["expires_in"].to_string().trim_matches('"').parse::<u32>();
+            let lifetime = seconds.ok().map(|seconds| Duration::from_secs(seconds.into()));
+            return Ok((Secret::new(token), lifetime));
+        }
+        let code = error_code(&answer["error"]).unwrap_or("the answer has no access_token");
+        let kind =
+            if status == 429 || status >= 500 { ErrorKind::Unreachable } else { ErrorKind::Authentication };
+        Err(ClientError::new(kind, format!("HTTP status {status}: {code}")))
+    }
+}
 
 /// Returns the error code of OAuth (RFC 6749 and 6750) that `value` is. Other text may quote the request.
 pub(super) fn error_code(value: &Value) -> Option<&'static str> {
@@ -35,97 +75,6 @@ pub(super) fn error_code(value: &Value) -> Option<&'static str> {
     CODES.into_iter().find(|code| value == code)
 }
 
-/// Where a token comes from.
-#[derive(Debug, Clone)]
-pub(super) enum Token {
-    Provider(Arc<Provider>),
-    /// The file is read for each authentication, since another program may renew the token.
-    File(SecretFile),
-    /// A token without a signature, which only brokers for tests accept. It is made for each authentication.
-    Unsecured {
-        principal: String,
-        scope: Vec<String>,
-        lifetime_s: u64,
-    },
-}
-
-/// An identity provider that exchanges a client's id and secret for a token (RFC 6749, section 4.4; KIP-768).
-#[derive(Debug)]
-pub(super) struct Provider {
-    endpoint: Endpoint,
-    authorization: Secret,
-    scope: Option<String>,
-    /// The last token and the time at which to renew it. Locked during a request, so that connections share it.
-    current: Mutex<Option<(Secret, Instant)>>,
-}
-
-impl Token {
-    /// Returns a token that is valid now.
-    pub(super) fn get(&self, deadline: Instant) -> Result<Secret, ClientError> {
-        match self {
-            Self::Provider(provider) => provider.token(deadline),
-            Self::File(file) => {
-                let text = std::fs::read_to_string(&file.path).map_err(|error| {
-                    ClientError::new(ErrorKind::Authentication, format!("{file}: {error}"))
-                })?;
-                Ok(Secret::new(text.trim()))
-            }
-            Self::Unsecured { principal, scope, lifetime_s } => {
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-                let expiry = now.saturating_add(*lifetime_s);
-                let claims = json!({"sub": principal, "iat": now, "exp": expiry, "scope": scope});
-                let part = |json: Value| URL_SAFE_NO_PAD.encode(json.to_string());
-                // The third part would be the signature.
-                Ok(Secret::new(format!("{}.{}.", part(json!({"alg": "none"})), part(claims))))
-            }
-        }
-    }
-}
-
-impl Provider {
-    pub(super) fn new(endpoint: Endpoint, id: &str, secret: &str, scope: Option<&str>) -> Self {
-        let authorization = Secret::new(format!("Basic {}", STANDARD.encode(format!("{id}:{secret}"))));
-        Self { endpoint, authorization, scope: scope.map(str::to_owned), current: Mutex::default() }
-    }
-
-    fn token(&self, deadline: Instant) -> Result<Secret, ClientError> {
-        let in_request = |error: ClientError| error.in_request(&format!("POST {}", self.endpoint), None);
-        let timed_out = || in_request(ClientError::of_io(&std::io::ErrorKind::TimedOut.into()));
-        let mut current = self.current.try_lock_until(deadline).ok_or_else(timed_out)?;
-        let now = Instant::now();
-        if let Some((token, _)) = current.as_ref().filter(|(_, renew_at)| now < *renew_at) {
-            return Ok(token.clone());
-        }
-        let (token, lifetime) = self.request(deadline).map_err(in_request)?;
-        *current = Some((token.clone(), now + lifetime.mul_f64(USED_LIFETIME)));
-        Ok(token)
-    }
-
-    /// Returns a new token and its lifetime.
-    fn request(&self, deadline: Instant) -> Result<(Secret, Duration), ClientError> {
-        let mut form = form_urlencoded::Serializer::new(String::new());
-        form.append_pair("grant_type", "client_credentials");
-        form.extend_pairs(self.scope.iter().map(|scope| ("scope", scope)));
-        let (status, body) = self.endpoint.post(&self.authorization, &form.finish(), deadline).map_err(
-            |error| match error {
-                HttpError::Io(error) => ClientError::of_io(&error),
-                HttpError::Lasting(reason) => ClientError::new(ErrorKind::Other, reason),
-            },
-        )?;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if let Some(token) = answer["access_token"].as_str().filter(|_| status == 200) {
-            // Some providers write the number as a string.
-            let seconds = answer["expires_in"].to_string().trim_matches('"').parse::<u32>();
-            let lifetime = seconds.map_or(UNKNOWN_LIFETIME, |seconds| Duration::from_secs(seconds.into()));
-            return Ok((Secret::new(token), lifetime));
-        }
-        let code = error_code(&answer["error"]).unwrap_or("the answer has no access_token");
-        let kind =
-            if status == 429 || status >= 500 { ErrorKind::Unreachable } else { ErrorKind::Authentication };
-        Err(ClientError::new(kind, format!("HTTP status {status}: {code}")))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -133,6 +82,7 @@ mod tests {
 
     use super::*;
     use crate::client::Settings;
+    use crate::client::login::token::Token;
     use crate::client::security::Sasl;
     use crate::net::fake_server;
 
@@ -154,7 +104,7 @@ mod tests {
     }
 
     fn get(token: &Token) -> Result<String, ClientError> {
-        Ok(token.get(Instant::now() + Duration::from_secs(20))?.reveal().to_owned())
+        Ok(token.get("broker", Instant::now() + Duration::from_secs(20))?.token.reveal().to_owned())
     }
 
     #[test]

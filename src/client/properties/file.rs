@@ -1,0 +1,112 @@
+//! Reads the keys of a client's file. Its content tells the syntax: Java's, librdkafka's, Spring's, or that of `.env`.
+
+use std::collections::BTreeMap;
+
+use super::spring;
+use crate::client::settings::SettingsError;
+use crate::format::properties::{Properties, has_utf16_mark};
+
+/// Values by the names of Java's client or of librdkafka.
+pub(super) type Values = BTreeMap<String, String>;
+
+pub(super) const BOOTSTRAP: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
+
+/// The reason for refusing a key that bears on security.
+pub(super) const CANNOT_OBEY: &str = "topicfs can't obey this key; remove it, or override it with -X KEY=";
+
+/// Keys that only librdkafka knows. A file with one of them is read by librdkafka's rules.
+const OF_LIBRDKAFKA: [&str; 11] = [
+    "enable.ssl.certificate.verification",
+    "metadata.broker.list",
+    "sasl.mechanisms",
+    "sasl.oauthbearer.config",
+    "sasl.oauthbearer.method",
+    "sasl.password",
+    "sasl.username",
+    "ssl.ca.location",
+    "ssl.ca.pem",
+    "ssl.certificate.location",
+    "ssl.key.location",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Syntax {
+    Kafka,
+    SpringProperties,
+    SpringYaml,
+    Environment,
+}
+
+/// Tells a client's settings from a broker's configuration and from a segment.
+pub(crate) fn is_client_file(bytes: &[u8]) -> bool {
+    // Every segment has zero bytes, and its records may contain any text.
+    (!bytes.contains(&0) || has_utf16_mark(bytes)) && syntax(bytes).is_some()
+}
+
+pub(super) fn parse(bytes: &[u8]) -> Result<Values, SettingsError> {
+    if has_utf16_mark(bytes) {
+        return Err(SettingsError::Utf16);
+    }
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let text = String::from_utf8_lossy(bytes);
+    // librdkafka's files have no escapes: a backslash in a password is a backslash.
+    let plain = text.split(['\n', '\r']).filter_map(|line| line.trim().split_once('='));
+    let plain = plain.filter(|(key, _)| !key.starts_with('#')).map(|(key, value)| (key.trim(), value.trim()));
+    match syntax(bytes).unwrap_or(Syntax::Kafka) {
+        Syntax::SpringYaml => spring::of_yaml(&text),
+        Syntax::SpringProperties => spring::of_properties(&text),
+        Syntax::Environment => Ok(plain.filter_map(variable).collect()),
+        Syntax::Kafka if plain.clone().any(|(key, _)| OF_LIBRDKAFKA.contains(&key)) => Ok(owned(plain)),
+        Syntax::Kafka => Ok(owned(Properties::parse(bytes)?.iter())),
+    }
+}
+
+pub(super) fn owned<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Values {
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// Returns `None` if the file has no key of a client.
+fn syntax(bytes: &[u8]) -> Option<Syntax> {
+    // Only the keys matter here. Dropping byte-order marks, zeros and backslashes lets any such file be parsed.
+    let is_plain = |byte: &u8| byte.is_ascii() && !matches!(byte, 0 | b'\\');
+    let text: String = bytes.iter().copied().filter(is_plain).map(char::from).collect();
+    let properties = Properties::parse(text.as_bytes()).unwrap_or_default();
+    let has = |keys: &[&str]| keys.iter().any(|key| properties.get(key).is_some());
+    let has_line =
+        |starts: &[&str]| text.lines().any(|line| starts.iter().any(|start| line.starts_with(start)));
+    if has(&["log.dirs", "log.dir"]) {
+        None
+    } else if has_line(&["spring:", "spring.kafka:"]) {
+        Some(Syntax::SpringYaml)
+    } else if has(&BOOTSTRAP) || has(&["security.protocol"]) {
+        Some(Syntax::Kafka)
+    } else if has_line(&["spring."]) {
+        Some(Syntax::SpringProperties)
+    } else {
+        has_line(&["KAFKA_", "export KAFKA_"]).then_some(Syntax::Environment)
+    }
+}
+
+/// Turns `KAFKA_SASL_USERNAME="ann"` into `sasl.username` and `ann`, as Kafka's container images do.
+fn variable((name, value): (&str, &str)) -> Option<(String, String)> {
+    let name = name.strip_prefix("export ").unwrap_or(name).trim().strip_prefix("KAFKA_")?;
+    let key = match name {
+        "BOOTSTRAP_SERVER" | "BROKER" | "BROKERS" => "bootstrap.servers".to_owned(),
+        "USERNAME" | "PASSWORD" => format!("sasl.{}", name.to_ascii_lowercase()),
+        _ => name.to_ascii_lowercase().replace('_', "."),
+    };
+    let mut rest = value.chars();
+    let value = match rest.next() {
+        Some('\'') => rest.take_while(|letter| *letter != '\'').collect(),
+        Some('"') => {
+            let next = || match rest.next()? {
+                '"' => None,
+                '\\' if rest.as_str().starts_with(['"', '\\', '$']) => rest.next(),
+                letter => Some(letter),
+            };
+            std::iter::from_fn(next).collect()
+        }
+        _ => value.split(" #").next().unwrap_or_default().trim().to_owned(),
+    };
+    Some((key, value))
+}

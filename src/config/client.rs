@@ -1,0 +1,99 @@
+//! The options that say how a cluster is reached. Their values may contain secrets, so no error quotes them.
+
+use std::path::{Path, PathBuf};
+
+use super::Config;
+use super::kind::Texts;
+use crate::net::route::Redirect;
+use crate::net::secret::Secret;
+use crate::net::socks::Socks;
+use crate::net::ssh::Ssh;
+
+/// Stands for the command in `.topicfs/config.yaml`. It is harmless if somebody uses a copy of that file.
+const HIDDEN_COMMAND: &str = "false # hidden";
+
+pub(super) const FILE: Texts<Config> = Texts {
+    syntax: "=FILE",
+    is_list: false,
+    show: |config| config.options.client.file.iter().map(|path| path.display().to_string()).collect(),
+    set: |config, path| {
+        config.options.client.file = path.map(PathBuf::from);
+        Ok(())
+    },
+};
+
+pub(super) const PROPERTY: Texts<Config> = Texts {
+    syntax: "=KEY=VALUE",
+    is_list: true,
+    show: |config| {
+        config.options.client.properties.iter().map(|(key, value)| format!("{key}={value}")).collect()
+    },
+    set: |config, pair| {
+        let Some(pair) = pair else {
+            config.options.client.properties.clear();
+            return Ok(());
+        };
+        config.options.client.add_property(pair)
+    },
+};
+
+pub(super) const TOKEN_COMMAND: Texts<Config> = Texts {
+    syntax: "=COMMAND",
+    is_list: false,
+    show: |config| config.options.client.token_command.iter().map(|_| HIDDEN_COMMAND.to_owned()).collect(),
+    set: |config, command| {
+        config.options.client.token_command = command.map(Secret::new);
+        Ok(())
+    },
+};
+
+pub(super) const CONNECT_TO: Texts<Config> = Texts {
+    syntax: "=ADVERTISED=REACHABLE",
+    is_list: true,
+    show: |config| config.options.client.route.redirects.iter().map(ToString::to_string).collect(),
+    set: |config, pair| {
+        let redirects = &mut config.options.client.route.redirects;
+        match pair {
+            Some(pair) => redirects.push(Redirect::new(pair)?),
+            None => redirects.clear(),
+        }
+        Ok(())
+    },
+};
+
+pub(super) const PROXY: Texts<Config> = Texts {
+    syntax: "=socks5://HOST:PORT",
+    is_list: false,
+    show: |config| config.options.client.route.proxy.iter().map(ToString::to_string).collect(),
+    set: |config, url| {
+        config.options.client.route.proxy = url.map(Socks::new).transpose()?;
+        Ok(())
+    },
+};
+
+pub(super) const SSH: Texts<Config> = Texts {
+    syntax: "=USER@HOST",
+    is_list: false,
+    show: |config| config.options.client.route.ssh.iter().map(|ssh| ssh.destination().to_owned()).collect(),
+    set: |config, destination| {
+        config.options.client.route.ssh = destination.map(Ssh::new).transpose()?;
+        Ok(())
+    },
+};
+
+/// Makes the path of the client's file absolute. A relative one starts from `directory`.
+pub(super) fn anchor_file(config: &mut Config, directory: &Path) {
+    config.options.client.file = config.options.client.file.as_deref().map(|file| anchored(file, directory));
+}
+
+/// Makes a path absolute. No shell has expanded its `~/`, since it stands in a file or after `=`.
+pub(super) fn anchored(path: &Path, directory: &Path) -> PathBuf {
+    let in_home = path.strip_prefix("~").ok().and_then(|rest| Some(home()?.join(rest)));
+    let path = in_home.unwrap_or_else(|| directory.join(path));
+    std::path::absolute(&path).unwrap_or(path)
+}
+
+/// `std::env::home_dir` would look the user up, which can abort a static binary.
+pub(super) fn home() -> Option<PathBuf> {
+    std::env::var_os("HOME").map(PathBuf::from).filter(|path| path.is_absolute())
+}
