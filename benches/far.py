@@ -119,6 +119,7 @@ def jobs_of(partitions: dict[str, int]) -> Iterator[Job]:
     yield reading("read-alone/large-tail-1", "large/0/tail-1.txt", f"{first} large -o -1", alone)
     yield reading("read-alone/by-offset", "orders/0/by-offset/4000.txt", f"{first} orders -o 4000 -c 1", alone)
     yield reading("read-alone/all-log", "orders/all/log", "-C -e -t orders", alone)
+    yield reading("read-alone/wide-log", "wide-1000/all/log", "-C -e -t wide-1000", alone)
     yield reading("groups/one", "groups/group-500/offsets.tsv", None, lines=partitions["orders"])
     yield reading("groups/all", "groups.tsv", None, lines=1000)
     for name, runs in [("first", 1), ("second", 2)]:
@@ -130,6 +131,7 @@ def jobs_of(partitions: dict[str, int]) -> Iterator[Job]:
 class Bench:
     def __init__(self, directory: Path, arguments: argparse.Namespace) -> None:
         self.directory, self.rounds, self.limit_s = directory, arguments.rounds, arguments.limit
+        self.option = arguments.option
         self.proxies = {route: DelayProxy(route.value, route.value - 1, arguments.rtt / 1000) for route in Route if route != Route.LOOPBACK}
 
     @contextlib.contextmanager
@@ -144,7 +146,7 @@ class Bench:
                     yield Session("", point, pid)
             else:
                 kcat = f'kcat() {{ command {shlex.join(TUNED_KCAT)} -F {source.name} "$@"; }}'
-                topicfs = f'topicfs() {{ command {shlex.quote(TOPICFS)} "$1" -o cache_dir={shlex.quote(cache)} {source.name} "$2"; }}'
+                topicfs = f'topicfs() {{ command {shlex.quote(TOPICFS)} "$1" -o cache_dir={shlex.quote(cache)} -o {shlex.quote(self.option)} {source.name} "$2"; }}'
                 yield Session(f"{kcat}\n{topicfs}", str(self.directory))
 
     def run(self, job: Job, client: Client, sink: str) -> Result | None:
@@ -318,6 +320,7 @@ def main() -> None:
     parser.add_argument("--rtt", type=float, default=40, help="the round trip in milliseconds (40)")
     parser.add_argument("--rounds", type=int, default=3, help="timed runs of each job (3)")
     parser.add_argument("--limit", type=int, default=60, help="seconds after which a run is stopped (60)")
+    parser.add_argument("--option", default="", help="an option for the command `topicfs`, such as ssh=localhost")
     arguments = parser.parse_intermixed_args()
     directory = arguments.directory.resolve()
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
