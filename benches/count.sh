@@ -4,7 +4,7 @@
 #   benches/count.sh [WORD..]                  # only loops whose name contains one of the words; by default all
 #   TOPICFS_BLESS=1 benches/count.sh           # updates the table
 #
-# It counts the build that the tests use, which is optimised but has debug assertions. Another build would take five minutes.
+# It counts the build that the tests use, which is optimised but has overflow checks. Another build would take five minutes.
 # Needs valgrind.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -11,7 +11,10 @@ use crate::archive::Archive;
 
 /// A temporary directory for this process. It is deleted when the process ends normally.
 pub fn scratch() -> &'static Path {
-    static SCRATCH: LazyLock<TempDir> = LazyLock::new(|| tempfile::tempdir().expect("a temporary directory"));
+    static SCRATCH: LazyLock<TempDir> = LazyLock::new(|| {
+        // Targets rewrite their files for each input, which takes milliseconds on a disk.
+        tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory")
+    });
     SCRATCH.path()
 }
 
