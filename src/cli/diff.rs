@@ -12,6 +12,7 @@ use super::named::{self, Partitions};
 use super::output::Stdout;
 use super::progress;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
+use crate::config::Caller;
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
 use crate::log::derived::epochs::Epochs;
@@ -29,9 +30,10 @@ const NAMES: [&str; 2] = ["A", "B"];
 /// # Errors
 /// If the command can't run.
 pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
+    let common = args.options.load(Caller::Person)?;
     let open = |spec: &str| {
-        let (spec, mut config) = args.options.load_for(spec)?;
-        anyhow::Ok(config.options.open_source(&spec)?)
+        let (spec, config) = args.options.resolve(spec, &common)?;
+        anyhow::Ok(config.into_owned().options.open_source(&spec)?)
     };
     let sources = [open(&args.a)?, open(&args.b)?];
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());

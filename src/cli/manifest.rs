@@ -27,14 +27,15 @@ struct Line {
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
-    let mut options = args.options.load(Caller::Person)?.options;
+    let common = args.options.load(Caller::Person)?;
+    let mut options = common.options.clone();
     options.cache_dir = options.cache_dir.or_else(default_cache_dir);
     let unpacked = UnpackedFiles::new(options.unpack_room());
     let limits = options.of_source().limits;
     let links = if options.follow_symlinks { Links::Followed } else { Links::Listed };
     let mut items = Vec::new();
     for source in &args.sources {
-        let (source, _) = args.options.load_for(source)?;
+        let (source, _) = args.options.resolve(source, &common)?;
         items.extend(manifest::paths(&source)?.iter().flat_map(|path| manifest::list(path, links)));
     }
     let bar = progress::bar(items.iter().map(|item| item.len).sum());

@@ -48,9 +48,10 @@ struct Summary {
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
-    let (mut specs, mut options) = (Vec::new(), args.options.load(Caller::Person)?.options.of_source());
+    let common = args.options.load(Caller::Person)?;
+    let (mut specs, mut options) = (Vec::new(), common.options.of_source());
     for spec in &args.sources {
-        let (spec, config) = args.options.load_for(spec)?;
+        let (spec, config) = args.options.resolve(spec, &common)?;
         // Several sources are checked together, so only a single one can bring its own limits.
         if args.sources.len() == 1 {
             options = config.options.of_source();

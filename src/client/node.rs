@@ -74,7 +74,7 @@ impl Node {
         Ok(messages.collect())
     }
 
-    /// Uses an idle connection. Opens one if there is none, or if it has died while it was idle.
+    /// Uses an idle connection. Opens one if there is none, if it has died while it was idle, or if its second login fails.
     fn exchange<R: Api>(
         &self,
         requests: &[R],
@@ -95,12 +95,12 @@ impl Node {
             match &answers {
                 Ok(_) => permit.keep(connection),
                 Err(error) if error.kind() == ErrorKind::Unsupported => permit.keep(connection),
-                Err(_) if is_reused && connection.has_failed_to_renew() && !limit.remaining().is_zero() => {
-                    continue;
-                }
-                Err(error) if error.is_passing() && is_reused => {
-                    self.context.retire_idle();
-                    if connection.has_died_idle() && !limit.remaining().is_zero() {
+                Err(error) if is_reused => {
+                    if error.is_passing() {
+                        self.context.retire_idle();
+                    }
+                    let has_died = error.is_passing() && connection.has_died_idle();
+                    if (has_died || connection.has_failed_to_renew()) && !limit.remaining().is_zero() {
                         continue;
                     }
                 }

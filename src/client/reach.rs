@@ -20,7 +20,7 @@ use super::metadata::{Broker, Metadata};
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Requests fail without another check for so long.
-const FAILURE_AGE: Duration = Duration::from_secs(5);
+const FAILURE_AGE: Duration = Duration::from_secs(2);
 
 /// Asks brokers for nothing but their cluster's id, and returns when one has answered.
 pub(super) type Probe<'a> = &'a dyn Fn(Vec<String>, Duration) -> Result<(), ClientError>;
@@ -41,7 +41,7 @@ enum State {
     /// This typed address has answered, within this time.
     Unchecked(String, Duration),
     Reachable,
-    Unreachable {
+    Failed {
         typed: String,
         error: ClientError,
         at: Instant,
@@ -77,8 +77,8 @@ impl Reach {
         }
         let (typed, patience) = match &*state {
             State::New | State::Reachable => return Ok(()),
-            State::Unreachable { error, at, .. } if at.elapsed() < FAILURE_AGE => return Err(error.clone()),
-            State::Unreachable { typed, .. } => (typed.clone(), PATIENCE),
+            State::Failed { error, at, .. } if at.elapsed() < FAILURE_AGE => return Err(error.clone()),
+            State::Failed { typed, .. } => (typed.clone(), PATIENCE),
             State::Unchecked(typed, took) => (typed.clone(), PATIENCE.max(*took * 3)),
         };
         let mut advertised: Vec<_> = metadata.brokers.iter().map(Broker::address).collect();
@@ -93,10 +93,11 @@ impl Reach {
         };
         if let Some(cause) = cause.filter(|cause| !is_slow(cause)) {
             // If the typed address fails too, the cluster is down and may come back.
-            probe(vec![typed.clone()], patience)?;
-            if advertised.len() > 1 {
-                let error = unreachable(&typed, &advertised, &cause);
-                *state = State::Unreachable { typed, error: error.clone(), at: Instant::now() };
+            let outage = probe(vec![typed.clone()], patience).err();
+            if let Some(error) =
+                outage.or_else(|| (advertised.len() > 1).then(|| unreachable(&typed, &advertised, &cause)))
+            {
+                *state = State::Failed { typed, error: error.clone(), at: Instant::now() };
                 return Err(error);
             }
             tracing::warn!(

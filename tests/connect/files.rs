@@ -319,6 +319,8 @@ impl Lab {
         let flags =
             ["security.protocol=sasl_plaintext", "sasl.mechanisms=PLAIN", "sasl.username=ann", password];
         self.user.reads(&[&flags.map(|flag| ["-X", flag]).concat()[..], &[&url]].concat());
+        self.user.variables.push(("JAAS", "M required username=ann password=ann-secret;".to_owned()));
+        self.user.reads(&["--command-config", "bare.properties", "-X", "sasl.jaas.config=${env:JAAS}", &url]);
         // SOURCE overrides the address in the file.
         self.user.reads(&["--command-config", &self.file("SASL", ""), &self.url("PLAINTEXT")]);
         self.user.fails(&["bare.properties"], "--command-config");

@@ -1,5 +1,6 @@
 //! The arguments that several commands have.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow};
@@ -38,6 +39,19 @@ impl OptionArgs {
         let (source, config) =
             Config::load_for(source, self.config.as_deref(), &self.options, Caller::Person)?;
         Ok((source, self.with_client_flags(config)?))
+    }
+
+    /// Like [`Self::load_for`], for one of several sources. `common` is the result of [`Self::load`]. Only a name has
+    /// a configuration of its own, so thousands of paths cost no more than one.
+    pub(crate) fn resolve<'a>(
+        &self,
+        source: &str,
+        common: &'a Config,
+    ) -> anyhow::Result<(String, Cow<'a, Config>)> {
+        if !source.starts_with('@') {
+            return Ok((source.to_owned(), Cow::Borrowed(common)));
+        }
+        self.load_for(source).map(|(source, own)| (source, Cow::Owned(own)))
     }
 
     fn with_client_flags(&self, mut config: Config) -> anyhow::Result<Config> {

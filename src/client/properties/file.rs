@@ -72,8 +72,10 @@ fn syntax(bytes: &[u8]) -> Option<Syntax> {
     let text: String = bytes.iter().copied().filter(is_plain).map(char::from).collect();
     let properties = Properties::parse(text.as_bytes()).unwrap_or_default();
     let has = |keys: &[&str]| keys.iter().any(|key| properties.get(key).is_some());
+    // A line of a checkpoint may begin with a topic such as `spring.orders`, but it has no separator.
+    let settings = || text.lines().filter(|line| line.contains(['=', ':']));
     let has_line =
-        |starts: &[&str]| text.lines().any(|line| starts.iter().any(|start| line.starts_with(start)));
+        |starts: &[&str]| settings().any(|line| starts.iter().any(|start| line.starts_with(start)));
     if has(&["log.dirs", "log.dir"]) {
         None
     } else if has_line(&["spring:", "spring.kafka:"]) {

@@ -117,11 +117,12 @@ fn provide(name: &str, class: &str, reference: &str, directory: &Path) -> Result
 /// Refuses a value of `-X` that contains a secret, since every user of the machine can see a command line.
 pub(in crate::client) fn check_no_secret(key: &str, value: &str) -> Result<(), String> {
     let has_literal = match key {
+        _ if is_reference(value) => false,
         "sasl.jaas.config" => {
             let options = jaas::of_entry(value).map_err(|reason| format!("{key}: {reason}"))?;
             options.iter().any(|(name, value)| is_secret(name) && !is_reference(value))
         }
-        _ => is_secret(key) && !is_reference(value) || value.contains("PRIVATE KEY"),
+        _ => is_secret(key) || value.contains("PRIVATE KEY"),
     };
     let has_login_in_url =
         value.split_once("://").is_some_and(|(_, rest)| rest.contains('@')) && key.ends_with(".url");

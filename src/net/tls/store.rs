@@ -59,7 +59,11 @@ impl Store {
         let contents = if bytes.starts_with(&jks::MAGIC) {
             jks::parse(bytes, of_store, of_key)
         } else if self.is_binary() {
-            pkcs12::parse(bytes, of_store.or(of_key).unwrap_or_default())
+            // Such a store has one password, which may stand in either setting.
+            let with_other = |reason| {
+                of_key.filter(|_| of_key != of_store).map_or(Err(reason), |other| pkcs12::parse(bytes, other))
+            };
+            pkcs12::parse(bytes, of_store.unwrap_or_default()).or_else(with_other)
         } else {
             pem::parse(bytes, of_key)
         };

@@ -149,6 +149,10 @@ mod tests {
             assert_eq!(of_file(name, text.as_bytes()), Ok(Some(vec!["a:1".to_owned()])), "{text}");
         }
         assert_eq!(of_file("server.properties", b"log.dirs=/data\nbootstrap.servers=a:1"), Ok(None));
+        assert_eq!(
+            of_file("log-start-offset-checkpoint", b"0\n2\nspring.orders 0 1\nKAFKA_A 0 1\n"),
+            Ok(None)
+        );
         assert_eq!(of_file("segment.conf", b"\0\0\nbootstrap.servers=a:1"), Ok(None));
         let utf16: Vec<u8> =
             "\u{feff}bootstrap.servers=a:1".encode_utf16().flat_map(u16::to_be_bytes).collect();
