@@ -11,8 +11,8 @@ use super::context::Context;
 use super::error::{ClientError, ErrorCode, ErrorKind};
 use crate::net::tls::{Check, TlsSettings};
 
-/// The time for each of the two connections. A listener that doesn't understand one may stay silent.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The most time for each of the two connections. A listener that doesn't understand one may stay silent.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Returns a better error if the listener that has caused `error` has another protocol than the settings.
 pub(super) fn explain(error: &ClientError, context: &Arc<Context>) -> Option<ClientError> {
@@ -27,7 +27,8 @@ pub(super) fn explain(error: &ClientError, context: &Arc<Context>) -> Option<Cli
     let (has_tls, mechanisms) = [own.0, !own.0].into_iter().find_map(|has_tls| {
         let unchecked = || TlsSettings { check: Check::Nothing, ..TlsSettings::default() }.config().ok();
         let tls = if has_tls { Some(security.tls.clone().or_else(unchecked)?) } else { None };
-        let connection = Connection::greet(address, tls.as_ref(), context.clone(), Instant::now() + PATIENCE);
+        let deadline = Instant::now() + PATIENCE.min(context.settings.timeout);
+        let connection = Connection::greet(address, tls.as_ref(), context.clone(), deadline);
         Some((has_tls, connection.and_then(Connection::sasl_mechanisms).ok()?))
     })?;
     let found = (has_tls, mechanisms.is_some());

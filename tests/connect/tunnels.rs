@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::StrBytes;
@@ -110,15 +110,29 @@ fn forwarded_ports(brokers: &Brokers) {
     let options =
         ports.each_ref().map(|(advertised, reachable)| format!("connect_to={advertised}={reachable}"));
     reads_tail(&user, &["-o", &options[0], "-o", &options[1..].join(","), &source]);
-    // One broker that can't be reached may have just died, so topicfs waits for it.
-    let (code, _, said) =
-        user.cat(&["-o", &options[..2].join(","), "-o", "cluster_timeout=3s", &source, "orders/2/log"]);
-    let option = format!("-o connect_to={}=HOST:PORT", ports[2].0);
-    assert_eq!((code, said.matches(&option).count()), (1, 2), "a warning and the error: {said}");
     let all_to_one =
         ports.each_ref().map(|(advertised, _)| format!("connect_to={advertised}={}", ports[0].1));
     let (code, _, said) = user.cat(&["-o", &all_to_one.join(","), "-o", NO_LIMIT, &source, "orders/2/log"]);
     assert!(code == 1 && said.contains("each broker needs its own address"), "{said}");
+
+    // One broker that can't be reached may have just died, so topicfs warns and waits for it.
+    let mut command = user.topicfs();
+    command.args([
+        "cat",
+        "-o",
+        &options[..2].join(","),
+        "-o",
+        NO_LIMIT,
+        "-o",
+        &user.expand("cache_dir=HOME/cache"),
+    ]);
+    let messages = File::create(user.home().join("messages")).unwrap();
+    let mut cat = command.args([&source, "orders/2/log"]).stdout(Stdio::piped()).stderr(messages).start();
+    wait_until("topicfs warns", || {
+        user.read("messages").contains(&format!("-o connect_to={}=HOST:PORT", ports[2].0))
+    });
+    brokers.relay("3").redirect(&ports[2].1);
+    assert_eq!(cat.output().stdout, b"2a\n2b\n");
 }
 
 fn socks(brokers: &Brokers) {
@@ -202,10 +216,8 @@ fn ssh(brokers: &Brokers) {
     assert_eq!(mounted::read(&mounted.path("orders/0/log")), b"0a\n0b\n");
     let socket = fs::read_dir(user.home().join("topicfs-ssh-0")).unwrap().next().unwrap().unwrap().path();
     Command::new("ssh").arg("-S").arg(socket).args(["-F", "none", "-O", "exit", "bastion"]).succeed();
-    assert_eq!(mounted::read(&mounted.path("orders/2/log")), b"2a\n2b\n");
-    assert_eq!(
-        user.read("sshd.log").matches("Accepted publickey").count(),
-        2,
-        "the mount has logged in again"
-    );
+    wait_until("the mount logs in again", || {
+        assert_eq!(mounted::read(&mounted.path("orders/2/log")), b"2a\n2b\n");
+        user.read("sshd.log").matches("Accepted publickey").count() == 2
+    });
 }

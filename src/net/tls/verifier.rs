@@ -40,7 +40,7 @@ pub(crate) enum Check {
 pub(super) struct Verifier {
     check: Check,
     trusted: Vec<CertificateDer<'static>>,
-    /// The same certificates, for the library.
+    /// `trusted`, in the form that the library needs.
     roots: RootCertStore,
     revoked: Option<SecretFile>,
     algorithms: WebPkiSupportedAlgorithms,
