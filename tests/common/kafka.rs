@@ -12,6 +12,7 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -345,10 +346,15 @@ pub fn fetched_jars(pom: &str, version: &str) -> Option<PathBuf> {
     Some(jars)
 }
 
-/// Free ports on the loopback interface.
+/// Free ports on the loopback interface. They lie below those that the kernel hands out, so that no other test's
+/// connection takes one before its server listens.
 pub fn free_ports<const N: usize>() -> [u16; N] {
-    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    listeners.map(|listener| listener.local_addr().expect("its address").port())
+    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    // Each process begins elsewhere, since several may run at once.
+    let next = || 10_000 + (std::process::id() % 64 * 300 + TAKEN.fetch_add(1, Ordering::Relaxed)) % 19_000;
+    let ports = std::iter::repeat_with(next).filter_map(|port| u16::try_from(port).ok());
+    let mut free = ports.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    [(); N].map(|()| free.next().expect("a port"))
 }
 
 /// Has Kafka load copies of a partition, once after a clean and once after an unclean stop. Fails unless both

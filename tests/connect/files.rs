@@ -6,7 +6,7 @@ use std::process::Command;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use super::user::{RECORD, User};
+use super::user::{KEEP, RECORD, User};
 use crate::common::kafka::{Broker, Kafka, free_ports};
 use crate::common::mounted::{self, Mounted, has, wait_until};
 use crate::common::process::Run;
@@ -77,7 +77,7 @@ fn each_kind_of_file_connects_or_is_refused_with_its_cause() {
     let addresses =
         LISTENERS.iter().zip(ports).map(|((name, ..), port)| (*name, format!("localhost:{port}")));
     let mut lab = Lab { kafka, user, addresses: addresses.collect() };
-    lab.kafka.run(&["create", &lab.addresses["PLAINTEXT"], "t", "1"]);
+    lab.kafka.run(&["create", &lab.addresses["PLAINTEXT"], "t", "1", KEEP]);
     lab.kafka.run(&["produce", &lab.addresses["PLAINTEXT"], "t", "1"]);
     lab.stores_and_keys();
     lab.certificates_of_brokers();
@@ -419,7 +419,7 @@ impl Lab {
 
     fn isolation(&mut self) {
         let boot = self.addresses["PLAINTEXT"].clone();
-        self.kafka.run(&["create", &boot, "txn", "1"]);
+        self.kafka.run(&["create", &boot, "txn", "1", KEEP]);
         self.kafka.run(&["transact", &boot, "txn", "2"]);
         let file = self.file("PLAINTEXT", "isolation.level=read_committed");
         for (isolation, words) in

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::Receiver;
 
-use super::user::{RECORD, User};
+use super::user::{KEEP, RECORD, User};
 use crate::common::fake_server;
 use crate::common::kafka::{Broker, Kafka, free_ports};
 use crate::common::mounted::{self, Mounted, wait_until};
@@ -44,7 +44,7 @@ fn both_mechanisms_are_signed_with_credentials_from_the_usual_places() {
     let broker = Broker::with(&mut kafka, &properties);
     broker.start(&mut kafka);
     let boot = format!("127.0.0.1:{plain}");
-    kafka.run(&["create", &boot, "t", "1"]);
+    kafka.run(&["create", &boot, "t", "1", KEEP]);
     kafka.run(&["produce", &boot, "t", "1"]);
     let mut lab = Lab { kafka, user: User::new(), port, named_port };
     lab.signatures();

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::StrBytes;
 
-use super::user::{RECORD, User};
+use super::user::{KEEP, RECORD, User};
 use crate::common::fake_broker::{FakeBroker, metadata, versions};
 use crate::common::fake_server;
 use crate::common::kafka::{Broker, Brokers, Kafka, free_ports};
@@ -37,7 +37,7 @@ fn the_only_broker_is_reached_at_the_typed_address_if_its_own_fails() {
     let broker = Broker::with(&mut kafka, &properties);
     broker.start(&mut kafka);
     let (boot, source) = (format!("127.0.0.1:{plain}"), format!("kafka://127.0.0.1:{typed}"));
-    kafka.run(&["create", &boot, "t", "1,1"]);
+    kafka.run(&["create", &boot, "t", "1,1", KEEP]);
     kafka.run(&["produce", &boot, "t", "1"]);
     let user = User::new();
     let check = |cause: &str| {
@@ -58,7 +58,7 @@ fn the_only_broker_is_reached_at_the_typed_address_if_its_own_fails() {
     let appended = user.topicfs().args(["append", &source, "t/1"]).feed("line\n");
     assert!(appended.status.success(), "{appended:?}");
     assert_eq!(user.cat(&[&format!("kafka://{boot}"), "t/1/log"]).1, "line\n");
-    kafka.run(&["create", &boot, "u", "1"]);
+    kafka.run(&["create", &boot, "u", "1", KEEP]);
     kafka.run(&["produce", &boot, "u", "1"]);
     advertised.hold(Held::Everything);
     let (code, output, said) = user.cat(&["-o", NO_LIMIT, &source, "u/0/log"]);

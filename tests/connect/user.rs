@@ -12,6 +12,9 @@ use crate::common::process::Run;
 /// The value of the first record that the driver's `produce` writes, as a line.
 pub const RECORD: &str = "more 0\n";
 
+/// The driver's records are years old, so a broker would delete them half a minute after its start.
+pub const KEEP: &str = "retention.ms=-1";
+
 pub struct User {
     home: TempDir,
     /// The whole environment, apart from the directories.
