@@ -31,8 +31,9 @@ struct Definitions {
 /// and so does the name of a file. A part after a slash is kept, as in `@prod/broker-2`.
 pub(super) fn resolve(source: &str, config: &mut Config) -> Result<String, ConfigError> {
     let Some((name, rest)) = split(source) else { return Ok(source.to_owned()) };
-    let variable =
-        std::env::var(DEFAULT_VARIABLE).ok().filter(|text| name.is_empty() && !["", "@"].contains(&&**text));
+    // A value that isn't UTF-8 must fail as a path. Ignoring it would lead `clean @` to another source.
+    let variable = std::env::var_os(DEFAULT_VARIABLE).map(|value| value.to_string_lossy().into_owned());
+    let variable = variable.filter(|text| name.is_empty() && !["", "@"].contains(&text.as_str()));
     if let Some(default) = variable {
         return match split(&default) {
             Some((name, own_rest)) => Ok(Definitions::read()?.apply(name, config)? + own_rest + rest),

@@ -14,7 +14,7 @@ const LOGIN_TIME: Duration = Duration::from_secs(120);
 /// By default, each address is reached directly.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Route {
-    /// They apply before the tunnel. The last one that matches counts.
+    /// Redirects apply before the tunnel. The last matching redirect counts.
     pub(crate) redirects: Vec<Redirect>,
     pub(crate) proxy: Option<Socks>,
     pub(crate) ssh: Option<Ssh>,

@@ -1,5 +1,8 @@
 //! `@prod` and `@` as SOURCE.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+
 use super::user::User;
 use crate::common::process::Run;
 use crate::security::provider;
@@ -40,6 +43,9 @@ fn a_name_stands_for_a_source_and_its_options() {
         user.variables = vec![("TOPICFS_SOURCE", variable.to_owned())];
         assert_eq!(log(&user, &["@"]), expected);
     }
+    let latin1 = OsStr::from_bytes(b"caf\xe9");
+    let (code, _, said) = user.topicfs().env("TOPICFS_SOURCE", latin1).args(["clean", "@"]).outcome();
+    assert!(code == 2 && said.contains("caf"), "{said}");
     data_directory(&user, "@one", "file");
     assert_eq!([log(&user, &["@one"]), log(&user, &["@one/t-0"])], ["file\n"; 2]);
 }

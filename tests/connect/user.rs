@@ -1,4 +1,4 @@
-//! A user with a home directory of their own, who runs topicfs there.
+//! Runs topicfs with a temporary home directory and an empty environment.
 
 use std::fs;
 use std::path::{Path, PathBuf};

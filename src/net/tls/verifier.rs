@@ -3,9 +3,9 @@
 //! The library `webpki` checks the chain. Java and OpenSSL also accept three kinds of certificates that it refuses, and
 //! many private clusters have them:
 //!
-//! - One of version 1, if its issuer is in the trust store. `webpki` checks that signature, too.
-//! - That of a CA, if it is in the trust store itself.
-//! - One that has the server's name only in its CN.
+//! - A version 1 certificate, if its issuer is in the trust store. `webpki` checks that signature, too.
+//! - A CA certificate, if it is in the trust store itself.
+//! - A certificate that has the server's name only in its CN.
 
 use std::sync::Arc;
 

@@ -27,9 +27,9 @@ use crate::view::scope::Isolation;
 const SMALL: usize = 1024 * 1024;
 /// Memory for large blocks: enough for 32 readers of batches of 4 MiB.
 const LARGE_BYTES: usize = 144 * 1024 * 1024;
-/// Memory for small blocks. Those that are in use may also take the memory that large ones leave free.
+/// Memory for small blocks. Recently read small blocks may also use the free part of [`LARGE_BYTES`].
 const SMALL_BYTES: usize = 16 * 1024 * 1024;
-/// A small block is in use for so long after its last read. Readers of ranges and of growing logs never finish theirs.
+/// How long a small block counts as recently read. Readers of ranges and of growing logs leave blocks partly read.
 const IN_USE: Duration = Duration::from_secs(5);
 /// An offered block is dropped unless a reader begins with it before this many bytes more are offered.
 const OFFERED_BYTES: usize = 32 * 1024 * 1024;
