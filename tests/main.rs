@@ -22,6 +22,7 @@ mod inspect;
 mod metadata;
 mod mount;
 mod repair;
+mod schemas;
 mod security;
 mod selections;
 mod simulated;

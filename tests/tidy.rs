@@ -23,7 +23,7 @@ const MAX_IN_CIRCLES: usize = 60;
 
 /// The only files that may contain unsafe code.
 const UNSAFE_FILES: [&str; 5] =
-    ["log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "net/sys.rs", "view/formats/json_string.rs"];
+    ["decode/json_string.rs", "log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "net/sys.rs"];
 
 /// The maximum number of lines in a file, without its tests.
 const MAX_LINES: usize = 600;

@@ -103,6 +103,8 @@ public class MakeExample {
         send(from, to, orders(steps), 24, Map.of());
         send(from, to, customers(), 12, Map.of());
         send(from, to, sensors(), 72, Map.of("compression.type", "lz4"));
+        send(from, to, schemas(), 1, Map.of());
+        send(from, to, shipments(steps), 24, Map.of());
         send(from, to, logs(steps), 400, Map.of("compression.type", "zstd", "compression.zstd.level", 12));
         payments(from, to, steps);
         if (part == 2) {
@@ -128,6 +130,8 @@ public class MakeExample {
                     topic("payments", 1, Map.of("internal.segment.bytes", "65536", "segment.ms", "" + 90 * DAY)),
                     topic("customers", 1, compacted),
                     topic("sensors", 2, Map.of()),
+                    topic("shipments", 1, Map.of()),
+                    topic("_schemas", 1, Map.of("cleanup.policy", "compact")),
                     topic("app-logs", 2, Map.of("segment.ms", "" + 12 * HOUR, "file.delete.delay.ms", "100")))).all().get();
         }
     }
@@ -250,7 +254,7 @@ public class MakeExample {
 
     // ---------------------------------------------------------------- sensors
 
-    /** Avro, as with a schema registry: a zero byte, the schema's number, then the record of README.md. */
+    /** Avro, as with a schema registry: a zero byte, the schema's number, then a record of READING. */
     static List<Event> sensors() {
         var random = new SplittableRandom(4);
         List<Event> live = new ArrayList<>();
@@ -286,9 +290,83 @@ public class MakeExample {
     }
 
     static void avro(ByteArrayOutputStream out, long number) {
-        long n = number << 1 ^ number >> 63;
+        varint(out, number << 1 ^ number >> 63);
+    }
+
+    static void varint(ByteArrayOutputStream out, long n) {
         for (; (n & ~0x7fL) != 0; n >>>= 7) out.write((int) (n & 0x7f | 0x80));
         out.write((int) n);
+    }
+
+    // ---------------------------------------------------------------- shipments and _schemas
+
+    static final String READING = """
+            {"type":"record","name":"Reading","fields":[{"name":"sensor","type":"string"},\
+            {"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},\
+            {"name":"value","type":"float"},{"name":"battery","type":["null","int"]}]}""";
+
+    static final String SHIPMENT = """
+            syntax = "proto3";
+            package shop;
+
+            import "google/protobuf/timestamp.proto";
+
+            message Shipment {
+              string order = 1;
+              Status status = 2;
+              google.protobuf.Timestamp at = 3;
+              int32 weight_grams = 4;
+
+              enum Status {
+                SHIPPED = 0;
+                DELIVERED = 1;
+                RETURNED = 2;
+              }
+            }
+            """;
+
+    /** Protobuf, as with a schema registry: a zero byte, the schema's number, a zero for its first message, then a SHIPMENT. */
+    static List<Event> shipments(List<Step> steps) {
+        List<Event> events = new ArrayList<>();
+        for (Step s : steps) {
+            int status = List.of("shipped", "delivered", "returned").indexOf(s.status);
+            if (status < 0) continue;
+            var at = new ByteArrayOutputStream();
+            protobuf(at, 1, s.time / 1000);
+            protobuf(at, 2, s.time % 1000 * 1_000_000);
+            var out = new ByteArrayOutputStream();
+            out.writeBytes(new byte[] {0, 0, 0, 0, 8, 0});
+            protobuf(out, 1, bytes("order-" + s.order));
+            protobuf(out, 2, status);
+            protobuf(out, 3, at.toByteArray());
+            protobuf(out, 4, new SplittableRandom(s.order).nextInt(12, 240) * 10);
+            events.add(new Event("shipments", 0, s.time, "order-" + s.order, out.toByteArray(), List.of()));
+        }
+        return events;
+    }
+
+    static void protobuf(ByteArrayOutputStream out, int field, long number) {
+        if (number == 0) return;
+        varint(out, field << 3);
+        varint(out, number);
+    }
+
+    static void protobuf(ByteArrayOutputStream out, int field, byte[] bytes) {
+        varint(out, field << 3 | 2);
+        varint(out, bytes.length);
+        out.writeBytes(bytes);
+    }
+
+    /** The records that Confluent's registry writes when these schemas are registered. */
+    static List<Event> schemas() {
+        return List.of(schema("sensors-value", 7, "", READING), schema("shipments-value", 8, "\"schemaType\":\"PROTOBUF\",", SHIPMENT));
+    }
+
+    static Event schema(String subject, int id, String type, String text) {
+        String version = "\"subject\":\"" + subject + "\",\"version\":1";
+        String quoted = text.replace("\"", "\\\"").replace("\n", "\\n");
+        String value = "{" + version + ",\"id\":" + id + "," + type + "\"schema\":\"" + quoted + "\",\"deleted\":false}";
+        return new Event("_schemas", 0, START, "{\"keytype\":\"SCHEMA\"," + version + ",\"magic\":1}", bytes(value), List.of());
     }
 
     // ---------------------------------------------------------------- app-logs
@@ -503,7 +581,7 @@ public class MakeExample {
     static void tell() throws Exception {
         System.out.println("topic\tpartition\tstart\tend\tlast-stable\trecords\tcommitted\tfirst\tlast");
         Map<String, Integer> topics = new LinkedHashMap<>();
-        for (String t : List.of("app-logs", "customers", "orders", "payments", "sensors")) topics.put(t, Map.of("app-logs", 2, "orders", 3, "sensors", 2).getOrDefault(t, 1));
+        for (String t : List.of("_schemas", "app-logs", "customers", "orders", "payments", "sensors", "shipments")) topics.put(t, Map.of("app-logs", 2, "orders", 3, "sensors", 2).getOrDefault(t, 1));
         for (var t : topics.entrySet()) {
             for (int p = 0; p < t.getValue(); p++) {
                 var partition = new TopicPartition(t.getKey(), p);

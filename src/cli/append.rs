@@ -1,5 +1,6 @@
 //! `topicfs append`: appends lines from standard input to a partition.
 
+use std::cell::OnceCell;
 use std::io::{ErrorKind, IsTerminal, Read};
 use std::path::Path;
 use std::process::ExitCode;
@@ -10,9 +11,10 @@ use anyhow::anyhow;
 
 use super::args::AppendArgs;
 use super::own::Configs;
-use super::{own, progress};
+use super::{mount, own, progress};
 use crate::client::Cluster;
 use crate::config::Config;
+use crate::decode::Encoder;
 use crate::format::names::{self, PartitionDir};
 use crate::fs::appending::{chosen_config, replicas_warning};
 use crate::log::append::appender::Appender;
@@ -36,22 +38,36 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &AppendArgs { source, ..args.clone() };
     let (name, format) = target(&args.partition)?;
+    config.options.check_schemas()?;
+    let writer =
+        |sink| LineWriter::new(format, sink).with_encoder(encoder(&args.source, &config, &name.topic));
     if let Some(settings) = own::brokers_for_appending(&args.source, &config)? {
         let cluster = RemoteCluster::new(Cluster::new(settings));
         let producer = open_in_cluster(&args.source, &cluster, &name, args.create, &config)?;
-        eprintln!("{}", append_all(format, Sink::Cluster(producer))?);
+        eprintln!("{}", append_all(format, &mut writer(Sink::Cluster(producer)))?);
         return Ok(ExitCode::SUCCESS);
     }
     let owned = own::lock_and_recover(&args.source, &config)?;
     owned.iter().for_each(own::warn_about_cluster);
     let appender = open(&args.source, &owned, &name, args.create, &config);
-    let appended = appender.and_then(|appender| append_all(format, appender.into()));
+    let appended = appender.and_then(|appender| append_all(format, &mut writer(appender.into())));
     // Close the logs cleanly even after an error.
     let closed = owned.iter().try_for_each(OwnedDirectory::close);
     let text = appended?;
     closed?;
     eprintln!("{text}");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns an encoder that opens the source for reading when a line names a schema.
+fn encoder(source: &str, config: &Config, topic: &str) -> Encoder {
+    let (source, config, topic, opened) =
+        (source.to_owned(), config.clone(), topic.to_owned(), OnceCell::new());
+    Encoder::new(move || {
+        // The source must stay open as long as its schemas are read.
+        let fs = opened.get_or_init(|| mount::open(&source, &config).map_err(|error| error.to_string()));
+        Ok(fs.clone()?.schemas_of(&topic))
+    })
 }
 
 /// Parses `TOPIC/PARTITION[.FORMAT]`.
@@ -145,8 +161,7 @@ fn open_in_cluster(
 }
 
 /// Appends all lines of standard input. Returns a summary for the user.
-fn append_all(format: LineFormat, sink: Sink) -> anyhow::Result<String> {
-    let writer = &mut LineWriter::new(format, sink);
+fn append_all(format: LineFormat, writer: &mut LineWriter) -> anyhow::Result<String> {
     let mut input = std::io::stdin().lock();
     if input.is_terminal() {
         eprintln!("topicfs: lines from the terminal; ^D ends them");

@@ -20,7 +20,7 @@ use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
 use crate::log::append::appender::AppendError;
 use crate::log::append::remote::RemoteCluster;
-use crate::log::source::cluster::{CLUSTER_SCHEME, names_cluster};
+use crate::log::source::cluster::{CLUSTER_SCHEME, names_cluster, registry_of};
 use crate::mount::MountError;
 use crate::mount::background::{self, Process, Reporter};
 use crate::mount::checks::{self, MountpointOptions};
@@ -183,8 +183,9 @@ fn source_paths(source: &str) -> Vec<PathBuf> {
 }
 
 fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
-    if names_cluster(&job.source) {
-        job.config.options.client.log_in()?;
+    let client = &job.config.options.client;
+    if names_cluster(&job.source) || matches!(registry_of(&job.source, client), Ok(Some(_))) {
+        client.log_in()?;
     }
     match background::split().context("going to the background")? {
         Process::Parent(waiter) => match waiter.wait() {

@@ -17,6 +17,7 @@
 //! | `properties` | reads `client.properties`, `kcat.conf` and their like |
 //! | `security`, `login` | what protects a connection; the messages that say who the client is |
 //! | `reach`, `mismatch` | advertised addresses that can't be reached; a wrong `security.protocol` |
+//! | `registry` | requests to a schema registry |
 //! | `cluster` | [`Cluster`]: which broker gets a request, and when it is repeated |
 //! | `metadata` | brokers, topics and partitions |
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
@@ -62,6 +63,7 @@ mod pool;
 mod produce;
 mod properties;
 mod reach;
+mod registry;
 mod security;
 mod session;
 mod settings;
@@ -90,5 +92,6 @@ pub use transactions::{ActiveProducer, Transaction};
 pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
 pub(crate) use properties::is_client_file;
+pub(crate) use registry::{Api, Registry};
 pub(crate) use session::FetchSession;
 pub(crate) use targets::{FetchPosition, Target};

@@ -17,6 +17,8 @@ pub struct ClientOptions {
     /// A shell command that prints a token for `OAUTHBEARER`.
     pub(crate) token_command: Option<Secret>,
     pub(crate) route: Route,
+    /// Overrides `schema.registry.url`. It contains no login.
+    pub(crate) schema_registry: Option<String>,
 }
 
 impl ClientOptions {

@@ -81,9 +81,11 @@ pub(super) const SSH: Texts<Config> = Texts {
     },
 };
 
-/// Makes the path of the client's file absolute. A relative one starts from `directory`.
-pub(super) fn anchor_file(config: &mut Config, directory: &Path) {
-    config.options.client.file = config.options.client.file.as_deref().map(|file| anchored(file, directory));
+/// Makes the paths of the client's file and of the folder of schemas absolute. Relative ones start from `directory`.
+pub(super) fn anchor_paths(config: &mut Config, directory: &Path) {
+    for path in [&mut config.options.client.file, &mut config.options.schemas].into_iter().flatten() {
+        *path = anchored(path, directory);
+    }
 }
 
 /// Makes a path absolute. No shell has expanded its `~/`, since it stands in a file or after `=`.

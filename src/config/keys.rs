@@ -6,7 +6,8 @@
 use std::fmt::Write as _;
 
 use super::kind::Kind;
-use super::{Config, client};
+use super::{Config, client, schemas};
+use crate::decode::AvroJson;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
 use crate::fs::options::{
     ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Passthrough, TimestampType,
@@ -82,6 +83,13 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("listing", "full lists directories of records too", choice!(Listing, listing)),
     key("key", "how keys are written; json: inline in .jsonl, as key_json", choice!(Encoding, key)),
     key("value", "how values are written; json: inline in .jsonl, as value_json", choice!(Encoding, value)),
+    key(
+        "key_schema",
+        "the schema of keys that name none: a file, a full name or an id",
+        Kind::Texts(schemas::OF_KEYS),
+    ),
+    key("value_schema", "the schema of values that name none", Kind::Texts(schemas::OF_VALUES)),
+    key("avro_json", "tagged: as kafka-avro-console-consumer prints it", choice!(AvroJson, avro_json)),
     key("timezone", "of names in by-time/ and of times in .json", of_topic!(Zone, timezone)),
     key(
         "csv_formulas_as_text",
@@ -257,6 +265,13 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key("proxy", "reach the cluster through a SOCKS proxy", Kind::Texts(client::PROXY)),
     key("ssh", "reach the cluster through this host, with your own ssh", Kind::Texts(client::SSH)),
+    key(
+        "schema_registry",
+        "a schema registry; else schema.registry.url of the client's file",
+        Kind::Texts(schemas::REGISTRY),
+    ),
+    key("schemas", "a folder of .avsc, .proto and descriptor sets", Kind::Texts(schemas::FOLDER)),
+    key("schemas_topic", "the topic of a registry's schemas; empty for none", Kind::Texts(schemas::TOPIC)),
     key("noxattr", "no extended attributes, which makes `ls -l` faster", of_mount!(Flag, options.noxattr)),
     key(
         "allow_other",
@@ -330,6 +345,10 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Reaching a cluster",
         &["client_config", "client_property", "token_command", "connect_to", "proxy", "ssh"],
+    ),
+    (
+        "Avro and Protobuf",
+        &["schema_registry", "schemas", "schemas_topic", "key_schema", "value_schema", "avro_json"],
     ),
     (
         "What is shown",

@@ -66,6 +66,7 @@ impl<T> Texts<T> {
             Value::Argument(text) | Value::Text(text) => {
                 (self.set)(place, Some(&**text).filter(|text| !text.is_empty()))
             }
+            Value::Number(number) => (self.set)(place, Some(&number.to_string())),
             Value::List(items) if self.is_list => {
                 items.iter().try_for_each(|item| (self.set)(place, Some(item)))
             }

@@ -21,6 +21,7 @@ mod client;
 mod keys;
 mod kind;
 mod named;
+mod schemas;
 mod text;
 mod value;
 mod words;
@@ -139,7 +140,7 @@ impl Config {
             let message = key.assign(&mut config, &input.value());
             message.map_err(|message| ConfigError::CommandLine { option: input.shown(key), message })?;
         }
-        client::anchor_file(&mut config, Path::new(""));
+        client::anchor_paths(&mut config, Path::new(""));
         let from_source = config.mount.allow_other;
         config.options.access = if from_source { Access::FromSource } else { Access::OwnerOnly };
         Ok(config)

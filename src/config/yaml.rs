@@ -68,7 +68,7 @@ fn read_below(keys: &[&str], config: &mut Config, path: &Path, text: &str) -> Re
     section.deserialize(file()).map_err(|error| located(path, &error))?;
     config.options.formats = formats.into();
     Below(keys, OrEmpty(File { config })).deserialize(file()).map_err(|error| located(path, &error))?;
-    client::anchor_file(config, path.parent().unwrap_or(path));
+    client::anchor_paths(config, path.parent().unwrap_or(path));
     Ok(())
 }
 

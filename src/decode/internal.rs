@@ -7,8 +7,9 @@
 //! ```
 //! `data` is null if the type or the version is unknown, because a later release of Kafka has written it.
 
+use crate::decode::ids::Part;
 use crate::decode::jackson::{push_json, push_json_string};
-use crate::decode::stage::{Part, RecordDecoder};
+use crate::decode::stage::{self, RecordDecoder};
 use crate::format::record::Record;
 use crate::format::schema::{
     Decoded, InternalTopic, SchemaFault, Value, decode_framed, decode_key, decode_value,
@@ -16,11 +17,12 @@ use crate::format::schema::{
 use crate::units::printable::escape_controls;
 
 impl RecordDecoder for InternalTopic {
-    fn decode(&self, record: &Record<'_>, part: Part) -> Option<Vec<u8>> {
-        match part {
-            Part::Key => key_json(*self, record),
-            Part::Value => value_json(*self, record),
-        }
+    fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<stage::Decoded<'_>> {
+        out.append(&mut match part {
+            Part::Key => key_json(*self, record)?,
+            Part::Value => value_json(*self, record)?,
+        });
+        Some(stage::Decoded::default())
     }
 }
 

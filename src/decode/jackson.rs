@@ -1,6 +1,8 @@
 //! Renders decoded values of internal topics as JSON, in the same form as Jackson, the library that Kafka
 //! uses.
 
+use std::fmt::{Debug, LowerExp};
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
@@ -48,16 +50,17 @@ pub fn push_json(value: &Value<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// Formats a number like Java's `Double.toString`. NaN and infinity become strings, because JSON has no
+/// Formats a number like Java's `Double.toString` or `Float.toString`. NaN and infinity become strings, because JSON has no
 /// numbers for them.
-fn java_float(number: f64) -> String {
-    if number.is_nan() {
+pub(super) fn java_float(number: impl Into<f64> + Copy + Debug + LowerExp) -> String {
+    let wide: f64 = number.into();
+    if wide.is_nan() {
         return "\"NaN\"".to_owned();
     }
-    if number.is_infinite() {
-        return if number > 0.0 { "\"Infinity\"" } else { "\"-Infinity\"" }.to_owned();
+    if wide.is_infinite() {
+        return if wide > 0.0 { "\"Infinity\"" } else { "\"-Infinity\"" }.to_owned();
     }
-    if number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
+    if wide == 0.0 || (1e-3..1e7).contains(&wide.abs()) {
         return format!("{number:?}");
     }
     let text = format!("{number:e}");

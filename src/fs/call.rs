@@ -12,6 +12,7 @@ use std::time::SystemTime;
 
 use jiff::tz::Offset as UtcOffset;
 
+use crate::decode::TopicSchemas;
 use crate::format::names;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::names::grammar;
@@ -80,7 +81,12 @@ impl Call<'_> {
 
     /// Returns the topics and partitions.
     pub(super) fn tree(&self) -> Arc<Tree> {
-        self.listed.tree.borrow_mut().get_or_insert_with(|| self.source.tree()).clone()
+        let list = || {
+            let tree = self.source.tree();
+            self.views.schema_places.topic.notice(&tree);
+            tree
+        };
+        self.listed.tree.borrow_mut().get_or_insert_with(list).clone()
     }
 
     /// Returns the lasting state of a partition.
@@ -94,7 +100,7 @@ impl Call<'_> {
     /// Like [`Self::view`], for a partition of [`Self::tree`].
     pub(super) fn view_of(&self, partition: &Partition) -> Result<Arc<PartitionView>, FsError> {
         let (topic, label) = (partition.name.topic.as_str().into(), partition.label.as_str().into());
-        self.view(&PartitionKey { topic, label, isolation: Isolation::default() })
+        self.view(&PartitionKey { topic, label, isolation: Isolation::default(), is_decoded: false })
     }
 
     /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.
@@ -186,6 +192,13 @@ impl Call<'_> {
         attempt()
     }
 
+    /// Returns the schemas of a topic.
+    pub(super) fn schemas_of(&self, topic: &str) -> Arc<TopicSchemas> {
+        // The listing finds the registry's topic.
+        self.tree();
+        self.of_topic(topic).schemas.clone()
+    }
+
     /// Returns which records of transactions a topic shows, unless the path says `@committed`.
     pub(super) fn isolation_of(&self, topic: &str) -> Isolation {
         self.of_topic(topic).options.isolation
@@ -196,6 +209,7 @@ impl Call<'_> {
             Node::Topic(topic) => self.source.data_directory_of(topic, None),
             // Readers of a dead topic must not take the threads that serve the root.
             Node::All(key) | Node::OfAll(key, _) => self.source.data_directory_of_all(&key.topic),
+            Node::Schemas(topic) | Node::Schema(topic, _) => self.source.data_directory_of_all(topic),
             node => {
                 let key = node.partition()?;
                 self.source.data_directory_of(&key.topic, Some(&key.label))
@@ -281,7 +295,12 @@ mod tests {
         std::fs::create_dir(&partition).unwrap();
         add_segment(&partition, 0);
         let fs = Fs::open(directory.path().to_str().unwrap(), Options::default(), String::new()).unwrap();
-        let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };
+        let key = PartitionKey {
+            topic: "t".into(),
+            label: "0".into(),
+            isolation: Isolation::default(),
+            is_decoded: false,
+        };
         let call = fs.call();
         let segments = |call: &Call<'_>| call.partition(&key).unwrap().segments().unwrap().len();
         assert_eq!(segments(&call), 1);

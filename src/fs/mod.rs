@@ -19,7 +19,7 @@
 //! 3. [`mounted`] has the type `Fs`, which holds the parts.
 //! 4. The parts own their methods: `Names`, `OpenFiles`, `ContentCache`, `Rights` and `Writing`. `silence` records
 //!    which data directories do not answer.
-//! 5. `call` keeps the topics and partitions that one call has listed, and `metadata` reads their configs.
+//! 5. `call` keeps the topics and partitions that one call has listed, `metadata` reads their configs, and `schemas` finds their schemas.
 //! 6. `views` keeps the state of topics and partitions between calls.
 //! 7. Nodes, the grammar of names, options and errors.
 //!
@@ -40,6 +40,7 @@ pub mod open_files;
 mod operations;
 pub mod options;
 pub mod request;
+mod schemas;
 mod silence;
 mod views;
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
+use crate::decode::TopicSchemas;
 use crate::fs::appending::Writing;
 use crate::fs::attributes::Owner;
 use crate::fs::attributes::rights::{Readers, Rights};
@@ -15,7 +16,7 @@ use crate::fs::error::FsError;
 use crate::fs::metadata;
 use crate::fs::metrics::topics::Topics;
 use crate::fs::names::Names;
-use crate::fs::names::grammar::COMMITTED;
+use crate::fs::names::grammar::ViewName;
 use crate::fs::names::lookup::Resolver;
 use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::open_files::OpenFiles;
@@ -99,11 +100,11 @@ impl Fs {
         Self {
             cluster: Arc::new(Cluster::of(&source, options.of_source())),
             coordinators: Coordinators::of(&source),
+            views: Views::new(shared, options.schema_places(&source.spec)),
             source,
             config_text,
             started: SystemTime::now(),
             rights: Rights::new(Owner::only(uid, gid)),
-            views: Views::new(shared),
             names: Names::default(),
             not_text: NotText::default(),
             contents: ContentCache::new(options.of_source().limits),
@@ -167,7 +168,12 @@ impl Fs {
     /// # Errors
     /// [`FsError::NotFound`] when the partition is gone.
     pub fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
-        self.views.get(&self.options, &self.source.tree(), key)
+        self.call().view(key)
+    }
+
+    /// Returns the schemas of a topic, which needn't exist.
+    pub(crate) fn schemas_of(&self, topic: &str) -> Arc<TopicSchemas> {
+        self.call().schemas_of(topic)
     }
 
     /// Returns the data directory that a node's records are in, without reading the source; `None` if they are in
@@ -179,9 +185,7 @@ impl Fs {
         let (parent, name) = (self.names.inodes.get(lookup.parent).ok()?, lookup.name.to_string_lossy());
         match &*parent {
             Node::Root => self.source.data_directory_of(&name, None),
-            Node::Topic(topic) => {
-                self.source.data_directory_of(topic, Some(name.trim_end_matches(COMMITTED)))
-            }
+            Node::Topic(topic) => self.source.data_directory_of(topic, Some(ViewName::parse(&name).label)),
             node => self.call().data_directory_of(node),
         }
     }

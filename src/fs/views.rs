@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::decode::TopicSchemas;
+use crate::decode::places::Places;
 use crate::fs::error::FsError;
 use crate::fs::names::node::PartitionKey;
 use crate::fs::options::topic_options::TopicOptions;
@@ -29,11 +31,17 @@ pub(crate) struct Views {
     partitions: Mutex<HashMap<PartitionName, Arc<PartitionView>>>,
     /// The pools and caches that all views use.
     pub(super) shared: Arc<Shared>,
+    pub(super) schema_places: Arc<Places>,
 }
 
 impl Views {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self { topics: Mutex::default(), partitions: Mutex::default(), shared }
+    pub(super) fn new(shared: Arc<Shared>, schema_places: Places) -> Self {
+        Self {
+            topics: Mutex::default(),
+            partitions: Mutex::default(),
+            shared,
+            schema_places: Arc::new(schema_places),
+        }
     }
 
     /// Returns the options of a topic. The first call derives them from the mount's `options`.
@@ -42,7 +50,7 @@ impl Views {
         if let Some(known) = topics.get(topic) {
             return known.clone();
         }
-        let of_topic = Arc::new(OfTopic::new(options, topic));
+        let of_topic = Arc::new(OfTopic::with_places(options, topic, self.schema_places.clone()));
         topics.insert(topic.into(), of_topic.clone());
         of_topic
     }
@@ -93,6 +101,7 @@ impl Views {
 
     /// Drops the state of partitions that were deleted or replaced, and returns their names.
     pub(super) fn forget_gone(&self, tree: &Tree) -> Vec<PartitionName> {
+        self.schema_places.topic.notice(tree);
         let is_gone = |(topic, label): &PartitionName, view: &mut Arc<PartitionView>| {
             tree.partition(topic, label).is_none_or(|partition| !Arc::ptr_eq(partition, &view.partition))
         };
@@ -105,7 +114,9 @@ impl Views {
 
     fn create(&self, of_topic: &OfTopic, partition: &Arc<Partition>) -> Arc<PartitionView> {
         let (scope, rendering) = (of_topic.scope(), of_topic.rendering());
-        Arc::new(PartitionView::new(partition.clone(), scope, rendering, self.shared.clone()))
+        let mut view = PartitionView::new(partition.clone(), scope, rendering, self.shared.clone());
+        view.renderer = view.renderer.with_schemas(of_topic.schemas.clone());
+        Arc::new(view)
     }
 }
 
@@ -117,15 +128,22 @@ pub struct OfTopic {
     /// The formats that directories list.
     pub formats_listed: Vec<Format>,
     formats: Arc<Formats>,
+    pub(crate) schemas: Arc<TopicSchemas>,
 }
 
 impl OfTopic {
     /// Combines the options that apply to `topic`.
     pub fn new(options: &Options, topic: &str) -> Self {
+        Self::with_places(options, topic, Arc::default())
+    }
+
+    fn with_places(options: &Options, topic: &str, places: Arc<Places>) -> Self {
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
-        Self { options, formats_listed, formats }
+        let schemas =
+            TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], options.avro_json);
+        Self { options, formats_listed, formats, schemas: Arc::new(schemas) }
     }
 
     /// Returns which records of a partition are shown.

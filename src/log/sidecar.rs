@@ -15,15 +15,18 @@
 //!
 //! The id of a cluster's run is a hash of its content, so other bytes never have the same entry.
 //!
+//! The answers of a schema registry are saved here too: the first 8 bytes, a CRC-32C of the rest, the time in seconds, and the body.
+//!
 //! An entry is ignored if its file has changed or one of its own checksums is wrong. You can delete entries at any time.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use memmap2::Mmap;
+use sha2::{Digest, Sha256};
 use zerocopy::byteorder::big_endian::{I64, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
@@ -181,6 +184,32 @@ impl Sidecars {
         self.replace(&self.path(file, kind)?, |mut entry| {
             entry.write_all(&[header.as_bytes(), payload].concat())
         })
+    }
+
+    /// Returns a server's answer to the request that `key` identifies, and the time when it was saved.
+    pub(crate) fn load_answer(&self, key: &str) -> Option<(Vec<u8>, SystemTime)> {
+        let mut bytes = Vec::new();
+        open_file(&self.answer_path(key)).ok()?.0.read_to_end(&mut bytes).ok()?;
+        let (crc, rest) = bytes.strip_prefix(&MAGIC)?.split_first_chunk()?;
+        let (seconds, body) =
+            rest.split_first_chunk().filter(|_| crc32c(rest) == u32::from_be_bytes(*crc))?;
+        Some((
+            body.to_vec(),
+            SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(u64::from_be_bytes(*seconds)))?,
+        ))
+    }
+
+    pub(crate) fn save_answer(&self, key: &str, body: &[u8]) -> io::Result<()> {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let rest = [&now.to_be_bytes(), body].concat();
+        self.replace(&self.answer_path(key), |mut entry| {
+            entry.write_all(&[&MAGIC[..], &crc32c(&rest).to_be_bytes(), &rest].concat())
+        })
+    }
+
+    fn answer_path(&self, key: &str) -> PathBuf {
+        let hash = Sha256::digest(key).iter().take(16).fold(0, |hash, byte| hash << 8 | u128::from(*byte));
+        self.directory.join(format!("{hash:032x}-answer"))
     }
 
     /// See [`DiskCache::replace`].

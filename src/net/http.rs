@@ -21,10 +21,15 @@ use ureq::{Agent, Proxy, ProxyProtocol};
 use super::proxy::ProxySetting;
 use super::route::Route;
 use super::secret::Secret;
+use super::ssh::Ssh;
 use super::tls;
 
-/// The largest answer. Tokens have a few kilobytes.
-const MAX_ANSWER_BYTES: u64 = 1024 * 1024;
+/// The largest answer with credentials, and its error. Tokens have a few kilobytes.
+const TOKEN_LIMIT: Limit = (1 << 20, "the answer is larger than 1 MiB");
+/// The largest answer with a document, such as a schema.
+const DOCUMENT_LIMIT: Limit = (16 << 20, "the answer is larger than 16 MiB");
+
+type Limit = (u64, &'static str);
 
 /// An `http` or `https` URL, and the way to its server.
 pub(crate) struct Endpoint {
@@ -75,17 +80,58 @@ impl Endpoint {
         Ok((answer.status().as_u16(), answer.into_body()))
     }
 
+    /// Requests a path below this URL. Returns the status and the body of the answer.
+    pub(crate) fn get(
+        &self,
+        path: &str,
+        headers: &[(&str, Secret)],
+        deadline: Instant,
+    ) -> Result<(u16, Vec<u8>), HttpError> {
+        let request = Request::get(format!("{}/{path}", self.uri.to_string().trim_end_matches('/')));
+        let request =
+            headers.iter().fold(request, |request, (name, value)| request.header(*name, value.reveal()));
+        let request = request.header(header::ACCEPT, "*/*").body(Vec::new());
+        let request = request.map_err(|_| {
+            HttpError::Lasting("the URL or the login has a character that HTTP doesn't allow")
+        })?;
+        let answer = self.send_within(request, DOCUMENT_LIMIT, deadline)?;
+        Ok((answer.status().as_u16(), answer.into_body()))
+    }
+
+    /// Identifies the server: its URL, and the tunnel or redirect through which it is reached.
+    pub(crate) fn identity(&self) -> String {
+        let Route { redirects, proxy, ssh } = &self.route;
+        format!(
+            "{} {redirects:?} {:?} {:?}",
+            self.uri,
+            proxy.as_ref().map(ToString::to_string),
+            ssh.as_ref().map(Ssh::destination)
+        )
+    }
+
     /// Sends a request for this URL.
     pub(super) fn send(
         &self,
         request: Request<Vec<u8>>,
         deadline: Instant,
     ) -> Result<Response<Vec<u8>>, HttpError> {
+        self.send_within(request, TOKEN_LIMIT, deadline)
+    }
+
+    fn send_within(
+        &self,
+        request: Request<Vec<u8>>,
+        (limit, too_large): Limit,
+        deadline: Instant,
+    ) -> Result<Response<Vec<u8>>, HttpError> {
         let agent = self.agent(deadline)?;
         let answer =
             if request.method() == "GET" { agent.run(request.map(drop)) } else { agent.run(request) };
         let (head, mut body) = answer?.into_parts();
-        Ok(Response::from_parts(head, body.with_config().limit(MAX_ANSWER_BYTES).read_to_vec()?))
+        match body.with_config().limit(limit).read_to_vec() {
+            Err(ureq::Error::BodyExceedsLimit(_)) => Err(HttpError::Lasting(too_large)),
+            body => Ok(Response::from_parts(head, body?)),
+        }
     }
 
     fn agent(&self, deadline: Instant) -> Result<Agent, HttpError> {
@@ -131,7 +177,6 @@ impl From<ureq::Error> for HttpError {
             Error::Io(error) => Self::Io(error),
             // This text has only the status of the proxy's answer.
             Error::ConnectProxyFailed(status) => Self::Io(io::Error::other(status)),
-            Error::BodyExceedsLimit(_) => Self::Lasting("the answer is larger than 1 MiB"),
             Error::LargeResponseHeader(..) => Self::Lasting("the headers of the answer are too large"),
             _ => Self::Lasting("the answer is not HTTP"),
         }

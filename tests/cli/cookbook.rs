@@ -1,11 +1,10 @@
 //! The commands of the cookbook print what it shows.
 
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
 use crate::common::console::examples;
-use crate::common::mounted::{self, Mounted, skip, wait_until};
+use crate::common::mounted::{self, Mounted, wait_until};
 use crate::common::process::Run;
 use crate::common::reader::Reader;
 use crate::common::sample;
@@ -100,7 +99,7 @@ fn the_readme_mounts_and_unmounts() {
 
 #[test]
 fn the_queries_of_the_cookbook_print_what_it_shows() {
-    let Some(python) = python() else { return };
+    let Some(python) = crate::common::python::with_packages() else { return };
     let document = cookbook();
     // Only the blocks that the other test passes over.
     let queries: String = document
@@ -109,34 +108,4 @@ fn the_queries_of_the_cookbook_print_what_it_shows() {
         .map(|block| format!("```console{}```\n", block.split_once("```").expect("its end").0))
         .collect();
     check(&queries, 2, Some(&python));
-}
-
-/// The directory of a Python that has DuckDB and Polars, which pip puts below `target` the first time. If that can't be done, it has
-/// been said.
-pub fn python() -> Option<PathBuf> {
-    /// Two tests must not install at the same time.
-    static PYTHON: std::sync::OnceLock<Option<PathBuf>> = std::sync::OnceLock::new();
-    PYTHON.get_or_init(install_python).clone()
-}
-
-fn install_python() -> Option<PathBuf> {
-    if !mounted::has("python3") {
-        return None;
-    }
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("python");
-    let python = directory.join("bin/python3");
-    let works = || {
-        let import = Command::new(&python).args(["-c", "import duckdb, polars"]).output();
-        import.is_ok_and(|output| output.status.success())
-    };
-    if !works() {
-        let run = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
-        let made = run(Command::new("python3").args(["-m", "venv"]).arg(&directory))
-            && run(Command::new(&python).args(["-m", "pip", "install", "--quiet", "duckdb", "polars"]));
-        if !made || !works() {
-            skip("pip can't install duckdb and polars here");
-            return None;
-        }
-    }
-    Some(directory.join("bin"))
 }

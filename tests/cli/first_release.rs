@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use crate::common::mounted;
+use crate::common::process::Run;
+use crate::common::script::sh;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
@@ -231,6 +233,11 @@ impl Drop for Scratch {
 
 fn scratch(binary: &Path) -> Scratch {
     let scratch = crate::common::sample::data();
+    // The sessions were recorded on sample data without these topics.
+    let newer = "rm -r _schemas-0 shipments-0
+        sed -i '/^_schemas /d; /^shipments /d; 2s/13/11/' recovery-point-offset-checkpoint replication-offset-checkpoint
+        touch -r meta.properties recovery-point-offset-checkpoint replication-offset-checkpoint";
+    sh(&scratch.path().join("data"), newer).succeed();
     for name in ["bin", "home", "mnt", "tmp"] {
         fs::create_dir(scratch.path().join(name)).expect("a directory can be made");
     }

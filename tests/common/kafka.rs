@@ -309,6 +309,16 @@ fn move_finished(part: TempDir, path: &Path) {
     }
 }
 
+/// Prepares Maven. Without settings of the user, it fetches everything from Maven Central.
+pub fn maven() -> Command {
+    let has_settings = env::home_dir().is_some_and(|home| home.join(".m2/settings.xml").exists());
+    let settings = concat!("--settings=", env!("CARGO_MANIFEST_DIR"), "/tests/brokers/maven-settings.xml");
+    let options = format!("{} {}", JVM_OPTIONS.join(" "), env::var("MAVEN_OPTS").unwrap_or_default());
+    let mut maven = Command::new("mvn");
+    maven.args(["-B", "-q"]).args((!has_settings).then_some(settings)).env("MAVEN_OPTS", options);
+    maven
+}
+
 /// Returns a directory with the jars that `pom` names for a version of Kafka. `None` if they can't be downloaded.
 pub fn fetched_jars(pom: &str, version: &str) -> Option<PathBuf> {
     // Two Maven processes at the same time would damage Maven's local repository.
@@ -322,17 +332,10 @@ pub fn fetched_jars(pom: &str, version: &str) -> Option<PathBuf> {
         return Some(jars);
     }
     let part = tempfile::tempdir_in(target).expect("temporary directory");
-    let has_settings = env::home_dir().is_some_and(|home| home.join(".m2/settings.xml").exists());
-    let settings = concat!("--settings=", env!("CARGO_MANIFEST_DIR"), "/tests/brokers/maven-settings.xml");
-    let output = Command::new("mvn")
-        .args(["-B", "-q", "dependency:copy-dependencies"])
+    let output = maven()
+        .arg("dependency:copy-dependencies")
         .arg(format!("-Dkv={version}"))
         .arg(format!("-DoutputDirectory={}", part.path().display()))
-        .args((!has_settings).then_some(settings))
-        .env(
-            "MAVEN_OPTS",
-            format!("{} {}", JVM_OPTIONS.join(" "), env::var("MAVEN_OPTS").unwrap_or_default()),
-        )
         .arg("-f")
         .arg(pom)
         .output()

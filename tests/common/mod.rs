@@ -29,6 +29,7 @@ pub mod metadata;
 pub mod model;
 pub mod mounted;
 pub mod process;
+pub mod python;
 pub mod reader;
 pub mod readers;
 pub mod recovered;

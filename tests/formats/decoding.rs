@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
 use kafka_protocol::records::Compression;
-use topicfs::decode::{Part, RecordDecoder, SchemaId, Schemas};
+use topicfs::decode::{Decoded, IdKind, Part, RecordDecoder, SchemaId, Schemas};
 use topicfs::format::record::Record;
 use topicfs::fs::error::FsError;
 use topicfs::fs::options::Options;
@@ -48,8 +48,8 @@ impl Registry {
         Self { names: names.iter().copied().collect(), ..Self::default() }
     }
 
-    fn name(&self, SchemaId(id): SchemaId) -> Option<&'static str> {
-        self.names.get(&u8::try_from(id).unwrap()).copied()
+    fn name(&self, id: SchemaId) -> Option<&'static str> {
+        self.names.get(&u8::try_from(id.number).unwrap()).copied()
     }
 
     fn expected(&self) -> Vec<u8> {
@@ -61,10 +61,11 @@ impl Registry {
 }
 
 impl RecordDecoder for Registry {
-    fn decode(&self, record: &Record<'_>, part: Part) -> Option<Vec<u8>> {
-        let id = self.named_by(record, part)?;
+    fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
+        let id = named_by(record, part)?;
         assert!(self.fingerprint(id).is_some(), "{id:?} was not prepared");
-        Some(format!("\"{}\"", self.name(id)?).into_bytes())
+        out.extend_from_slice(format!("\"{}\"", self.name(id)?).as_bytes());
+        Some(Decoded::default())
     }
 
     fn schemas(&self) -> Option<&dyn Schemas> {
@@ -73,8 +74,8 @@ impl RecordDecoder for Registry {
 }
 
 impl Schemas for Registry {
-    fn named_by(&self, record: &Record<'_>, part: Part) -> Option<SchemaId> {
-        Some(SchemaId(record.value.filter(|_| part == Part::Value)?[0].into()))
+    fn add_needed(&self, record: &Record<'_>, part: Part, ids: &mut BTreeSet<SchemaId>) {
+        ids.extend(named_by(record, part));
     }
 
     fn fingerprint(&self, id: SchemaId) -> Option<u64> {
@@ -88,12 +89,20 @@ impl Schemas for Registry {
             asked.send(()).unwrap();
             released.recv().unwrap_err();
         }
-        if self.failing.lock().unwrap().is_some_and(|id| ids.contains(&SchemaId(id.into()))) {
+        if self.failing.lock().unwrap().is_some_and(|id| ids.contains(&schema_id(id))) {
             return Err(io::Error::new(io::ErrorKind::NotFound, "the registry is down"));
         }
         self.prepared.lock().unwrap().extend(ids);
         Ok(())
     }
+}
+
+fn schema_id(id: u8) -> SchemaId {
+    SchemaId { part: Part::Value, kind: IdKind::Registry, number: id.into() }
+}
+
+fn named_by(record: &Record<'_>, part: Part) -> Option<SchemaId> {
+    Some(schema_id(record.value.filter(|_| part == Part::Value)?[0]))
 }
 
 fn value(id: u8) -> Vec<u8> {

@@ -310,7 +310,7 @@ fn tail_neither_ends_nor_repeats_while_new_records_cannot_be_fetched() {
 
 #[test]
 fn duckdb_and_polars_get_all_rows_of_a_pattern() {
-    let Some(python) = crate::cli::cookbook::python() else { return };
+    let Some(python) = crate::common::python::with_packages() else { return };
     let (cluster, directory) = (
         FakeCluster::start(&log(100, 1, Compression::None)),
         Directory::of(&log(1200, 1000, Compression::None)),

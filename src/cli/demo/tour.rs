@@ -66,6 +66,11 @@ pub(super) const STEPS: &[Step] = &[
         unmounted: "topicfs cat data orders/0/tail-3",
     },
     Step {
+        about: "Avro and Protobuf as JSON",
+        mounted: "cat sensors/0@decoded/tail-2 shipments/0@decoded/tail-2",
+        unmounted: "topicfs cat data sensors/0@decoded/tail-2 shipments/0@decoded/tail-2",
+    },
+    Step {
         about: "an hour of all partitions, by time",
         mounted: "head -n 3 app-logs/all/by-time/2026-11-28/10.txt",
         unmounted: "topicfs cat data app-logs/all/by-time/2026-11-28/10.txt | head -n 3",

@@ -34,7 +34,7 @@ pub(in crate::client) enum Token {
 
 impl Token {
     /// Returns a token that is valid now, for the broker with this name.
-    pub(super) fn get(&self, broker: &str, deadline: Instant) -> Result<Bearer, ClientError> {
+    pub(in crate::client) fn get(&self, broker: &str, deadline: Instant) -> Result<Bearer, ClientError> {
         let token = match self {
             Self::Command(command) => return command.token(deadline),
             Self::Provider(provider) => provider.token(deadline)?,

@@ -23,8 +23,8 @@ pub(in crate::client) struct TokenCommand {
 
 /// A token, and the names and values that have come with it for the broker.
 #[derive(Debug, Clone)]
-pub(super) struct Bearer {
-    pub(super) token: Secret,
+pub(in crate::client) struct Bearer {
+    pub(in crate::client) token: Secret,
     pub(super) extensions: Vec<(String, String)>,
 }
 

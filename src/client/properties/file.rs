@@ -91,7 +91,9 @@ fn syntax(bytes: &[u8]) -> Option<Syntax> {
 
 /// Turns `KAFKA_SASL_USERNAME="ann"` into `sasl.username` and `ann`, as Kafka's container images do.
 fn variable((name, value): (&str, &str)) -> Option<(String, String)> {
-    let name = name.strip_prefix("export ").unwrap_or(name).trim().strip_prefix("KAFKA_")?;
+    let name = name.strip_prefix("export ").unwrap_or(name).trim();
+    let name =
+        name.strip_prefix("KAFKA_").or(Some(name).filter(|name| name.starts_with("SCHEMA_REGISTRY_")))?;
     let key = match name {
         "BOOTSTRAP_SERVER" | "BROKER" | "BROKERS" => "bootstrap.servers".to_owned(),
         "USERNAME" | "PASSWORD" => format!("sasl.{}", name.to_ascii_lowercase()),

@@ -9,13 +9,14 @@
 //! | `references` | `${env:NAME}` and the other config providers |
 //! | `jaas` | the options of a login module |
 //! | `keys` | looks a setting up in the command line, the login module and the file |
-//! | `tls`, `sasl`, `oauth` | the settings of each subject |
+//! | `tls`, `sasl`, `oauth`, `registry` | the settings of each subject |
 
 mod file;
 mod jaas;
 mod keys;
 mod oauth;
 mod references;
+mod registry;
 mod sasl;
 mod spring;
 mod tls;
@@ -68,7 +69,10 @@ impl Settings {
         settings.reads_committed = reads_committed(&keys)?;
         settings.security = security(&keys)?;
         settings.route = options.route.clone();
-        for key in keys.unused() {
+        // The keys of a registry are read when the source is opened.
+        for key in
+            keys.unused().filter(|key| !registry::PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
+        {
             tracing::warn!(
                 "-X {key} has no effect: topicfs doesn't know this key, or the other settings don't need it"
             );

@@ -52,7 +52,7 @@ pub(super) fn config(keys: &Keys<'_>) -> Result<Arc<ClientConfig>, SettingsError
         revoked: keys.find(&["ssl.crl.location"]).map(|found| found.file()),
         identity: identity.collect::<Result<_, _>>()?,
         check: check(keys)?,
-        algorithms: algorithms(keys)?,
+        algorithms: algorithms(keys.find(&["ssl.enabled.protocols"]), keys.find(&["ssl.cipher.suites"]))?,
     };
     settings.config().map_err(SettingsError::Tls)
 }
@@ -77,12 +77,15 @@ fn check(keys: &Keys<'_>) -> Result<Check, SettingsError> {
     })
 }
 
-fn algorithms(keys: &Keys<'_>) -> Result<Algorithms, SettingsError> {
+pub(super) fn algorithms(
+    versions: Option<Found<'_>>,
+    suites: Option<Found<'_>>,
+) -> Result<Algorithms, SettingsError> {
     let mut algorithms = Algorithms::default();
-    if let Some(found) = keys.find(&["ssl.enabled.protocols"]) {
+    if let Some(found) = versions {
         algorithms.keep_versions(found.value).map_err(|reason| value(found.key, reason))?;
     }
-    if let Some(found) = keys.find(&["ssl.cipher.suites"]) {
+    if let Some(found) = suites {
         algorithms.keep_suites(found.value).map_err(|reason| value(found.key, reason))?;
     }
     Ok(algorithms)

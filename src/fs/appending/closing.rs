@@ -130,7 +130,7 @@ impl Writing {
         }
         file.check_skipped()?;
         // A write may wait for a broker. Closing the file must not wait for it.
-        let checked = file.writer.try_lock().and_then(|writer| writer.as_ref()?.check_unfinished().err());
+        let checked = file.writer.try_lock().and_then(|mut writer| writer.as_mut()?.check_unfinished().err());
         match checked {
             Some(error) if error.is_final(file.format) || file.is_last_close(thread) => Err(error.into()),
             _ => Ok(()),

@@ -37,6 +37,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::decode::Encoder;
 use crate::fs::appending::cleaner::Cleaner;
 use crate::fs::appending::refusals::Refusals;
 use crate::fs::call::Call;
@@ -175,7 +176,8 @@ impl Writing {
             self.refusals.add(&path, &error.to_string());
         })?;
         self.written.lock().push((file.clone(), sink.path().to_owned()));
-        Ok(LineWriter::new(file.format, sink))
+        let schemas = call.schemas_of(&file.key.topic);
+        Ok(LineWriter::new(file.format, sink).with_encoder(Encoder::new(move || Ok(schemas.clone()))))
     }
 
     /// Syncs the complete lines that were written to the file's partition.

@@ -69,7 +69,7 @@ fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
         let mut size = format.header().len() as u64;
         for (key, offsets) in selections(call, node)? {
             let (bytes, records) = stored(&*call.partition(&key)?, &offsets)?;
-            size = size.saturating_add(rendered(format, bytes, records));
+            size = size.saturating_add(rendered(node.shown(format), bytes, records));
         }
         return Ok(size);
     }
@@ -89,7 +89,8 @@ fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
     Ok(TEXT_BYTES + LINE_BYTES * lines as u64)
 }
 
-fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Selection>, FsError> {
+/// Returns the records that a file may have.
+pub(in crate::fs) fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Selection>, FsError> {
     let select = |key: &PartitionKey, mut start: Offset, end: Option<Offset>| {
         if start == AT_OPENING {
             let count = call.of_topic(&key.topic).options.tail_records;
@@ -127,10 +128,12 @@ fn rendered(format: Format, bytes: u64, records: u64) -> u64 {
     // The bytes for each record also allow for compression.
     let (factor, for_each_record) = match format {
         Format::Log => (1, 8),
-        Format::Text => (2, 64),
+        Format::Text | Format::Blank => (2, 64),
         Format::Tsv | Format::Csv => (2, 128),
         Format::Jsonl | Format::Template(_) => (2, 256),
         Format::Dump => (4, 512),
+        // The names of fields take more room than their values.
+        Format::Decoded(_) => (8, 256),
     };
     bytes.saturating_mul(factor).saturating_add(records.saturating_mul(for_each_record))
 }

@@ -3,7 +3,9 @@
 use std::os::unix::fs::MetadataExt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::decode::places::without_waiting;
 use crate::fs::attributes::caching::{ReadMode, Validity};
+use crate::fs::attributes::rights::disclosure;
 use crate::fs::attributes::{Attributes, source_time};
 use crate::fs::call::Call;
 use crate::fs::content::{overview, texts};
@@ -17,6 +19,7 @@ use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{offsets, source_files};
 use crate::fs::open_files::handles::Content;
 use crate::fs::options::Passthrough;
+use crate::fs::schemas;
 use crate::log::files::{FileId, SourceFile};
 use crate::units::Offset;
 use crate::view::scope::{CHEAP_BYTES, Effort};
@@ -43,6 +46,11 @@ fn attributes_once(
     effort: Effort,
 ) -> Result<Attributes, FsError> {
     let owner = fs.rights.owner_of(call, node);
+    if let (Node::Topic(_) | Node::Partition(_) | Node::All(_) | Node::Schemas(_), Some(topic)) =
+        (node, node.topic())
+    {
+        disclosure::limit_schemas(call, &fs.rights, topic);
+    }
     let mut attributes = Attributes::new(ino, Some(0), fs.started, owner);
     if node.is_dir() {
         (attributes.is_dir, attributes.lasting, attributes.mode) =
@@ -111,8 +119,11 @@ fn attributes_once(
             attributes.set_size(answers::file_size(call, node)?);
         }
         Node::Of(key, Item::Suspects) => {
-            let found = call.view(key)?.suspects(effort)?;
-            attributes.set_size(found.map(|found| found.size()));
+            attributes.set_size(Content::Suspects(call.view(key)?).size(effort)?);
+        }
+        Node::Schema(topic, name) => {
+            let text = without_waiting(|| schemas::text(call, topic, name)).transpose()?;
+            attributes.set_size(text.map(|text| text.len() as u64));
         }
 
         Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)) => {}

@@ -199,7 +199,8 @@ impl ContentCache {
             let count = call.of_topic(&key.topic).options.tail_records;
             start = call.snapshot(key)?.nth_from_end(count)?.unwrap_or(partition.start()?);
         }
-        let record_file = RecordFile::new(partition.view().clone(), key.isolation, format, start, end);
+        let record_file =
+            RecordFile::new(partition.view().clone(), key.isolation, key.shown(format), start, end);
         let record_file = Arc::new(match records.kind {
             RecordsKind::Segment => record_file.within_its_segment(),
             _ => record_file,
@@ -222,11 +223,14 @@ impl ContentCache {
             return Ok(filtered);
         }
         let (format, filter, range, generation) = match node {
-            Node::Of(_, Item::Timed(timed)) => {
-                (timed.format, Filter::Period(timed.period), timed.start..timed.end, timed.generation)
-            }
+            Node::Of(_, Item::Timed(timed)) => (
+                key.shown(timed.format),
+                Filter::Period(timed.period),
+                timed.start..timed.end,
+                timed.generation,
+            ),
             Node::Of(_, Item::Times(times)) => {
-                (Format::Text, Filter::Period(times.period), times.start..times.end, times.generation)
+                (Format::Blank, Filter::Period(times.period), times.start..times.end, times.generation)
             }
             _ => return Err(FsError::NotFound),
         };
@@ -252,9 +256,11 @@ impl ContentCache {
         if let Some(content) = self.get(node) {
             return if *offset < partition.start()? { Err(FsError::NotFound) } else { Ok(content) };
         }
-        let found = call.snapshot(key)?.record_for(*offset, form.format(), |record, place| {
-            RecordContent::new(&partition, *form, record, place)
-        })?;
+        let found = call.snapshot(key)?.record_for(
+            *offset,
+            form.format().map(|format| key.shown(format)),
+            |record, place| RecordContent::new(&partition, key, *form, record, place),
+        )?;
         let content = Arc::new(found.ok_or(FsError::NotFound)??);
         self.keep_record(node.clone(), content.clone());
         Ok(content)
@@ -283,7 +289,7 @@ impl ContentCache {
         }
         let KeyRecords { key: of, format, start, end, generation } = records.clone();
         let view = call.view(key)?;
-        let history = KeyHistory::new(view, key.isolation, format, of, start..end, generation);
+        let history = KeyHistory::new(view, key.isolation, key.shown(format), of, start..end, generation);
         Ok(self.keep(node, Arc::new(history)))
     }
 
@@ -327,7 +333,7 @@ impl ContentCache {
             AllKind::Period(period) => Filter::Period(*period),
             AllKind::Key(key) => Filter::Key(key.clone()),
         };
-        let mut found = records.clone();
+        let mut found = AllRecords { format: node.shown(records.format), ..records.clone() };
         if records.starts.contains(&AT_OPENING) {
             found.starts =
                 merging::last_records(call, key, &partitions, records.stamp, &ends_of(&partitions)?)?;
@@ -399,7 +405,12 @@ mod tests {
     use crate::view::scope::Isolation;
 
     fn node(offset: i64) -> Node {
-        let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };
+        let key = PartitionKey {
+            topic: "t".into(),
+            label: "0".into(),
+            isolation: Isolation::default(),
+            is_decoded: false,
+        };
         Node::Of(key, Item::Record(Offset(offset), RecordForm::Value, 0))
     }
 

@@ -61,7 +61,7 @@ pub(crate) fn last_of(
         None => snapshot.start(),
     };
     let starts = snapshots.iter().map(start).collect::<Result<_, _>>()?;
-    let records = range(stamp, Format::Text, starts, ends.clone());
+    let records = range(stamp, Format::Blank, starts, ends.clone());
     Ok(merge(snapshots, isolation, &records, &Filter::Everything).last(count)?)
 }
 

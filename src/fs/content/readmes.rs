@@ -50,6 +50,8 @@ In a topic:
   groups.tsv            the groups that read the topic, and how far behind they are
   all/                  not listed: all partitions merged by time, with log, tail, tail-5.jsonl, follow, by-time/ and by-key/
   0@committed/          not listed: the partition as a read_committed consumer sees it
+  0@decoded/            not listed: Avro and Protobuf as JSON; all@decoded/ too
+  schemas/              not listed: the schemas that the topic's records use
 
 In a partition:
   log                   all values, one per line

@@ -9,6 +9,7 @@ use crate::format::record::Record;
 use crate::fs::attributes::record_time;
 use crate::fs::attributes::xattrs::Xattrs;
 use crate::fs::names::grammar::RecordForm;
+use crate::fs::names::node::PartitionKey;
 use crate::log::LogError;
 use crate::log::files::memory;
 use crate::view::dump;
@@ -30,6 +31,7 @@ impl RecordContent {
     /// Renders `record` in `form`.
     pub(crate) fn new(
         view: &PartitionView,
+        key: &PartitionKey,
         form: RecordForm,
         record: &Record<'_>,
         place: &RecordPlace<'_>,
@@ -37,12 +39,14 @@ impl RecordContent {
         let bytes = match form {
             RecordForm::Value => memory::copy(record.value.unwrap_or_default()),
             RecordForm::Key => memory::copy(record.key.unwrap_or_default()),
-            RecordForm::Json => Ok(record_json::render(&view.renderer, record, place)),
+            RecordForm::Json => {
+                Ok(record_json::render(view.renderer.of_format(key.shown(Format::Jsonl)).0, record, place))
+            }
             RecordForm::Rendered(Format::Log) => memory::copy(place.batch.bytes),
             RecordForm::Rendered(Format::Dump) => dump_of(place),
             RecordForm::Rendered(format) => {
                 let mut out = format.header().to_vec();
-                view.renderer.try_render(format, record, &mut out).map(|()| out)
+                view.renderer.try_render(key.shown(format), record, &mut out).map(|()| out)
             }
         };
         let bytes = bytes.map_err(|error| place.segment.error(error))?;

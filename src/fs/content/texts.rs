@@ -8,6 +8,7 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, Item, Node};
 use crate::fs::names::{grammar, offsets};
+use crate::fs::schemas;
 use crate::log::coordinators::TRANSACTIONS_TOPIC;
 use crate::view::formats::format::Format;
 use crate::view::reports::configs::TopicDetails;
@@ -40,7 +41,11 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
                 |producer| disclosure::may_tell(call, &fs.rights, &own, &state).then(|| known(producer))?;
             info::render(&*call.snapshot(key)?, &TopicDetails { id, configs: &configs }, &ids, *json)?
         }
-        Node::Of(key, Item::Problems) => files::partition_problems(&call.view(key)?),
+        Node::Of(key, Item::Problems) => {
+            schemas::try_decoding(call, key)?;
+            files::partition_problems(&call.view(key)?)
+        }
+        Node::Schema(topic, name) => schemas::text(call, topic, name)?,
         _ => return Err(FsError::IsADirectory),
     })
 }

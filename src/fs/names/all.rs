@@ -58,7 +58,7 @@ fn head_or_tail(
         (last_of(&snapshots, key.isolation, stamp, &ends, count)?, ends)
     } else {
         let starts = starts_of(&snapshots)?;
-        let all = range(stamp, Format::Text, starts.clone(), ends);
+        let all = range(stamp, Format::Blank, starts.clone(), ends);
         (starts, merge(&snapshots, key.isolation, &all, &Filter::Everything).first(count)?)
     };
     records_node(key, range(stamp, format, starts, ends))

@@ -57,11 +57,14 @@ fn latest(
 ) -> Result<Node, FsError> {
     let snapshot = call.snapshot(key)?;
     let generation = snapshot.generation()?;
-    let found = snapshot.latest_of_key(wanted.for_format(form.format()), |record, place| {
-        let has_content = record.value.is_some() || form != RecordForm::Value;
-        let content = || RecordContent::new(&snapshot, form, record, place);
-        has_content.then(|| (record.offset, content()))
-    })?;
+    let found = snapshot.latest_of_key(
+        wanted.for_format(form.format().map(|format| key.shown(format))),
+        |record, place| {
+            let has_content = record.value.is_some() || form != RecordForm::Value;
+            let content = || RecordContent::new(&snapshot, key, form, record, place);
+            has_content.then(|| (record.offset, content()))
+        },
+    )?;
     let (offset, content) = found.flatten().ok_or(FsError::NotFound)?;
     let node = Node::Of(key.clone(), Item::Record(offset, form, generation));
     contents.keep_record(node.clone(), Arc::new(content?));

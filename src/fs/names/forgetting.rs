@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use parking_lot::Mutex;
 
-use crate::fs::names::grammar::COMMITTED;
+use crate::fs::names::grammar::ViewName;
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::{Node, ROOT_INO};
 use crate::fs::views::PartitionName;
@@ -78,8 +78,9 @@ impl Forgetting {
                 names.insert((ROOT_INO, OsString::from(&**topic)));
             } else if tree.partition(topic, label).is_none() {
                 let parent = inodes.number(&Node::Topic(topic.clone()));
-                names.insert((parent, OsString::from(&**label)));
-                names.insert((parent, OsString::from(format!("{label}{COMMITTED}"))));
+                names.extend(
+                    ViewName::SUFFIXES.map(|suffix| (parent, OsString::from(format!("{label}{suffix}")))),
+                );
             }
         }
         for (parent, name) in names {

@@ -13,6 +13,8 @@
 //! begin with a letter and offsets have only digits, so the end of a range is never taken for a format. The ends of a
 //! range may also be `last-N`, `-N`, `A~N` or `A+N`.
 
+use std::fmt;
+
 use crate::units::Offset;
 use crate::view::formats::format::{Format, Formats};
 use crate::view::lines::LineFormat;
@@ -24,7 +26,37 @@ pub(crate) const MAX_NAMES: i64 = 10_000;
 pub(crate) const README: &str = "README.txt";
 
 /// The suffix that shows a partition as a `read_committed` consumer sees it.
-pub(crate) const COMMITTED: &str = "@committed";
+const COMMITTED: &str = "@committed";
+/// The suffix that shows keys and values decoded.
+const DECODED: &str = "@decoded";
+
+/// The name of a partition or of `all`, with its suffixes. They may come in either order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ViewName<'a> {
+    pub(crate) label: &'a str,
+    pub(crate) is_committed: bool,
+    pub(crate) is_decoded: bool,
+}
+
+impl<'a> ViewName<'a> {
+    /// Every spelling of the suffixes.
+    pub(crate) const SUFFIXES: [&'static str; 5] =
+        ["@committed@decoded", "@decoded@committed", COMMITTED, DECODED, ""];
+
+    pub(crate) fn parse(name: &'a str) -> Self {
+        let split = |suffix: &'static str| Some((name.strip_suffix(suffix)?, suffix));
+        let (label, suffix) = Self::SUFFIXES.into_iter().find_map(split).unwrap_or((name, ""));
+        Self { label, is_committed: suffix.contains(COMMITTED), is_decoded: suffix.contains(DECODED) }
+    }
+}
+
+impl fmt::Display for ViewName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let suffixes = [(self.is_committed, COMMITTED), (self.is_decoded, DECODED)];
+        f.write_str(self.label)?;
+        suffixes.iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, suffix)| f.write_str(suffix))
+    }
+}
 
 /// How the file of a single record shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,8 +81,13 @@ impl RecordForm {
         }
     }
 
+    /// The format whose schemas the file needs.
     pub(in crate::fs) const fn format(self) -> Option<Format> {
-        if let Self::Rendered(format) = self { Some(format) } else { None }
+        match self {
+            Self::Rendered(format) => Some(format),
+            Self::Json => Some(Format::Jsonl),
+            Self::Value | Self::Key => None,
+        }
     }
 }
 

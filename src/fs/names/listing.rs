@@ -14,6 +14,7 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::{all, by_time, dumps, key_listing, offsets, source_files};
 use crate::fs::options::Listing;
+use crate::fs::schemas;
 use crate::log::LogError;
 use crate::log::source::on_demand::Visit;
 use crate::units::Offset;
@@ -53,6 +54,7 @@ fn names(resolver: &Resolver<'_>, node: &Node) -> Result<Vec<(OsString, Node)>, 
             .collect()),
         Node::Coordinator(node) => coordinators::names(resolver.call, node),
         Node::Topic(topic) => topic_names(resolver.call, topic),
+        Node::Schemas(topic) => schemas::names(resolver.call, topic),
         Node::Partition(key) => partition_names(resolver, key),
         Node::Of(key, Item::ByOffset) => by_offset_names(resolver.call, key),
         Node::Of(key, Item::Range(range)) => range_names(resolver.call, key, range.start, range.end),
@@ -93,7 +95,7 @@ fn topic_names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)
     let partitions = tree.topics.get(&**topic).ok_or(FsError::NotFound)?;
     let isolation = call.isolation_of(topic);
     let partition = |label: &str| {
-        let key = PartitionKey { topic: topic.clone(), label: label.into(), isolation };
+        let key = PartitionKey { topic: topic.clone(), label: label.into(), isolation, is_decoded: false };
         (OsString::from(label), Node::Partition(key))
     };
     let mut names: Vec<_> = partitions.iter().map(|one| partition(&one.label)).collect();
@@ -213,7 +215,12 @@ mod tests {
     use crate::view::scope::Isolation;
 
     fn parts(start: i64, end: i64) -> Vec<String> {
-        let key = PartitionKey { topic: "t".into(), label: "0".into(), isolation: Isolation::default() };
+        let key = PartitionKey {
+            topic: "t".into(),
+            label: "0".into(),
+            isolation: Isolation::default(),
+            is_decoded: false,
+        };
         let parts = parts_of_range(&key, Offset(start), Offset(end));
         parts.into_iter().map(|(name, _)| name.into_string().unwrap()).collect()
     }

@@ -10,7 +10,7 @@ use crate::fs::coordinators;
 use crate::fs::error::{BY_OFFSET, FsError};
 
 use crate::fs::names::grammar::{
-    self, ByOffset, COMMITTED, HeadOrTail, OffsetExpr, README, RangeEnd, RecordForm, append_format, find_name,
+    self, ByOffset, HeadOrTail, OffsetExpr, README, RangeEnd, RecordForm, ViewName, append_format, find_name,
 };
 use crate::fs::names::node::{
     AllItem, AllKey, ControlFile, CoordinatorNode, Follow, FollowStart, Item, Node, OverviewForm,
@@ -20,6 +20,7 @@ use crate::fs::names::offsets::{self, offset_of};
 use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files};
 use crate::fs::open_files::handles::Handles;
+use crate::fs::schemas::{self, SCHEMAS};
 use crate::log::files::FileId;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
@@ -86,6 +87,7 @@ impl Resolver<'_> {
             }
             Node::Coordinator(node) => coordinators::child(self.call, node, name.as_bytes()),
             Node::Topic(topic) => topic_child(self.call, topic, text?),
+            Node::Schemas(topic) => schemas::child(self.call, topic, text?),
             Node::Partition(key) => self.partition_child(key, text?),
             Node::Of(key, Item::ByOffset) => self.by_offset_child(key, text?, None),
             Node::Of(key, Item::Range(range)) => self.by_offset_child(key, text?, Some(*range)),
@@ -203,17 +205,18 @@ fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, Fs
     if name == TOPIC_GROUPS {
         return coordinators::groups_of_topic(call, topic).ok_or(FsError::NotFound);
     }
-    let (label, isolation) = match name.strip_suffix(COMMITTED) {
-        Some(label) => (label, Isolation::ReadCommitted),
-        None => (name, call.isolation_of(topic)),
-    };
+    if name == SCHEMAS {
+        return Ok(Node::Schemas(topic.clone()));
+    }
+    let ViewName { label, is_committed, is_decoded } = ViewName::parse(name);
+    let isolation = if is_committed { Isolation::ReadCommitted } else { call.isolation_of(topic) };
     if label == "all" && !call.partitions_of(topic).is_empty() {
-        return Ok(Node::All(AllKey { topic: topic.clone(), isolation }));
+        return Ok(Node::All(AllKey { topic: topic.clone(), isolation, is_decoded }));
     }
     let tree = call.tree();
     let partition = tree.partition(topic, label).ok_or(FsError::NotFound)?;
     let label = Arc::from(partition.label.as_str());
-    Ok(Node::Partition(PartitionKey { topic: topic.clone(), label, isolation }))
+    Ok(Node::Partition(PartitionKey { topic: topic.clone(), label, isolation, is_decoded }))
 }
 
 fn by_segment_child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
@@ -251,7 +254,11 @@ pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> O
         Node::Root if find_name(IN_ROOT, name).is_some() => find_name(IN_ROOT, name)?.is_dir(),
         Node::Root if find_name(coordinators::IN_ROOT, name).is_some() => false,
         Node::Topic(_) if find_name(IN_TOPIC, name).is_some() || name == TOPIC_GROUPS => false,
-        Node::Topic(topic) if name == "all" || name.ends_with(COMMITTED) || is_listed(topic, Some(name)) => {
+        Node::Topic(topic)
+            if ["all", SCHEMAS].contains(&name)
+                || ViewName::parse(name).label != name
+                || is_listed(topic, Some(name)) =>
+        {
             true
         }
         Node::Root | Node::Topic(_) => return (!call.is_writable).then_some(true),
@@ -329,8 +336,7 @@ mod tests {
 
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
-        let unlisted =
-            "all 0@committed groups @topicfs follow tail-1 0 0.json 0..1 0..1.tsv 23 2026-11-28 2026.txt";
+        let unlisted = "all schemas 0@committed 0@decoded groups @topicfs follow tail-1 0 0.json 0..1 0..1.tsv 23 2026-11-28 2026.txt";
         let listed = fs.list_sorted(directory).unwrap().into_iter().take(16).map(|entry| entry.name);
         let mut count = 0;
         for name in listed.chain(unlisted.split(' ').map(OsString::from)) {

@@ -56,6 +56,10 @@ pub enum Node {
     All(AllKey),
     /// A file or directory in `all`.
     OfAll(AllKey, AllItem),
+    /// `schemas` of a topic.
+    Schemas(Arc<str>),
+    /// A file in `schemas`: the topic, and the file's name.
+    Schema(Arc<str>, Arc<str>),
 }
 
 /// A file in `.topicfs`.
@@ -118,6 +122,8 @@ pub struct PartitionKey {
     pub label: Arc<str>,
     /// Which records of transactions are shown.
     pub isolation: Isolation,
+    /// Whether the path has `@decoded`.
+    pub is_decoded: bool,
 }
 
 /// The merged partitions of a topic, and the records that the path shows.
@@ -127,12 +133,26 @@ pub struct AllKey {
     pub topic: Arc<str>,
     /// Which records of transactions are shown.
     pub isolation: Isolation,
+    /// Whether the path has `@decoded`.
+    pub is_decoded: bool,
+}
+
+impl PartitionKey {
+    /// Returns the format in which files with the extension of `format` are rendered.
+    pub(crate) const fn shown(&self, format: Format) -> Format {
+        if self.is_decoded { format.decoded() } else { format }
+    }
 }
 
 impl AllKey {
     /// Returns the key of one of the partitions.
     pub fn partition(&self, label: &Arc<str>) -> PartitionKey {
-        PartitionKey { topic: self.topic.clone(), label: label.clone(), isolation: self.isolation }
+        PartitionKey {
+            topic: self.topic.clone(),
+            label: label.clone(),
+            isolation: self.isolation,
+            is_decoded: self.is_decoded,
+        }
     }
 }
 
@@ -433,16 +453,38 @@ impl Node {
         })
     }
 
+    /// Whether the node's path has `@decoded`.
+    pub(crate) const fn is_decoded(&self) -> bool {
+        match self {
+            Self::Partition(key) | Self::Of(key, _) => key.is_decoded,
+            Self::All(key) | Self::OfAll(key, _) => key.is_decoded,
+            _ => false,
+        }
+    }
+
+    /// See [`PartitionKey::shown`].
+    pub(crate) const fn shown(&self, format: Format) -> Format {
+        if self.is_decoded() { format.decoded() } else { format }
+    }
+
     /// Whether this is a directory.
     pub const fn is_dir(&self) -> bool {
         if let Some(unreadable) = self.unreadable() {
             return unreadable.is_dir;
         }
         match self {
-            Self::Root | Self::Control | Self::Topic(_) | Self::Partition(_) | Self::All(_) => true,
-            Self::Readme | Self::Ignore | Self::ControlFile(_) | Self::Topics(_) | Self::TopicInfo(..) => {
-                false
-            }
+            Self::Root
+            | Self::Control
+            | Self::Topic(_)
+            | Self::Partition(_)
+            | Self::All(_)
+            | Self::Schemas(_) => true,
+            Self::Readme
+            | Self::Ignore
+            | Self::ControlFile(_)
+            | Self::Topics(_)
+            | Self::TopicInfo(..)
+            | Self::Schema(..) => false,
             Self::Coordinator(node) => node.is_dir(),
             Self::OfAll(_, item) => matches!(item, AllItem::ByTime | AllItem::ByKey | AllItem::Times { .. }),
             Self::Of(_, item) => item.is_dir(),
@@ -460,7 +502,10 @@ impl Node {
     /// Returns the topic that the node is or belongs to.
     pub const fn topic(&self) -> Option<&Arc<str>> {
         match self {
-            Self::Topic(topic) | Self::TopicInfo(topic, _) => Some(topic),
+            Self::Topic(topic)
+            | Self::TopicInfo(topic, _)
+            | Self::Schemas(topic)
+            | Self::Schema(topic, _) => Some(topic),
             Self::All(key) | Self::OfAll(key, _) => Some(&key.topic),
             Self::Partition(key) | Self::Of(key, _) => Some(&key.topic),
             _ => None,

@@ -1,17 +1,23 @@
 //! Resolves, expands, lists and reads paths without a mount, for `topicfs ls`, `cat` and `tail`.
 
 use std::ffi::OsStr;
+use std::ops::Range;
 
+use crate::decode::places::without_waiting;
 use crate::fs::attributes::{Attributes, estimates, stat};
 use crate::fs::content::opening;
 use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node, Records, RecordsKind};
 use crate::fs::names::{listing, unreadable};
 use crate::fs::open_files::handles::Content;
+use crate::fs::schemas;
+use crate::units::Offset;
 use crate::view::files::ahead::Reader;
+use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
 use crate::view::scope::Effort;
 
@@ -226,7 +232,39 @@ impl Fs {
     /// Returns the attributes of a node for a listing: the size is estimated if finding it costs more than `effort`.
     pub(crate) fn listed_attributes(&self, node: &Node, effort: Effort) -> Result<Attributes, FsError> {
         let call = self.call();
-        Ok(estimates::estimated(&call, node, stat::attributes(self, &call, 0, node, effort)?))
+        let find = |effort| stat::attributes(self, &call, 0, node, effort);
+        // A file whose schemas only a registry has gets an estimate.
+        let attributes = without_waiting(|| find(effort)).unwrap_or_else(|| find(Effort::Bytes(0)))?;
+        Ok(estimates::estimated(&call, node, attributes))
+    }
+
+    /// Returns advice for a file that shows the bytes of values with a schema. `None` for all other files.
+    pub(crate) fn decoding_hint(&self, file: &ExistingPath) -> Option<String> {
+        let (call, node) = (self.call(), &file.node);
+        let (is_bare, selections) = match node {
+            Node::Of(key, Item::Record(offset, form, _)) => {
+                (*form == RecordForm::Value, vec![(key.clone(), *offset..offset.next())])
+            }
+            _ => (false, estimates::selections(&call, node).ok()?),
+        };
+        let is_decoded = node.is_decoded() || call.of_topic(node.topic()?).options.value != Encoding::Text;
+        let shows_bytes =
+            is_bare || !is_decoded && matches!(node.format()?, Format::Text | Format::Tsv | Format::Csv);
+        let has_records = |(key, offsets): &(_, Range<Offset>)| {
+            call.snapshot(key)
+                .is_ok_and(|log| log.end().is_ok_and(|end| offsets.start < end.min(offsets.end)))
+        };
+        let (key, offsets) = selections.into_iter().filter(|_| shows_bytes).find(has_records)?;
+        let mut names: Vec<_> = components(&file.path).map(str::to_owned).collect();
+        let view = names.get_mut(1)?;
+        *view = ViewName { is_decoded: true, ..ViewName::parse(view) }.to_string();
+        let decoded = names.join("/") + if is_bare { ".txt" } else { "" };
+        Some(match schemas::language_at(&call, &key, offsets)? {
+            Ok(language) => format!("the values are {language}; {decoded} shows them as JSON"),
+            Err(cause) => format!(
+                "the values seem to be Avro or Protobuf, which {decoded} would show as JSON. They need {cause}"
+            ),
+        })
     }
 }
 

@@ -69,7 +69,7 @@ impl FollowFile {
             FollowStart::Now | FollowStart::Offset(_) => Filter::Everything,
         };
         let new = |isolation, watches| Self {
-            following: Following::new(isolation, format, filter),
+            following: Following::new(isolation, node.shown(format), filter),
             isolation,
             watches,
             is_over,

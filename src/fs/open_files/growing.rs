@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::fs::call::Call;
-use crate::fs::names::grammar::{self, COMMITTED};
+use crate::fs::names::grammar::{self, ViewName};
 use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
 use crate::fs::open_files::watches::Watches;
 
@@ -121,6 +121,10 @@ fn growing_path(call: &Call<'_>, node: &Node) -> Option<String> {
         }
         _ => return None,
     };
-    let suffix = if isolation == call.isolation_of(topic) { "" } else { COMMITTED };
-    Some(format!("{topic}/{label}{suffix}/{}", grammar::listed_name(&stem, node.format()?, call.formats())))
+    let view = ViewName {
+        label,
+        is_committed: isolation != call.isolation_of(topic),
+        is_decoded: node.is_decoded(),
+    };
+    Some(format!("{topic}/{view}/{}", grammar::listed_name(&stem, node.format()?, call.formats())))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::decode::places::without_waiting;
 use crate::fs::appending::file::AppendFile;
 use crate::fs::attributes::caching::ReadMode;
 use crate::fs::call::Call;
@@ -73,6 +74,14 @@ impl Content {
     /// # Errors
     /// If the source can't be read.
     pub fn size(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
+        match effort {
+            // A look-up or a listing asks no registry.
+            Effort::Bytes(_) => without_waiting(|| self.measure(effort)).unwrap_or(Ok(None)),
+            Effort::All | Effort::Background => self.measure(effort),
+        }
+    }
+
+    fn measure(&self, effort: Effort) -> Result<Option<u64>, ViewError> {
         match self {
             Self::RecordFile(record_file, _) => record_file.size(effort),
             Self::Filtered(filtered) => filtered.size(effort),

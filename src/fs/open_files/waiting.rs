@@ -130,9 +130,11 @@ impl Waiting<'_> {
         if !view.is_key_index_far()? {
             return Ok(None);
         }
-        // Both isolation levels share this index.
-        let directory =
-            Node::Of(PartitionKey { isolation: Isolation::default(), ..key.clone() }, Item::ByKey);
+        // All views of the partition share this index.
+        let directory = Node::Of(
+            PartitionKey { isolation: Isolation::default(), is_decoded: false, ..key.clone() },
+            Item::ByKey,
+        );
         Ok(Some(self.measuring.begin(
             self.inodes.number(&directory),
             &self.call.source.data_directory_of(&key.topic, Some(&key.label)),

@@ -5,6 +5,7 @@
 
 mod choices;
 pub(in crate::fs) mod config_value;
+mod schema_places;
 pub mod topic_configs;
 pub mod topic_options;
 
@@ -53,6 +54,10 @@ pub struct Options {
     pub cluster_timeout: Option<Duration>,
     /// How a live cluster is reached.
     pub client: ClientOptions,
+    /// A folder of schemas.
+    pub schemas: Option<PathBuf>,
+    /// The topic in which a registry keeps its schemas. Empty if none is to be read.
+    pub schemas_topic: String,
     /// The largest batch that is read, in bytes on disk.
     pub max_batch_bytes: usize,
     /// The largest batch that is read, in bytes after decompression.
@@ -129,6 +134,7 @@ impl Options {
 
     /// Opens a SOURCE. The `isolation.level` of a client's file becomes the default of `isolation`.
     pub(crate) fn open_source(&mut self, spec: &str) -> Result<Catalog, LogError> {
+        self.check_schemas()?;
         let cluster = self.cluster_settings(spec)?;
         if cluster.as_ref().is_some_and(|settings| settings.reads_committed) {
             self.topic.isolation.get_or_insert(Isolation::ReadCommitted);
@@ -175,6 +181,8 @@ impl Default for Options {
             follow_symlinks: false,
             cluster_timeout: None,
             client: ClientOptions::default(),
+            schemas: None,
+            schemas_topic: "_schemas".to_owned(),
             max_read_rate: None,
             retention_check_interval_ms: 300_000,
             cleaner_backoff_ms: 15_000,

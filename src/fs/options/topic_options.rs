@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use globset::{Glob, GlobBuilder, GlobMatcher};
 use jiff::tz::TimeZone;
 
+use crate::decode::AvroJson;
 use crate::fs::options::choices::{
     ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, TimestampType, UpTo,
 };
@@ -115,6 +116,12 @@ topic_options! {
     key: Encoding = Encoding::default(),
     /// The encoding of values.
     value: Encoding = Encoding::default(),
+    /// The schema of keys that name none: a file or a full name in the folder of schemas, or an id. Empty for none.
+    key_schema: String = String::new(),
+    /// The schema of values that name none, like `key_schema`.
+    value_schema: String = String::new(),
+    /// The form of the JSON for Avro.
+    avro_json: AvroJson = AvroJson::default(),
     /// The time zone of names in `by-time`, and of times that are formatted for people.
     timezone: TimeZone = TimeZone::UTC,
     /// Whether `.csv` protects values that a spreadsheet would run as a formula.

@@ -150,6 +150,12 @@ impl Partition {
         self.on_demand().filter(reaches_end).map_or(Ok(()), |source| source.confirm_end(&self.info))
     }
 
+    /// Waits for an end of a live cluster's log that is newer than this call.
+    pub(crate) fn renew_end(&self) -> Result<(), LogError> {
+        self.on_demand().inspect(|source| source.forget_end(&self.info));
+        self.confirm_end(None)
+    }
+
     /// See [`OnDemand::forget_outdated`].
     pub(crate) fn forget_outdated(&self) {
         self.on_demand().inspect(|source| source.forget_outdated(&self.info));

@@ -33,6 +33,9 @@ pub trait OnDemand {
     /// If the source doesn't answer.
     fn confirm_end(&self, partition: &PartitionInfo) -> Result<(), LogError>;
 
+    /// Makes the next [`Self::confirm_end`] ask the source, even if its last answer is recent.
+    fn forget_end(&self, _partition: &PartitionInfo) {}
+
     /// Returns the offset from which each truncation has replaced records, without the first `skipped` truncations.
     fn truncations(&self, partition: &PartitionInfo, skipped: usize) -> Vec<Offset>;
 

@@ -11,7 +11,7 @@ use crate::view::formats::renderer::Renderer;
 /// A batch with more output is rendered later, within the memory limit for large blocks.
 const MAX_BATCH_BYTES: usize = 1024 * 1024;
 /// A step of measuring ends after this much output, however well its batches are compressed.
-const STEP_OUTPUT_BYTES: usize = 4 * 1024 * 1024;
+pub(super) const STEP_OUTPUT_BYTES: usize = 4 * 1024 * 1024;
 
 /// The output of the blocks that one step has measured.
 #[derive(Debug)]
@@ -52,6 +52,11 @@ impl EarlyOutput {
         }
         renderer.render(format, record, &mut self.open);
         Some((self.open.len() - before) as u64)
+    }
+
+    /// Takes the output of the current batch from another thread.
+    pub(super) fn put_batch(&mut self, output: &[u8]) {
+        self.open.extend_from_slice(output);
     }
 
     /// Makes the current batch a part of the open block.

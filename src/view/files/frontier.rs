@@ -1,8 +1,10 @@
 //! Measures a segment from some position on: combines batches into blocks, and notes damage.
 
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::format::batch::{Batch, Codec, Decoder, Header};
+use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Tail};
 use crate::log::transactions::events::TxnEvent;
@@ -11,7 +13,8 @@ use crate::view::caches::layout::{BatchTotals, OpenBlock};
 use crate::view::caches::segment_map::SegmentMap;
 use crate::view::caches::shared::Workspace;
 use crate::view::caches::summary::{BatchCounts, RecordCounts, Summary};
-use crate::view::files::early_output::EarlyOutput;
+use crate::view::files::early_output::{EarlyOutput, STEP_OUTPUT_BYTES};
+use crate::view::formats::format::Format;
 use crate::view::records::scan::{Found, Scan, Scanned};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::{BatchDamage, BatchReader, Unprepared, Visited};
@@ -78,7 +81,13 @@ impl<'a> Frontier<'a> {
         reader.view.shared.with_workspace(|workspace| {
             loop {
                 let step = scan.step(|batch, position| {
-                    measure(reader, batch, position, workspace, self.early.as_mut())
+                    reader.optimistically(|reader| {
+                        self.early.iter_mut().for_each(EarlyOutput::discard_batch);
+                        let render = |format, record: &Record<'_>| {
+                            self.early.as_mut()?.render(&reader.view.renderer, format, record)
+                        };
+                        measure(reader, batch, position, workspace, render)
+                    })
                 })?;
                 if self.add(step, stop)?.is_break() {
                     return Ok(());
@@ -91,9 +100,46 @@ impl<'a> Frontier<'a> {
     pub(super) fn advance_on_all_cores(&mut self, scan: Scan<'_>) -> Result<(), LogError> {
         let (reader, stop) = (self.reader, self.at.position.plus(PARALLEL_STEP_BYTES));
         scan.on_all_cores(
-            |batch, position, workspace| measure(reader, batch, position, workspace, None),
+            |batch, position, workspace| {
+                reader.optimistically(|reader| measure(reader, batch, position, workspace, |_, _| None))
+            },
             |step| self.add(step, stop),
         )
+    }
+
+    /// Like [`Self::advance`], on all cores. This pays if records are decoded, which takes much longer than copying their output.
+    pub(super) fn render_on_all_cores(&mut self, scan: Scan<'_>) -> Result<(), LogError> {
+        let (reader, stop) = (self.reader, self.at.position.plus(STEP_BYTES));
+        let (is_enough, all_bytes) = (AtomicBool::new(false), AtomicUsize::new(0));
+        let work = |batch: &Batch<'_>, position, workspace: &mut Workspace| {
+            // Batches beyond these limits are only measured, and rendered when a reader needs them.
+            let (mut out, has_room) = (Vec::new(), all_bytes.load(Ordering::Relaxed) < 3 * STEP_OUTPUT_BYTES);
+            let render = |format, record: &Record<'_>| {
+                let (before, len) =
+                    (out.len(), record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len));
+                (has_room && before + len < STEP_OUTPUT_BYTES).then(|| {
+                    reader.view.renderer.render(format, record, &mut out);
+                    (out.len() - before) as u64
+                })
+            };
+            let measured = measure(reader, batch, position, workspace, render);
+            all_bytes.fetch_add(out.len(), Ordering::Relaxed);
+            (measured, out)
+        };
+        scan.until(&is_enough).on_all_cores(work, |step| {
+            let step = step.map(|(measured, out)| {
+                let is_rendered = matches!(measured, Ok(Ok(_)));
+                self.early.iter_mut().filter(|_| is_rendered).for_each(|early| early.put_batch(&out));
+                measured
+            });
+            is_enough.fetch_or(self.add(step, stop)?.is_break(), Ordering::Relaxed);
+            Ok(if self.is_blocked() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })
+    }
+
+    /// Whether the segment has ended, or the next batch needs a schema.
+    fn is_blocked(&self) -> bool {
+        self.ended.is_some() || !self.unprepared.is_empty()
     }
 
     /// Adds a step of the scan. Breaks after the first block that is completed behind `stop`.
@@ -112,7 +158,7 @@ impl<'a> Frontier<'a> {
             Found::Limit => self.ended = Some(false),
             Found::End(tail) => self.ended = Some(matches!(tail, Tail::Torn(_) | Tail::Bad(_))),
         }
-        let is_blocked = self.ended.is_some() || !self.unprepared.is_empty();
+        let is_blocked = self.is_blocked();
         self.at = if is_blocked { step.before } else { step.after };
         Ok(if is_blocked || is_enough { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
@@ -178,13 +224,13 @@ impl<'a> Frontier<'a> {
     }
 }
 
-/// Measures a batch. Also renders its records if `early` is given.
+/// Measures a batch. `render` may render a record, and then returns its length.
 fn measure(
     reader: &BatchReader<'_>,
     batch: &Batch<'_>,
     position: Position,
     workspace: &mut Workspace,
-    mut early: Option<&mut EarlyOutput>,
+    mut render: impl FnMut(Format, &Record<'_>) -> Option<u64>,
 ) -> Measuring {
     let (header, bytes, renderer) = (batch.header, batch.bytes.len() as u64, &reader.view.renderer);
     let mut totals =
@@ -205,8 +251,7 @@ fn measure(
                 totals.offsets.0 = record.offset;
             }
             let output = reader.format.map_or(0, |format| {
-                let rendered = early.as_mut().and_then(|early| early.render(renderer, format, &record));
-                rendered.unwrap_or_else(|| renderer.measure(format, &record, scratch))
+                render(format, &record).unwrap_or_else(|| renderer.measure(format, &record, scratch))
             });
             totals.add(&record, output);
             counts.records.add(&record);

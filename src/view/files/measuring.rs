@@ -21,6 +21,9 @@ use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Unprepared;
 use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
 
+/// Decoding fewer bytes of a segment isn't worth starting a thread.
+const PARALLEL_RENDER_BYTES: u64 = 256 * 1024;
+
 /// How far a reader needs the map to be measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Goal {
@@ -132,7 +135,7 @@ impl SegmentMap {
             };
             drop(turn);
             snapshot.shared.counts.measured(read, begun.elapsed());
-            snapshot.prepare(&unprepared)?;
+            snapshot.prepare(format, &unprepared)?;
             if snapshot.is_background() {
                 snapshot.shared.pace(read);
             }
@@ -156,6 +159,7 @@ impl SegmentMap {
         if !self.segment.is_local() {
             return FETCH_COST;
         }
+        self.load_decoded_if_near(snapshot, format);
         let Ok((file, len)) = self.segment.open() else { return 0 };
         if self.is_met(snapshot, format, Goal::End, len) {
             return 0;
@@ -285,7 +289,17 @@ impl SegmentMap {
         // Work in the background leaves the other cores to a broker on the same machine.
         let is_urgent =
             goal == Goal::End && !snapshot.is_background() && len > start.position.plus(STEP_BYTES).0;
-        if is_urgent { frontier.advance_on_all_cores(scan) } else { frontier.advance(scan) }?;
+        let is_slow = frontier.early.is_some()
+            && !snapshot.is_background()
+            && len > start.position.plus(PARALLEL_RENDER_BYTES).0
+            && format.is_some_and(|format| {
+                snapshot.renderer.schemas_for(format).is_some() && snapshot.renderer.has_decoded(format)
+            });
+        match (is_urgent, is_slow) {
+            (true, _) => frontier.advance_on_all_cores(scan),
+            (_, true) => frontier.render_on_all_cores(scan),
+            _ => frontier.advance(scan),
+        }?;
         frontier.offer_output(snapshot, self);
         let Frontier { at, ended, unprepared, .. } = frontier;
         // The last block must not get shorter, which it would if one of its own batches needs a schema.

@@ -89,7 +89,7 @@ impl SegmentMap {
         out: &mut Vec<u8>,
     ) -> Result<(), LogError> {
         let (reader, begun, len) =
-            (self.reader(snapshot, &in_file.block, Some(format))?, out.len(), in_file.len());
+            (self.reader(snapshot, &in_file.block, Some(format))?.of_measured(), out.len(), in_file.len());
         memory::reserve(out, len.min(HUGE_BYTES)).map_err(|error| reader.error(error))?;
         if format.is_of_batches() {
             for_each_batch(&reader, &in_file.block, |batch, position, workspace| {
@@ -118,7 +118,7 @@ impl SegmentMap {
         in_file: &BlockInFile,
         out: &mut Spool,
     ) -> Result<(), LogError> {
-        let reader = self.reader(snapshot, &in_file.block, Some(format))?;
+        let reader = self.reader(snapshot, &in_file.block, Some(format))?.of_measured();
         let failed = |error| reader.error(error);
         if format.is_of_batches() {
             for_each_batch(&reader, &in_file.block, |batch, position, workspace| {
@@ -214,10 +214,14 @@ impl SegmentMap {
             })?;
         } else {
             let mut scratch = Vec::new();
-            for_each_record(&reader, block, |record, _| {
-                let before = record.offset < offset;
-                output += if before { snapshot.renderer.measure(format, record, &mut scratch) } else { 0 };
-                before
+            reader.optimistically(|reader| {
+                output = 0;
+                for_each_record(reader, block, |record, _| {
+                    let before = record.offset < offset;
+                    output +=
+                        if before { snapshot.renderer.measure(format, record, &mut scratch) } else { 0 };
+                    before
+                })
             })?;
         }
         Ok(output)

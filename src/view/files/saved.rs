@@ -1,12 +1,13 @@
 //! Saves complete segment maps in the cache directory, and loads them. An entry has both summaries of a map, and then its layout.
 //!
-//! Formats that depend on schemas have an entry of their own: the number of schemas that the segment's records name (8 bytes), their
-//! ids (16 bytes each), and the layout. Its fingerprints include those of the schemas. So a schema that arrives later renews only these
-//! formats, and only in the segments that name it.
+//! If the segment's records name schemas, the formats that depend on them have an entry of their own: the number of schemas (8 bytes),
+//! their ids (18 bytes each), and the layout. Its fingerprints include those of the schemas. So a schema that arrives later renews only
+//! these formats, and only in the segments that name it.
 
 use std::collections::BTreeSet;
 
 use crate::decode::SchemaId;
+use crate::decode::places::without_waiting;
 use crate::format::crc32c::crc32c;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
@@ -27,7 +28,7 @@ impl SegmentMap {
         let Some(payload) = sidecars.load(&file, &kind) else { return };
         let Some((summary, rest)) = Summary::decode(payload.bytes()) else { return };
         let Some((last, rest)) = Summary::decode(rest) else { return };
-        let layout = Layout::decode(rest, &snapshot.renderer.fingerprints_without_schemas());
+        let layout = Layout::decode(rest, &first_fingerprints(snapshot, &BTreeSet::new()));
         let Some((layout, _)) = layout.filter(|(_, saved_len)| *saved_len == len) else { return };
         // Another thread may have begun to measure, and would add its blocks to the loaded ones.
         let _turn = self.work.lock();
@@ -85,7 +86,7 @@ impl SegmentMap {
                 return;
             }
             measured.saved_columns = Some(columns);
-            let layout = measured.layout.encode(len, &snapshot.renderer.fingerprints_without_schemas());
+            let layout = measured.layout.encode(len, &first_fingerprints(snapshot, &self.schemas.lock()));
             let plain = [measured.summary.encode(), measured.last.encode(), layout].concat();
             (plain, self.encode_decoded(snapshot, &measured.layout, len))
         };
@@ -101,10 +102,18 @@ impl SegmentMap {
         }
     }
 
+    /// Like [`Self::load_decoded`], for a `stat`: only if the schemas are at hand.
+    pub(super) fn load_decoded_if_near(&self, snapshot: &Snapshot, format: Option<Format>) {
+        without_waiting(|| self.load_decoded(snapshot, format));
+    }
+
     /// Loads the formats that depend on schemas, when the first of them is needed. Other formats never wait for a schema.
     pub(super) fn load_decoded(&self, snapshot: &Snapshot, format: Option<Format>) -> Result<(), LogError> {
-        let is_due =
-            |measured: &MeasuredBlocks| measured.saved_columns.is_some() && !measured.has_loaded_decoded;
+        let is_due = |measured: &MeasuredBlocks| {
+            measured.saved_columns.is_some()
+                && !measured.has_loaded_decoded
+                && measured.layout.measured(format) == 0
+        };
         if format.and_then(|format| snapshot.renderer.schemas_for(format)).is_none()
             || !is_due(&self.measured.read())
         {
@@ -115,7 +124,7 @@ impl SegmentMap {
         let payload = snapshot.shared.sidecars.as_ref().and_then(|sidecars| sidecars.load(&file, &kind));
         let (ids, layout) =
             payload.as_ref().and_then(|payload| decode_ids(payload.bytes())).unwrap_or_default();
-        snapshot.prepare(&ids)?;
+        snapshot.prepare(format, &ids)?;
         let saved = Layout::decode(layout, &snapshot.renderer.fingerprints_with_schemas(&ids));
         self.schemas.lock().extend(ids);
         // A thread that is measuring would replace the end of a format that it didn't see.
@@ -131,13 +140,13 @@ impl SegmentMap {
 
     /// Returns the entry for the formats that depend on schemas. `None` if none of them is measured to the end.
     fn encode_decoded(&self, snapshot: &Snapshot, layout: &Layout, len: u64) -> Option<Vec<u8>> {
-        let ids = self.schemas.lock();
+        let ids = Some(self.schemas.lock()).filter(|ids| !ids.is_empty())?;
         let fingerprints = snapshot.renderer.fingerprints_with_schemas(&ids);
         fingerprints.iter().find(|(format, _)| layout.measured(Some(*format)) == layout.blocks.len())?;
         let count = (ids.len() as u64).to_be_bytes().into_iter();
         Some(
             count
-                .chain(ids.iter().flat_map(|id| id.0.to_be_bytes()))
+                .chain(ids.iter().flat_map(|id| id.to_bytes()))
                 .chain(layout.encode(len, &fingerprints))
                 .collect(),
         )
@@ -167,10 +176,19 @@ impl SegmentMap {
     }
 }
 
+/// Returns the fingerprints of the formats in the first entry, for a segment whose records name these schemas.
+fn first_fingerprints(snapshot: &Snapshot, ids: &BTreeSet<SchemaId>) -> Vec<(Format, u32)> {
+    let mut fingerprints = snapshot.renderer.fingerprints_without_schemas();
+    if ids.is_empty() {
+        fingerprints.extend(snapshot.renderer.fingerprints_with_schemas(ids));
+    }
+    fingerprints
+}
+
 /// Splits the result of [`SegmentMap::encode_decoded`] into the ids and the layout.
 fn decode_ids(bytes: &[u8]) -> Option<(BTreeSet<SchemaId>, &[u8])> {
     let (count, rest) = bytes.split_first_chunk()?;
     let (ids, layout) =
-        rest.split_at_checked(usize::try_from(u64::from_be_bytes(*count)).ok()?.checked_mul(16)?)?;
-    Some((ids.as_chunks().0.iter().map(|id| SchemaId(u128::from_be_bytes(*id))).collect(), layout))
+        rest.split_at_checked(usize::try_from(u64::from_be_bytes(*count)).ok()?.checked_mul(SchemaId::LEN)?)?;
+    Some((ids.as_chunks().0.iter().map(SchemaId::from_bytes).collect::<Option<_>>()?, layout))
 }

@@ -336,16 +336,20 @@ impl Filtered {
         } else {
             let mut pushed = Ok(());
             let reader = map.reader(snapshot, block, Some(self.format))?.within(*from..Offset(i64::MAX));
-            for_each_record(&reader, block, |record, _| {
-                let weight = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-                if record.offset >= end || !rendered.is_empty() && rendered.weight() + weight > max_weight {
-                    rest = record.offset;
-                    return false;
-                }
-                if self.passing.wants(record, *from..*until) {
-                    pushed = rendered.push_record(&snapshot.renderer, self.format, record);
-                }
-                pushed.is_ok()
+            reader.optimistically(|reader| {
+                (rendered, rest) = (snapshot.shared.queue(), block.last().next());
+                for_each_record(reader, block, |record, _| {
+                    let weight = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+                    if record.offset >= end || !rendered.is_empty() && rendered.weight() + weight > max_weight
+                    {
+                        rest = record.offset;
+                        return false;
+                    }
+                    if self.passing.wants(record, *from..*until) {
+                        pushed = rendered.push_record(&snapshot.renderer, self.format, record);
+                    }
+                    pushed.is_ok()
+                })
             })?;
             pushed.map_err(|error| map.segment.error(error))?;
         }

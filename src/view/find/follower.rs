@@ -237,9 +237,14 @@ impl Follower {
                     Some(rendered.push_batch(batch, reader.batch_output(batch, position, workspace)?));
                 return Ok(Visited { result, damage: None });
             }
-            reader.visit(batch, &mut workspace.decoder, |records| {
-                let mut passing = records.filter(|record| self.filter.passes(record));
-                passing.try_for_each(|record| rendered.push_record(&self.view.renderer, self.format, &record))
+            reader.optimistically(|reader| {
+                rendered = shared.queue();
+                reader.visit(batch, &mut workspace.decoder, |records| {
+                    let mut passing = records.filter(|record| self.filter.passes(record));
+                    passing.try_for_each(|record| {
+                        rendered.push_record(&self.view.renderer, self.format, &record)
+                    })
+                })
             })
         })?;
         if let Some(damage) = damage {

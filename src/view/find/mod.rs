@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `by_offset`, `counting`, `shown` | one record; the n-th record from any offset; the number of records of a segment |
+//! | `walk` | all records in a range of offsets |
 //! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
 //! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
@@ -24,3 +25,4 @@ pub mod passing;
 mod period_end;
 mod shown;
 mod times;
+mod walk;

@@ -5,7 +5,8 @@
 //! | `text` | the bytes | a string, or `{"base64":".."}` if the bytes are not UTF-8 |
 //! | `base64` | base64 | always `{"base64":".."}` |
 //! | `hex` | hexadecimal digits | always `{"hex":".."}` |
-//! | `decoded` | in Kafka's internal topics: the decoded content as JSON | as `text` |
+//! | `decoded` | JSON, if the bytes have a schema or belong to one of Kafka's internal topics | as `text` |
+//! | `int`, `long`, `double`, `uuid`, `protobuf-raw` | the value, if the bytes have that type | as `text`, and the value as `key_json` or `value_json` |
 //! | `json` | the bytes | valid JSON is inlined as `key_json` or `value_json`; anything else as `text` |
 //!
 //! Null stays null in each format, and an empty key or value stays empty. Exact bytes (a record's file without
@@ -13,6 +14,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+
+use crate::decode::{PlainType, Way};
 
 /// How a key or a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -26,13 +29,24 @@ pub enum Encoding {
     Hex,
     /// Valid JSON is inlined in JSON formats. Everything else is unchanged.
     Json,
-    /// Records of Kafka's internal topics are decoded. All others are unchanged.
+    /// Bytes with a schema, and records of Kafka's internal topics, are decoded. All others are unchanged.
     Decoded,
+    /// Four bytes, as Kafka's `IntegerSerializer` writes them.
+    Int,
+    /// Eight bytes, as Kafka's `LongSerializer` writes them.
+    Long,
+    /// Eight bytes, as Kafka's `DoubleSerializer` writes them.
+    Double,
+    /// 16 bytes, or the text that Kafka's `UUIDSerializer` writes.
+    Uuid,
+    /// A Protobuf message without a schema.
+    ProtobufRaw,
 }
 
 impl Encoding {
     /// Every name. The default comes first.
-    pub const NAMES: &'static [&'static str] = &["text", "base64", "hex", "json", "decoded"];
+    pub const NAMES: &'static [&'static str] =
+        &["text", "base64", "hex", "json", "decoded", "int", "long", "double", "uuid", "protobuf-raw"];
 
     /// The name in options and configuration files.
     pub const fn name(self) -> &'static str {
@@ -42,13 +56,19 @@ impl Encoding {
             Self::Hex => "hex",
             Self::Json => "json",
             Self::Decoded => "decoded",
+            Self::Int => "int",
+            Self::Long => "long",
+            Self::Double => "double",
+            Self::Uuid => "uuid",
+            Self::ProtobufRaw => "protobuf-raw",
         }
     }
 
     /// Returns the encoding with this name.
     pub fn from_name(name: &str) -> Option<Self> {
         let all = [Self::Text, Self::Base64, Self::Hex, Self::Json, Self::Decoded];
-        all.into_iter().find(|encoding| encoding.name() == name)
+        let types = [Self::Int, Self::Long, Self::Double, Self::Uuid, Self::ProtobufRaw];
+        all.into_iter().chain(types).find(|encoding| encoding.name() == name)
     }
 
     /// Returns the number that stands for the encoding in the cache.
@@ -59,7 +79,30 @@ impl Encoding {
             Self::Base64 => 2,
             Self::Hex => 3,
             Self::Decoded => 4,
+            Self::Int => 5,
+            Self::Long => 6,
+            Self::Double => 7,
+            Self::Uuid => 8,
+            Self::ProtobufRaw => 9,
         }
+    }
+
+    /// Returns how bytes with this encoding are decoded.
+    pub(super) const fn way(self) -> Way {
+        match self {
+            Self::Text | Self::Base64 | Self::Hex | Self::Json => Way::IfPossible,
+            Self::Decoded => Way::WithSchema,
+            Self::Int => Way::As(PlainType::Int),
+            Self::Long => Way::As(PlainType::Long),
+            Self::Double => Way::As(PlainType::Double),
+            Self::Uuid => Way::As(PlainType::Uuid),
+            Self::ProtobufRaw => Way::As(PlainType::ProtobufRaw),
+        }
+    }
+
+    /// Whether text formats show the decoded form in place of the bytes.
+    pub(crate) const fn decodes(self) -> bool {
+        !matches!(self.way(), Way::IfPossible)
     }
 
     /// Whether the encoded text has only letters, digits and a few other characters that need no escapes.
@@ -71,7 +114,6 @@ impl Encoding {
     pub fn push(self, bytes: &[u8], out: &mut Vec<u8>) {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         match self {
-            Self::Text | Self::Json | Self::Decoded => out.extend_from_slice(bytes),
             Self::Base64 => {
                 let start = out.len();
                 out.resize(start + self.len(bytes), 0);
@@ -82,15 +124,16 @@ impl Encoding {
                 let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
                 out.extend(digits.map(|digit| DIGITS[usize::from(digit)]));
             }
+            _ => out.extend_from_slice(bytes),
         }
     }
 
     /// Returns the number of bytes that [`Self::push`] appends.
     pub const fn len(self, bytes: &[u8]) -> usize {
         match self {
-            Self::Text | Self::Json | Self::Decoded => bytes.len(),
             Self::Base64 => bytes.len().div_ceil(3) * 4,
             Self::Hex => bytes.len() * 2,
+            _ => bytes.len(),
         }
     }
 }

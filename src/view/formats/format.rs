@@ -19,6 +19,23 @@ pub enum Format {
     Dump,
     /// A template of the user, from the option `formats`.
     Template(TemplateId),
+    /// A format as `@decoded` shows it. It has no extension of its own.
+    Decoded(Encodable),
+    /// An empty line for each record. No file has it: look-ups use it to find records without their schemas.
+    Blank,
+}
+
+/// The formats to which the encodings of keys and values apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Encodable {
+    /// [`Format::Text`]
+    Text,
+    /// [`Format::Jsonl`]
+    Jsonl,
+    /// [`Format::Tsv`]
+    Tsv,
+    /// [`Format::Csv`]
+    Csv,
 }
 
 /// The index of a template in [`Formats`].
@@ -55,9 +72,31 @@ impl Format {
         matches!(self, Self::Log | Self::Dump)
     }
 
+    /// Returns the format as `@decoded` shows it.
+    pub(crate) const fn decoded(self) -> Self {
+        Self::Decoded(match self {
+            Self::Text => Encodable::Text,
+            Self::Jsonl => Encodable::Jsonl,
+            Self::Tsv => Encodable::Tsv,
+            Self::Csv => Encodable::Csv,
+            _ => return self,
+        })
+    }
+
+    /// The reverse of [`Self::decoded`].
+    pub(crate) const fn undecoded(self) -> Self {
+        match self {
+            Self::Decoded(Encodable::Text) => Self::Text,
+            Self::Decoded(Encodable::Jsonl) => Self::Jsonl,
+            Self::Decoded(Encodable::Tsv) => Self::Tsv,
+            Self::Decoded(Encodable::Csv) => Self::Csv,
+            _ => self,
+        }
+    }
+
     /// The bytes before the first record of each file.
     pub const fn header(self) -> &'static [u8] {
-        match self {
+        match self.undecoded() {
             Self::Csv => CSV_HEADER,
             _ => b"",
         }
@@ -162,7 +201,7 @@ impl Formats {
     pub fn extension(&self, format: Format) -> &str {
         self.iter()
             .zip(self.extensions())
-            .find(|(own, _)| *own == format)
+            .find(|(own, _)| *own == format.undecoded())
             .map_or("", |(_, extension)| extension)
     }
 

@@ -1,8 +1,9 @@
 //! Appends numbers, strings and bytes as JSON. Other formats write their numbers in the same way.
 
+pub(crate) use crate::decode::json::{as_json, push_minified};
+use crate::decode::json_string;
 use crate::units::Timestamp;
 use crate::view::formats::encoding::Encoding;
-use crate::view::formats::json_string;
 
 /// Returns the number of bytes that [`push_integer`] appends.
 pub(crate) fn integer_len(number: i64) -> usize {
@@ -61,39 +62,4 @@ pub(super) fn push_object(encoding: Encoding, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(b"\":\"");
     encoding.push(bytes, out);
     out.extend_from_slice(b"\"}");
-}
-
-/// Returns the bytes as text if they are valid JSON.
-pub(crate) fn as_json(bytes: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(bytes).ok()?;
-    serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;
-    Some(text)
-}
-
-/// Appends valid JSON without white space between its tokens, so that it fits on one line.
-pub(crate) fn push_minified(json: &str, out: &mut Vec<u8>) {
-    let mut in_string = false;
-    let mut escaped = false;
-    let mut bytes = json.as_bytes();
-    while let Some((byte, rest)) = bytes.split_first() {
-        if in_string && !escaped && (*byte == 0x7f || *byte == 0xc2) {
-            let used = json_string::push_escape(bytes, out);
-            bytes = bytes.get(used..).unwrap_or_default();
-            continue;
-        }
-        if in_string || !byte.is_ascii_whitespace() {
-            out.push(*byte);
-        }
-        match byte {
-            b'"' if !escaped => in_string = !in_string,
-            b'\\' if in_string => {
-                escaped = !escaped;
-                bytes = rest;
-                continue;
-            }
-            _ => {}
-        }
-        escaped = false;
-        bytes = rest;
-    }
 }

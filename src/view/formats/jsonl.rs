@@ -3,16 +3,17 @@
 //! ```json
 //! {"topic":"orders","partition":0,"offset":1,"timestamp":1700000000000,"key":"k","value":"v","headers":[["h","x"]]}
 //! ```
-//! Records that a decoder knows, such as those of Kafka's internal topics, also have `key_json` and `value_json` after these.
+//! Keys and values that can be decoded have more members after these: `value_json`, `value_schema` unless the topic is one of Kafka's
+//! internal topics, and `value_message` with the type of a Protobuf message. Those of the key come first.
 //!
 //! The members are always in this order. The timestamp is in milliseconds, or null if the record has none. Bytes that
 //! are not UTF-8 become `{"base64":"..."}`; the topic's options may choose another encoding (see
 //! [`crate::view::formats::encoding`]). Control characters (U+0000 to U+001F, U+007F to U+009F) are escaped, so that they can't
 //! control a terminal.
 
+use crate::decode::{Part, may_have_id, may_have_prefix};
 use crate::format::record::Record;
 use crate::view::formats::encoding::{Encoding, Encodings};
-use crate::view::formats::format::Format;
 use crate::view::formats::json::{
     as_json, bytes_len, integer_len, optional_len, push_bytes, push_integer, push_minified, push_object,
     push_optional, push_timestamp,
@@ -27,21 +28,36 @@ pub fn render(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) {
     push_timestamp(record.timestamp, b"null", out);
     push_payload("key", record.key, renderer.encodings.key, out);
     push_payload("value", record.value, renderer.encodings.value, out);
-    push_headers(record, out);
-    if renderer.decoder.is_some() {
+    let has_id_header = push_headers(record, out);
+    if has_id_header || renderer.decodes_unframed || may_have_prefix(record) {
         push_decoded(renderer, record, out);
     }
     out.extend_from_slice(b"}\n");
 }
 
-/// Appends `,"key_json":..` and `,"value_json":..`, as far as the key and the value can be decoded.
+/// Appends the members of the key and the value that can be decoded.
 #[inline(never)]
 fn push_decoded(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) {
-    let names = [",\"key_json\":", ",\"value_json\":"];
-    for (name, json) in names.into_iter().zip(renderer.decode(Format::Jsonl, record)) {
-        let Some(json) = json else { continue };
-        out.extend_from_slice(name.as_bytes());
-        out.extend_from_slice(&json);
+    for part in Part::BOTH {
+        let start = out.len();
+        let push_name = |suffix: &[u8], out: &mut Vec<u8>| {
+            [b",\"", part.name().as_bytes(), suffix].iter().for_each(|piece| out.extend_from_slice(piece));
+        };
+        push_name(b"_json\":", out);
+        let is_inlined = part.choose([renderer.encodings.key, renderer.encodings.value]) == Encoding::Json
+            && part.of(record).and_then(as_json).is_some();
+        let Some(decoded) = (!is_inlined).then(|| renderer.decode(record, part, out)).flatten() else {
+            out.truncate(start);
+            continue;
+        };
+        if let Some(schema) = decoded.schema {
+            push_name(b"_schema\":", out);
+            schema.push_json(out);
+        }
+        if let Some(message) = decoded.message {
+            push_name(b"_message\":", out);
+            push_bytes(message.full_name().as_bytes(), out);
+        }
     }
 }
 
@@ -49,41 +65,49 @@ fn push_decoded(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) {
 pub fn len(renderer: &Renderer, record: &Record<'_>) -> Option<u64> {
     /// The parts that are the same in every line: names, quotes, brackets and newline.
     const FRAME: usize = r#","timestamp":,"key":,"value":,"headers":[]}"#.len() + 1;
-    if renderer.decoder.is_some() {
-        return None;
-    }
     let Encodings { key, value } = renderer.encodings;
     let timestamp = if record.timestamp.is_none() { 4 } else { integer_len(record.timestamp.0) };
     let fixed = renderer.json_prefix.len() + integer_len(record.offset.0) + timestamp + FRAME;
-    let headers: usize = record.headers.iter().map(|h| bytes_len(h.name) + optional_len(h.value) + 3).sum();
+    let (mut headers, mut has_id_header) = (0, false);
+    for header in record.headers.iter() {
+        headers += bytes_len(header.name) + optional_len(header.value) + 3;
+        has_id_header |= may_have_id(header.name);
+    }
     let commas = record.headers.len().saturating_sub(1);
     let payloads = payload_len(key, record.key)? + payload_len(value, record.value)?;
-    Some((fixed + payloads + headers + commas) as u64)
+    let mut decoded = Vec::new();
+    if has_id_header || renderer.decodes_unframed || may_have_prefix(record) {
+        push_decoded(renderer, record, &mut decoded);
+    }
+    Some((fixed + payloads + headers + commas + decoded.len()) as u64)
 }
 
 fn payload_len(encoding: Encoding, bytes: Option<&[u8]>) -> Option<usize> {
     let Some(bytes) = bytes else { return Some(optional_len(None)) };
     match encoding {
-        Encoding::Text | Encoding::Decoded => Some(bytes_len(bytes)),
         Encoding::Json => None,
         Encoding::Base64 | Encoding::Hex => {
             let frame = r#"{"":""}"#.len() + encoding.name().len();
             Some(encoding.len(bytes) + frame)
         }
+        _ => Some(bytes_len(bytes)),
     }
 }
 
-/// Appends the headers as an array of pairs.
-pub(crate) fn push_headers(record: &Record<'_>, out: &mut Vec<u8>) {
+/// Appends the headers as an array of pairs. Returns whether one of them may name a schema.
+fn push_headers(record: &Record<'_>, out: &mut Vec<u8>) -> bool {
+    let mut has_id = false;
     out.extend_from_slice(b",\"headers\":[");
     for (index, header) in record.headers.iter().enumerate() {
         out.extend_from_slice(if index == 0 { b"[" } else { b",[" });
+        has_id |= may_have_id(header.name);
         push_bytes(header.name, out);
         out.push(b',');
         push_optional(header.value, out);
         out.push(b']');
     }
     out.push(b']');
+    has_id
 }
 
 /// Appends `,"NAME":` and the encoded bytes. With the encoding `json`, valid JSON is appended as `,"NAME_json":`.

@@ -6,14 +6,13 @@
 //! | [`renderer`] | the settings of one partition, and the stage that decodes keys and values |
 //! | `render` | renders and measures a record in any format |
 //! | [`text`], [`jsonl`], [`tsv`], [`csv`], [`record_json`], `template_output` | one format each |
-//! | `json`, `json_string` | numbers, strings and escapes in JSON |
+//! | `json` | numbers and bytes in JSON |
 //! | `table_text` | finds bytes in `.csv` and `.tsv` that are no text |
 
 pub mod csv;
 pub mod encoding;
 pub mod format;
 pub(crate) mod json;
-mod json_string;
 pub mod jsonl;
 pub mod record_json;
 mod render;

@@ -4,6 +4,7 @@ use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
+use crate::decode::Part;
 use crate::format::batch::{Batch, Header};
 use crate::format::record::{Record, TimestampType};
 use crate::log::segment::Segment;
@@ -55,22 +56,42 @@ impl Serialize for Bytes<'_> {
     }
 }
 
-/// A key or a value. With the encoding `json`, valid JSON is inlined.
+/// A key or a value. With the encoding `json`, valid JSON is inlined. Bytes with a schema have their JSON beside them.
 struct Payload<'a> {
     bytes: Option<Option<Bytes<'a>>>,
     json: Option<Box<RawValue>>,
+    schema: Option<Box<RawValue>>,
+    message: Option<String>,
 }
 
 impl<'a> Payload<'a> {
-    fn new(encoding: Encoding, bytes: Option<&'a [u8]>) -> Self {
-        let json = bytes.filter(|_| encoding == Encoding::Json).and_then(as_json).and_then(|json| {
-            let mut minified = Vec::with_capacity(json.len());
-            push_minified(json, &mut minified);
-            RawValue::from_string(String::from_utf8(minified).ok()?).ok()
-        });
-        let bytes = json.is_none().then(|| bytes.map(|bytes| Bytes::encoded(encoding, bytes)));
-        Self { bytes, json }
+    fn new(renderer: &Renderer, record: &Record<'a>, part: Part) -> Self {
+        let (encoding, bytes) =
+            (part.choose([renderer.encodings.key, renderer.encodings.value]), part.of(record));
+        let (mut json, mut schema) = (Vec::new(), Vec::new());
+        if let Some(inlined) = bytes.filter(|_| encoding == Encoding::Json).and_then(as_json) {
+            push_minified(inlined, &mut json);
+            return Self { bytes: None, json: raw(json), schema: None, message: None };
+        }
+        let decoded = renderer
+            .schemas
+            .as_ref()
+            .and_then(|_| renderer.decode(record, part, &mut json))
+            .unwrap_or_default();
+        decoded.schema.inspect(|name| name.push_json(&mut schema));
+        let message = decoded.message.map(|message| message.full_name().to_owned());
+        Self {
+            bytes: Some(bytes.map(|bytes| Bytes::encoded(encoding, bytes))),
+            json: raw(json),
+            schema: raw(schema),
+            message,
+        }
     }
+}
+
+/// Returns `None` for an empty text.
+fn raw(json: Vec<u8>) -> Option<Box<RawValue>> {
+    RawValue::from_string(String::from_utf8(json).ok()?).ok()
 }
 
 /// The whole document.
@@ -87,9 +108,17 @@ struct Document<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     key_json: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    key_schema: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Option<Bytes<'a>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_json: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_schema: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_message: Option<String>,
     headers: Vec<(Bytes<'a>, Option<Bytes<'a>>)>,
     tombstone: bool,
     key_size: Option<usize>,
@@ -126,8 +155,7 @@ struct BatchMember {
 /// Renders `record`, which belongs to the batch at `place`.
 pub fn render(renderer: &Renderer, record: &Record<'_>, place: &RecordPlace<'_>) -> Vec<u8> {
     let header = &place.batch.header;
-    let key = Payload::new(renderer.encodings.key, record.key);
-    let value = Payload::new(renderer.encodings.value, record.value);
+    let [key, value] = Part::BOTH.map(|part| Payload::new(renderer, record, part));
     let document = Document {
         topic: &renderer.name.topic,
         partition: renderer.name.partition,
@@ -137,8 +165,12 @@ pub fn render(renderer: &Renderer, record: &Record<'_>, place: &RecordPlace<'_>)
         timestamp_iso: renderer.iso(record.timestamp.0),
         key: key.bytes,
         key_json: key.json,
+        key_schema: key.schema,
+        key_message: key.message,
         value: value.bytes,
         value_json: value.json,
+        value_schema: value.schema,
+        value_message: value.message,
         headers: record.headers.iter().map(|h| (Bytes::new(h.name), h.value.map(Bytes::new))).collect(),
         tombstone: record.value.is_none(),
         key_size: record.key.map(<[u8]>::len),

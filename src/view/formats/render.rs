@@ -2,9 +2,12 @@
 
 use std::io;
 
+use crate::decode::Part;
 use crate::format::record::Record;
 use crate::log::files::memory;
+use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
+use crate::view::formats::json::{as_json, push_minified};
 use crate::view::formats::renderer::Renderer;
 use crate::view::formats::{csv, jsonl, text, tsv};
 
@@ -63,13 +66,49 @@ impl Renderer {
     }
 
     // Not inlined, since that would slow down the rendering of all other topics.
-    #[cold]
     #[inline(never)]
     fn render_decoded(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) {
-        // `.jsonl` shows the decoded parts beside the stored ones.
-        let [key, value] = if format == Format::Jsonl { [None, None] } else { self.decode(format, record) };
-        let (key, value) = (key.as_deref().or(record.key), value.as_deref().or(record.value));
-        self.render_as_stored(format, &Record { key, value, ..*record }, out);
+        match format {
+            Format::Text => match self.push_decoded(format, record, Part::Value, out) {
+                true => out.push(b'\n'),
+                false => self.render_as_stored(format, record, out),
+            },
+            Format::Tsv | Format::Csv => {
+                let [key, value] = Part::BOTH.map(|part| {
+                    let mut text = Vec::new();
+                    self.push_decoded(format, record, part, &mut text).then_some(text)
+                });
+                let (key, value) = (key.as_deref().or(record.key), value.as_deref().or(record.value));
+                self.render_as_stored(format, &Record { key, value, ..*record }, out);
+            }
+            // `.jsonl` shows the decoded parts beside the stored ones.
+            _ => self.render_as_stored(format, record, out),
+        }
+    }
+
+    /// Appends the text that stands in place of a part's bytes. Returns false if there is none.
+    fn push_decoded(&self, format: Format, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> bool {
+        let Some(bytes) = self.decoder_for(format, part).and(part.of(record)) else { return false };
+        let start = out.len();
+        if self.may_decode(record) && self.decode(record, part, out).is_some() {
+            // Kafka's console consumer prints a UUID and NaN without quotes.
+            let encoding = part.choose([self.encodings.key, self.encodings.value]);
+            if matches!(encoding, Encoding::Uuid | Encoding::Double)
+                && out.pop_if(|last| *last == b'"').is_some()
+            {
+                out.remove(start);
+            }
+            return true;
+        }
+        let has_lines = self.joins_json && memchr::memchr2(b'\n', b'\r', bytes).is_some();
+        has_lines && as_json(bytes).map(|json| push_minified(json, out)).is_some()
+    }
+
+    // Not inlined, since the functions that call it would become recursive.
+    #[inline(never)]
+    fn render_in_decoded_view(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) {
+        let (renderer, format) = self.of_format(format);
+        renderer.render_decoded(format, record, out);
     }
 
     // A call would cost as much as a tenth of the rendering of a short text.
@@ -81,6 +120,8 @@ impl Renderer {
             Format::Tsv => tsv::render(self.encodings, record, out),
             Format::Csv => csv::render(self, record, out),
             Format::Log | Format::Dump => {}
+            Format::Blank => out.push(b'\n'),
+            Format::Decoded(_) => self.render_in_decoded_view(format, record, out),
             Format::Template(id) => {
                 if let Some(template) = self.formats.template(id) {
                     template.render(self, record, out);
@@ -94,10 +135,11 @@ impl Renderer {
         match format {
             Format::Text if !self.decodes_text => text::len(self.encodings.value, record),
             Format::Log | Format::Dump => 0,
+            Format::Blank => 1,
             Format::Template(id) => {
                 self.formats.template(id).map_or(0, |template| template.len(self, record))
             }
-            Format::Text | Format::Jsonl | Format::Tsv | Format::Csv => {
+            Format::Text | Format::Jsonl | Format::Tsv | Format::Csv | Format::Decoded(_) => {
                 self.measure_rendered(format, record, scratch)
             }
         }

@@ -1,13 +1,15 @@
 //! The settings with which the records of one partition are rendered.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use jiff::fmt::temporal::DateTimePrinter;
 use jiff::tz::TimeZone;
 
-use crate::decode::{Part, RecordDecoder, SchemaId, Schemas};
+use crate::decode::{
+    Decoded, Part, RecordDecoder, SchemaDecoder, SchemaId, Schemas, TopicSchemas, Way, may_be_framed,
+};
 use crate::format::crc32c::crc32c;
 use crate::format::record::Record;
 use crate::format::schema::InternalTopic;
@@ -49,60 +51,129 @@ pub struct Renderer {
     pub(crate) encodings: Encodings,
     pub(super) formulas_as_text: bool,
     pub(super) decoder: Option<Arc<dyn RecordDecoder>>,
+    /// The schemas of `decoder`, if it is that of ordinary topics.
+    pub(crate) schemas: Option<Arc<TopicSchemas>>,
+    /// Whether `decoder` may know records that name no schema.
+    pub(super) decodes_unframed: bool,
+    /// Set when `decoder` is first called.
+    decoder_called: OnceLock<()>,
     /// Whether text formats show decoded keys or values. It is checked for each record.
     pub(super) decodes_text: bool,
+    /// Whether text formats put JSON of several lines on one.
+    pub(super) joins_json: bool,
+    /// The renderer of [`Format::Decoded`]. Made at its first use, since there may be 10,000 partitions.
+    decoded: OnceLock<Box<Renderer>>,
     timezone: TimeZone,
     pub(in crate::view) formats: Arc<Formats>,
 }
 
 impl Renderer {
-    /// Creates a renderer for the records of `name`.
+    /// Creates a renderer for the records of `name`. It knows no schemas.
     pub fn new(name: &TopicPartition, rendering: Rendering) -> Self {
         let Rendering { encodings, timezone, formulas_as_text, formats } = rendering;
-        let (json_prefix, decoder, decodes_text) = (json_prefix(name), None, false);
         let plain = Self {
             name: name.clone(),
-            json_prefix,
+            json_prefix: json_prefix(name),
             encodings,
             formulas_as_text,
-            decoder,
-            decodes_text,
+            decoder: None,
+            schemas: None,
+            decodes_unframed: false,
+            decoder_called: OnceLock::new(),
+            decodes_text: false,
+            joins_json: false,
+            decoded: OnceLock::new(),
             timezone,
             formats,
         };
         match InternalTopic::of_name(&name.topic) {
             Some(topic) => plain.with_decoder(Arc::new(topic)),
-            None => plain,
+            None => plain.with_schemas(Arc::default()),
         }
     }
 
-    /// Decodes keys and values with `decoder`: always in `.jsonl`, and in text formats if the encoding is `decoded`.
+    /// Decodes keys and values with the schemas of their topic, unless it is one of Kafka's internal topics.
+    #[must_use]
+    pub(crate) fn with_schemas(self, schemas: Arc<TopicSchemas>) -> Self {
+        if self.decoder.is_some() && self.schemas.is_none() {
+            return self;
+        }
+        let (partition, ways) = (self.name.partition, [self.encodings.key.way(), self.encodings.value.way()]);
+        let decoder = SchemaDecoder { schemas: schemas.clone(), partition, ways };
+        Self { schemas: Some(schemas), ..self.with_decoder(Arc::new(decoder)) }
+    }
+
+    /// Decodes keys and values with `decoder`: always in `.jsonl`, and in text formats if the encoding asks for it.
     #[doc(hidden)]
     #[must_use]
     pub fn with_decoder(self, decoder: Arc<dyn RecordDecoder>) -> Self {
-        let decodes_text = [self.encodings.key, self.encodings.value].contains(&Encoding::Decoded);
-        Self { decoder: Some(decoder), decodes_text, ..self }
+        Self {
+            decodes_unframed: !decoder.needs_frames(),
+            decodes_text: self.encodings.key.decodes() || self.encodings.value.decodes(),
+            decoder: Some(decoder),
+            schemas: None,
+            decoded: OnceLock::new(),
+            ..self
+        }
+    }
+
+    /// Returns the renderer of `format`, and that format as the renderer knows it.
+    #[inline]
+    pub(crate) fn of_format(&self, format: Format) -> (&Self, Format) {
+        match format {
+            Format::Decoded(_) => {
+                (self.decoded.get_or_init(|| Box::new(self.for_decoded())), format.undecoded())
+            }
+            _ => (self, format),
+        }
+    }
+
+    /// A type that the user has chosen, such as `long`, says more than `decoded`. So it is kept.
+    #[cold]
+    fn for_decoded(&self) -> Self {
+        let decoded = |own: Encoding| if matches!(own.way(), Way::As(_)) { own } else { Encoding::Decoded };
+        let encodings = Encodings { key: decoded(self.encodings.key), value: decoded(self.encodings.value) };
+        let renderer = Self { encodings, joins_json: true, ..self.clone() };
+        match (self.schemas.clone(), self.decoder.clone()) {
+            (Some(schemas), _) => renderer.with_schemas(schemas),
+            (None, Some(decoder)) => renderer.with_decoder(decoder),
+            (None, None) => renderer,
+        }
+    }
+
+    /// A quick test that most records of topics without schemas fail.
+    #[inline]
+    pub(crate) fn may_decode(&self, record: &Record<'_>) -> bool {
+        self.decodes_unframed || may_be_framed(record)
+    }
+
+    /// Calls the decoder. All formats do it here.
+    pub(super) fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
+        self.decoder_called.get_or_init(|| ());
+        self.decoder.as_ref()?.decode(record, part, out)
+    }
+
+    /// Whether a record that was rendered in `format` may have needed a schema. Once it is true, it stays so.
+    pub(crate) fn has_decoded(&self, format: Format) -> bool {
+        let (renderer, _) = self.of_format(format);
+        renderer.decodes_unframed || renderer.decoder_called.get().is_some()
     }
 
     /// Returns the decoder if `format` shows this part of a record decoded.
     pub(crate) fn decoder_for(&self, format: Format, part: Part) -> Option<&dyn RecordDecoder> {
-        let encoding = if part == Part::Key { self.encodings.key } else { self.encodings.value };
-        self.decoder.as_deref().filter(|_| match format {
+        let (renderer, format) = self.of_format(format);
+        let encoding = part.choose([renderer.encodings.key, renderer.encodings.value]);
+        renderer.decoder.as_deref().filter(|_| match format {
             Format::Jsonl => true,
-            Format::Text => part == Part::Value && encoding == Encoding::Decoded,
-            Format::Tsv | Format::Csv => encoding == Encoding::Decoded,
-            Format::Log | Format::Dump | Format::Template(_) => false,
+            Format::Text => part == Part::Value && encoding.decodes(),
+            Format::Tsv | Format::Csv => encoding.decodes(),
+            Format::Log | Format::Dump | Format::Template(_) | Format::Decoded(_) | Format::Blank => false,
         })
     }
 
     /// Returns the schemas that must be prepared before records are rendered in `format`.
     pub(crate) fn schemas_for(&self, format: Format) -> Option<&dyn Schemas> {
         self.decoder_for(format, Part::Key).or(self.decoder_for(format, Part::Value))?.schemas()
-    }
-
-    /// Returns the key and the value as JSON, as far as `format` shows them decoded.
-    pub(super) fn decode(&self, format: Format, record: &Record<'_>) -> [Option<Vec<u8>>; 2] {
-        [Part::Key, Part::Value].map(|part| self.decoder_for(format, part)?.decode(record, part))
     }
 
     /// Formats a timestamp as ISO 8601 in the topic's timezone. `None` if there is none, or if the year is out of range.
@@ -119,17 +190,25 @@ impl Renderer {
             .map(|()| text)
     }
 
-    /// Returns a fingerprint for each format. Renderers with the same fingerprint produce the same bytes.
+    /// Returns a fingerprint for each format. Renderers with the same fingerprint and the same schemas produce the same bytes.
     pub fn fingerprints(&self) -> Vec<(Format, u32)> {
         self.formats.iter().map(|format| (format, self.fingerprint(format))).collect()
     }
 
-    /// Like [`Self::fingerprints`], for the formats that depend on no schema.
-    pub(crate) fn fingerprints_without_schemas(&self) -> Vec<(Format, u32)> {
-        self.fingerprints().into_iter().filter(|(format, _)| self.schemas_for(*format).is_none()).collect()
+    /// Like [`Self::fingerprints`], with the formats of `@decoded`.
+    fn all_fingerprints(&self) -> impl Iterator<Item = (Format, u32)> {
+        let decoded =
+            self.formats.iter().map(Format::decoded).filter(|format| matches!(format, Format::Decoded(_)));
+        self.formats.iter().chain(decoded).map(|format| (format, self.fingerprint(format)))
     }
 
-    /// Like [`Self::fingerprints`], for the other formats and for records that name these schemas. Empty if one is not prepared.
+    /// Returns the fingerprints of the formats that depend on no schema.
+    pub(crate) fn fingerprints_without_schemas(&self) -> Vec<(Format, u32)> {
+        self.all_fingerprints().filter(|(format, _)| self.schemas_for(*format).is_none()).collect()
+    }
+
+    /// Returns the fingerprints of the other formats, for records that name these schemas. A format is left out if one of them is not
+    /// prepared for it.
     pub(crate) fn fingerprints_with_schemas(&self, ids: &BTreeSet<SchemaId>) -> Vec<(Format, u32)> {
         let with_schemas = |(format, own): (Format, u32)| {
             let (schemas, mut key) = (self.schemas_for(format)?, own.to_be_bytes().to_vec());
@@ -138,12 +217,17 @@ impl Renderer {
             }
             Some((format, crc32c(&key)))
         };
-        self.fingerprints().into_iter().filter_map(with_schemas).collect()
+        self.all_fingerprints().filter_map(with_schemas).collect()
     }
 
     fn fingerprint(&self, format: Format) -> u32 {
         /// Increase this if the output of a format changes.
         const VERSION: u8 = 1;
+        if let (renderer, plain) = self.of_format(format)
+            && plain != format
+        {
+            return renderer.fingerprint(plain);
+        }
         let template = match format {
             Format::Template(id) => self.formats.template(id),
             _ => None,
@@ -154,8 +238,11 @@ impl Renderer {
                 let Encodings { key: keys, value: values } = self.encodings;
                 key.extend_from_slice(&[VERSION, keys.number(), values.number()]);
                 key.extend_from_slice(self.formats.extension(format).as_bytes());
-                if format == Format::Jsonl && self.decoder.is_some() {
-                    key.extend_from_slice(b"decoded");
+                if let Some(decoder) = Part::BOTH.into_iter().find_map(|part| self.decoder_for(format, part))
+                {
+                    key.extend_from_slice(
+                        format!("decoded {} {}", self.joins_json, decoder.settings()).as_bytes(),
+                    );
                 }
                 if format == Format::Csv {
                     key.push(u8::from(self.formulas_as_text));

@@ -5,6 +5,8 @@
 
 use std::fmt::{self, Write as _};
 
+use crate::units::printable::Printable;
+
 /// The reason why a line can't be read as a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -92,6 +94,12 @@ pub enum LineError {
     BothForms {
         /// `key` or `value`.
         name: &'static str,
+    },
+    /// The JSON of a key or value can't be encoded with its schema, or contradicts its bytes.
+    #[error("{}", Printable(cause))]
+    Schema {
+        /// Names the member, and the place in it.
+        cause: String,
     },
     /// The timestamp in `.jsonl` is neither a whole number nor null.
     #[error("timestamp: `{got}` is no whole number of milliseconds, and not null")]
@@ -230,8 +238,21 @@ pub(super) fn quote(data: &[u8]) -> String {
 const MOST_QUOTED: usize = 60;
 
 /// The members, in the order of [`Members::values`].
-pub(super) const NAMES: [&str; 9] =
-    ["topic", "partition", "offset", "timestamp", "key", "key_json", "value", "value_json", "headers"];
+pub(super) const NAMES: [&str; 13] = [
+    "topic",
+    "partition",
+    "offset",
+    "timestamp",
+    "key",
+    "key_json",
+    "value",
+    "value_json",
+    "headers",
+    "key_schema",
+    "key_message",
+    "value_schema",
+    "value_message",
+];
 
 #[cfg(test)]
 mod tests {

@@ -63,6 +63,8 @@ pub enum LineWarning {
     CarriageReturns,
     /// A timestamp has ten digits, so it is probably in seconds.
     Seconds(Timestamp),
+    /// A line has bytes and their JSON, but the bytes can't be decoded here. So an edit of the JSON would go unnoticed.
+    Unchecked,
 }
 
 impl fmt::Display for LineWarning {
@@ -70,6 +72,10 @@ impl fmt::Display for LineWarning {
         match self {
             Self::CarriageReturns => f.write_str(
                 "lines end with a carriage return (\\r), which becomes part of the values; `tr -d '\\r'` takes it out",
+            ),
+            Self::Unchecked => f.write_str(
+                "`key` and `value` are appended as they are. Their schema is unknown here or doesn't fit, so an edit of `key_json` or \
+                 `value_json` has no effect",
             ),
             Self::Seconds(Timestamp(time)) => {
                 write!(f, "the timestamp {time} looks like seconds; it is taken as milliseconds, a day in January 1970 or soon after")

@@ -6,6 +6,8 @@
 //! | `timestamp` | a whole number of milliseconds; null, -1 or a missing member means the time of appending |
 //! | `key`, `value` | bytes; null or none of it is null |
 //! | `key_json`, `value_json` | any JSON, in place of `key` or `value`: the bytes are that JSON as it stands in the line |
+//! | `key_schema`, `value_schema` | the schema that encodes that JSON. If the bytes are there too, they count, and the JSON must be theirs |
+//! | `key_message`, `value_message` | the type of a Protobuf message |
 //! | `headers` | `[[name, value], ..]`: each of them bytes, only the value can be null |
 //!
 //! Bytes are a string, `{"base64":".."}` (RFC 4648, with padding), or `{"hex":".."}` (digits of either case). Members come in any
@@ -13,6 +15,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -20,16 +23,43 @@ use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use crate::decode::{Compared, Described, Encoder, Part};
 use crate::units::Timestamp;
 use crate::view::formats::encoding::Encoding;
 use crate::view::lines::error::{LineError, NAMES, RecordPart, quote};
 use crate::view::lines::record::{LineHeader, LineRecord, some_time};
 
-/// Reads a line.
+/// The schemas of the lines of one writer.
+#[derive(Debug)]
+pub(crate) struct LineSchemas {
+    encoder: Encoder,
+    /// Whether the JSON of a line could not be compared with its bytes.
+    pub(super) is_unchecked: bool,
+}
+
+impl From<Encoder> for LineSchemas {
+    fn from(encoder: Encoder) -> Self {
+        Self { encoder, is_unchecked: false }
+    }
+}
+
+/// Knows only the plain types, such as `long`.
+impl Default for LineSchemas {
+    fn default() -> Self {
+        Encoder::new(|| Ok(Arc::default())).into()
+    }
+}
+
+/// Reads a line, without a place that has schemas.
 ///
 /// # Errors
 /// If the line is not a valid record.
 pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
+    parse_with(line, &mut LineSchemas::default())
+}
+
+/// Reads a line.
+pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Result<LineRecord<'a>, LineError> {
     let text =
         std::str::from_utf8(line).map_err(|error| LineError::NotUtf8 { at: error.valid_up_to() + 1 })?;
     if !text.trim_ascii_start().starts_with('{') {
@@ -39,13 +69,77 @@ pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
     if let Some(fault) = members.fault {
         return Err(fault);
     }
-    let [_, _, _, timestamp, key, key_json, value, value_json, headers] = members.values;
-    Ok(LineRecord {
+    let [
+        _,
+        _,
+        _,
+        timestamp,
+        key,
+        key_json,
+        value,
+        value_json,
+        headers,
+        key_schema,
+        key_message,
+        value_schema,
+        value_message,
+    ] = members.values;
+    let of_key = described(Part::Key, key_json, key_schema, key_message)?;
+    let of_value = described(Part::Value, value_json, value_schema, value_message)?;
+    let mut record = LineRecord {
         timestamp: time(timestamp)?,
-        key: payload(RecordPart::Key, key, key_json)?,
-        value: payload(RecordPart::Value, value, value_json)?,
+        key: payload(RecordPart::Key, key, key_json.filter(|_| of_key.is_none()))?,
+        value: payload(RecordPart::Value, value, value_json.filter(|_| of_value.is_none()))?,
         headers: headers.map_or(Ok(Vec::new()), self::headers)?,
-    })
+    };
+    for (described, bytes) in [(of_key, key), (of_value, value)] {
+        let apply = |described| schemas.apply(described, bytes.is_some(), &mut record);
+        described.map_or(Ok(()), apply).map_err(|cause| LineError::Schema { cause })?;
+    }
+    Ok(record)
+}
+
+/// Returns the members of a key or value that has JSON and a schema. `jq` writes null for members that a record lacks.
+#[inline]
+fn described<'a>(
+    part: Part,
+    json: Option<&'a RawValue>,
+    schema: Option<&'a RawValue>,
+    message: Option<&'a RawValue>,
+) -> Result<Option<Described<'a>>, LineError> {
+    let [schema, message] =
+        [schema, message].map(|raw| raw.map(RawValue::get).filter(|text| *text != "null"));
+    match (json, schema, message) {
+        (Some(json), Some(schema), _) => Ok(Some(Described { part, json: json.get(), schema, message })),
+        (_, None, None) => Ok(None),
+        _ => Err(LineError::Schema {
+            cause: format!("a schema needs both `{0}_json` and `{0}_schema`", part.name()),
+        }),
+    }
+}
+
+impl LineSchemas {
+    /// Encodes a key or value, or checks the bytes that the line has for it.
+    fn apply(
+        &mut self,
+        described: Described<'_>,
+        has_bytes: bool,
+        record: &mut LineRecord<'_>,
+    ) -> Result<(), String> {
+        let (part, headers) = (described.part, record.headers());
+        if has_bytes {
+            let bytes = part.choose([&record.key, &record.value]).as_deref();
+            let bytes = bytes.ok_or_else(|| {
+                format!("`{0}` is null, but there is `{0}_json`; remove one of them", part.name())
+            })?;
+            self.is_unchecked |= self.encoder.compare(described, bytes, &headers)? == Compared::Undecodable;
+            return Ok(());
+        }
+        let encoded = self.encoder.encode(described, &headers)?;
+        *if part == Part::Key { &mut record.key } else { &mut record.value } = Some(encoded.bytes.into());
+        record.headers.extend(encoded.header.map(|(name, value)| (name.into(), Some(value.into()))));
+        Ok(())
+    }
 }
 
 /// The members of an object, each as it stands in the line.
@@ -341,7 +435,8 @@ mod tests {
 
     #[test]
     fn names_are_exact_and_come_once() {
-        let names = "topic, partition, offset, timestamp, key, key_json, value, value_json, headers";
+        let names = "topic, partition, offset, timestamp, key, key_json, value, value_json, headers, \
+                     key_schema, key_message, value_schema, value_message";
         assert_eq!(
             message(r#"{"valeu":"v"}"#),
             format!("`valeu` is no member of a record: there are {names}")

@@ -15,7 +15,7 @@
 //! - Rendering removes white space from inlined JSON. Reading doesn't bring it back.
 //!
 //! [`input`] handles files that a text editor or a spreadsheet has saved. A record borrows from its line.
-//! Bytes are only copied if they contain an escape or are encoded. This module uses no files and no clock.
+//! Bytes are only copied if they contain an escape or are encoded. This module uses no clock, and reads files only for schemas.
 
 #![cfg_attr(not(test), deny(clippy::indexing_slicing))]
 
@@ -32,6 +32,7 @@ pub use record::{LineHeader, LineRecord};
 use std::borrow::Cow;
 
 use crate::view::lines::error::LineError;
+use crate::view::lines::jsonl::LineSchemas;
 
 /// The format of an append file: how its bytes are split into records, and how each record is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -86,12 +87,22 @@ impl LineFormat {
 /// If the line isn't a valid record. Never fails for [`LineFormat::Text`], [`LineFormat::Nul`] and
 /// [`LineFormat::Blob`].
 pub fn parse(format: LineFormat, line: &[u8]) -> Result<LineRecord<'_>, LineError> {
+    parse_with(format, line, &mut LineSchemas::default())
+}
+
+/// Like [`parse`], with the schemas of a topic.
+#[inline]
+fn parse_with<'a>(
+    format: LineFormat,
+    line: &'a [u8],
+    schemas: &mut LineSchemas,
+) -> Result<LineRecord<'a>, LineError> {
     match format {
         LineFormat::Text | LineFormat::Nul | LineFormat::Blob => {
             Ok(LineRecord { value: Some(Cow::Borrowed(line)), ..LineRecord::default() })
         }
         LineFormat::Tsv => tsv::parse(input::bare(line)),
-        LineFormat::Jsonl => jsonl::parse(input::bare(line)),
+        LineFormat::Jsonl => jsonl::parse_with(input::bare(line), schemas),
     }
 }
 

@@ -8,6 +8,7 @@
 
 use std::mem::discriminant;
 
+use crate::decode::Encoder;
 use crate::format::batch_builder::BatchBuilder;
 use crate::log::append::appender::AppendError;
 use crate::log::append::sink::{Sink, SinkAppending};
@@ -15,8 +16,9 @@ use crate::units::Timestamp;
 use crate::view::lines::assembler::{LineAssembler, LineEnd, PendingWrite};
 use crate::view::lines::error::LineError;
 use crate::view::lines::input::{self, LineWarning};
+use crate::view::lines::jsonl::LineSchemas;
 use crate::view::lines::record::LineRecord;
-use crate::view::lines::{LineFormat, parse};
+use crate::view::lines::{LineFormat, parse_with};
 
 /// A line of `.tsv` or `.jsonl` may be this many times as long as the largest batch, because an escape can
 /// have six bytes for one.
@@ -43,6 +45,7 @@ struct Target {
     is_encoding_checked: bool,
     /// At most one warning of each kind, and how many of them [`LineWriter::take_warnings`] has returned.
     warnings: (Vec<LineWarning>, usize),
+    schemas: LineSchemas,
 }
 
 /// The state of the unfinished record.
@@ -92,8 +95,21 @@ impl LineWriter {
             // The unfinished value must fit into a batch when the file is closed.
             LineFormat::Text | LineFormat::Nul | LineFormat::Blob => BatchBuilder::longest_value(most),
         };
-        let to = Target { sink, records: 0, is_encoding_checked: false, warnings: (Vec::new(), 0) };
+        let to = Target {
+            sink,
+            records: 0,
+            is_encoding_checked: false,
+            warnings: (Vec::new(), 0),
+            schemas: LineSchemas::default(),
+        };
         Self { assembler: LineAssembler::new(format, most), to, reserved: 0, unfinished: Unfinished::Good }
+    }
+
+    /// Encodes `key_json` and `value_json` with the schemas that lines name.
+    #[must_use]
+    pub(crate) fn with_encoder(mut self, encoder: Encoder) -> Self {
+        self.to.schemas = encoder.into();
+        self
     }
 
     /// The partition that the records are appended to.
@@ -183,13 +199,14 @@ impl LineWriter {
     }
 
     /// Checks whether [`Self::end_record`] would refuse the unfinished record, as far as that is known without appending it.
-    pub(crate) fn check_unfinished(&self) -> Result<(), WriteError> {
+    pub(crate) fn check_unfinished(&mut self) -> Result<(), WriteError> {
         let (format, rest) = (self.assembler.format(), self.assembler.rest());
         // Other formats are checked while they are written.
         if !matches!(format, LineFormat::Tsv | LineFormat::Jsonl) || input::is_blank(format, rest) {
             return Ok(());
         }
-        let record = parse(format, rest).map_err(|error| WriteError::of_line(rest, error))?;
+        let record = parse_with(format, rest, &mut self.to.schemas)
+            .map_err(|error| WriteError::of_line(rest, error))?;
         let len: usize = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len()).sum();
         let limit = self.to.sink.max_batch_bytes();
         if len > BatchBuilder::longest_value(limit) {
@@ -269,7 +286,7 @@ impl Target {
         if input::is_blank(format, line) {
             return Ok(0);
         }
-        let record = parse(format, line).map_err(of_line)?;
+        let record = parse_with(format, line, &mut self.schemas).map_err(of_line)?;
         to.push(&record.as_new(&record.headers(), now))?;
         self.is_encoding_checked = true;
         self.check_for_mistakes(format, &record);
@@ -284,6 +301,9 @@ impl Target {
         }
         if let Some(time) = record.timestamp.filter(|time| input::looks_like_seconds(*time)) {
             self.warn(LineWarning::Seconds(time));
+        }
+        if self.schemas.is_unchecked {
+            self.warn(LineWarning::Unchecked);
         }
     }
 

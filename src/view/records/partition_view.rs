@@ -59,9 +59,15 @@ impl PartitionView {
         }
     }
 
-    /// Loads schemas. This may wait for a registry, so the caller must hold no permit, and no lock that other formats need.
-    pub(in crate::view) fn prepare(&self, ids: &BTreeSet<SchemaId>) -> Result<(), LogError> {
-        let Some(schemas) = self.renderer.schemas_for(Format::Jsonl).filter(|_| !ids.is_empty()) else {
+    /// Loads the schemas for a format. This may wait for a registry, so the caller must hold no permit, and no lock that other formats need.
+    pub(in crate::view) fn prepare(
+        &self,
+        format: Option<Format>,
+        ids: &BTreeSet<SchemaId>,
+    ) -> Result<(), LogError> {
+        let Some(schemas) =
+            format.filter(|_| !ids.is_empty()).and_then(|format| self.renderer.schemas_for(format))
+        else {
             return Ok(());
         };
         // Readers get EIO for every cause. Another errno would tell of the log, which is sound.
@@ -69,7 +75,7 @@ impl PartitionView {
             |error| LogError::io(self.partition.origin.path(), "load a schema", io::Error::other(error));
         schemas.prepare(ids).map_err(|error| failed(error.to_string()))?;
         match ids.iter().find(|id| schemas.fingerprint(**id).is_none()) {
-            Some(SchemaId(id)) => Err(failed(format!("there is no answer for the id {id}"))),
+            Some(id) => Err(failed(format!("there is no answer for the id {id}"))),
             None => Ok(()),
         }
     }

@@ -4,6 +4,7 @@
 //! longer: decompressing and visiting records.
 
 use std::ops::{ControlFlow, Range};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::format::batch::{Batch, Header};
 use crate::log::LogError;
@@ -18,6 +19,8 @@ use crate::view::records::visible::BatchReader;
 const MAX_THREADS: usize = 4;
 /// A thread takes this many bytes of batches at once. With fewer, threads would spend their time waking each other.
 const STRETCH_BYTES: usize = 256 * 1024;
+/// Decoding takes ten times as long for each byte. With shorter stretches, threads finish at about the same time.
+const SHORT_STRETCH_BYTES: usize = 32 * 1024;
 /// A larger batch is processed by the thread that reads it, since a copy would double its memory.
 const MAX_COPIED_BYTES: usize = 2 * 1024 * 1024;
 
@@ -25,6 +28,8 @@ const MAX_COPIED_BYTES: usize = 2 * 1024 * 1024;
 pub(crate) struct Scan<'a> {
     reader: &'a BatchReader<'a>,
     scanner: Scanner<LogFile>,
+    /// See [`Self::until`].
+    is_enough: Option<&'a AtomicBool>,
 }
 
 /// One step of a scan.
@@ -56,7 +61,12 @@ enum Pending<R> {
 
 impl<'a> Scan<'a> {
     pub(crate) const fn new(reader: &'a BatchReader<'a>, scanner: Scanner<LogFile>) -> Self {
-        Self { reader, scanner }
+        Self { reader, scanner, is_enough: None }
+    }
+
+    /// Prepares a scan on all cores for slow work. It takes no more batches once `is_enough` is set, but finishes those that it has.
+    pub(crate) fn until(self, is_enough: &'a AtomicBool) -> Self {
+        Self { is_enough: Some(is_enough), ..self }
     }
 
     /// Makes one step, and calls `work` if it finds a batch. Adds damage to the partition's problems.
@@ -89,7 +99,10 @@ impl<'a> Scan<'a> {
         let threads = Crew::of_all_processors().threads.min(MAX_THREADS);
         let ended = Crew { threads, waiting: 2 * threads }.in_order(
             Vec::new,
-            |copies| (!has_ended).then(|| self.read_stretch(copies, &work, &mut has_ended)),
+            |copies| {
+                has_ended |= self.is_enough.is_some_and(|is_enough| is_enough.load(Ordering::Relaxed));
+                (!has_ended).then(|| self.read_stretch(copies, &work, &mut has_ended))
+            },
             |copies, steps| {
                 reader.view.shared.with_workspace(|workspace| {
                     let mut finish = |pending| match pending {
@@ -120,7 +133,8 @@ impl<'a> Scan<'a> {
     ) -> Vec<Result<Scanned<Pending<R>>, LogError>> {
         let (shared, mut steps, mut bytes) = (&self.reader.view.shared, Vec::new(), 0);
         copies.clear();
-        while bytes < STRETCH_BYTES && !*has_ended {
+        let stretch_bytes = if self.is_enough.is_some() { SHORT_STRETCH_BYTES } else { STRETCH_BYTES };
+        while bytes < stretch_bytes && !*has_ended {
             let step = self.read(|batch, position| {
                 bytes += batch.bytes.len();
                 if batch.bytes.len() > MAX_COPIED_BYTES {
@@ -139,7 +153,7 @@ impl<'a> Scan<'a> {
 }
 
 impl<R> Scanned<R> {
-    fn map<T>(self, convert: impl FnOnce(R) -> T) -> Scanned<T> {
+    pub(crate) fn map<T>(self, convert: impl FnOnce(R) -> T) -> Scanned<T> {
         let found = match self.found {
             Found::Batch(result) => Found::Batch(convert(result)),
             Found::Damage(damage) => Found::Damage(damage),

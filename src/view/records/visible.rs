@@ -40,7 +40,7 @@ impl Visibility {
 }
 
 /// Reads the batches of one segment. Threads can share it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct BatchReader<'a> {
     pub(crate) view: &'a PartitionView,
     pub(crate) segment: &'a Segment,
@@ -50,6 +50,8 @@ pub(crate) struct BatchReader<'a> {
     pub(crate) offsets: Range<Offset>,
     pub(super) visibility: Visibility,
     pub(super) named_schemas: Option<&'a Mutex<BTreeSet<SchemaId>>>,
+    /// Whether each batch is searched for schemas before its records are rendered.
+    pub(super) checks_schemas: bool,
 }
 
 /// The visible records of a batch. They end before the first unreadable one.
@@ -84,7 +86,15 @@ impl<'a> BatchReader<'a> {
     /// Creates a reader that shows the records of all transactions.
     pub(crate) const fn new(view: &'a PartitionView, segment: &'a Segment, format: Option<Format>) -> Self {
         let offsets = Offset(i64::MIN)..Offset(i64::MAX);
-        Self { view, segment, format, offsets, visibility: Visibility(None), named_schemas: None }
+        Self {
+            view,
+            segment,
+            format,
+            offsets,
+            visibility: Visibility(None),
+            named_schemas: None,
+            checks_schemas: true,
+        }
     }
 
     /// Leaves out the records outside `offsets`.
@@ -95,6 +105,19 @@ impl<'a> BatchReader<'a> {
     /// Adds the schemas that the records name to `all`.
     pub(crate) fn noting_schemas(self, all: &'a Mutex<BTreeSet<SchemaId>>) -> Self {
         Self { named_schemas: Some(all), ..self }
+    }
+
+    /// Says that the batches were measured in this format, so their schemas are prepared.
+    pub(crate) fn of_measured(self) -> Self {
+        Self { checks_schemas: false, ..self }
+    }
+
+    /// Calls `render` without the search for schemas, which would slow `.jsonl` of other topics down by a tenth. If a record turns
+    /// out to name one, the result is dropped, and `render` is called again. From then on the partition is always searched.
+    pub(crate) fn optimistically<T>(&self, mut render: impl FnMut(&Self) -> T) -> T {
+        let has_decoded = || self.format.is_some_and(|format| self.view.renderer.has_decoded(format));
+        let unchecked = (!has_decoded()).then(|| render(&Self { checks_schemas: false, ..self.clone() }));
+        unchecked.filter(|_| !has_decoded()).unwrap_or_else(|| render(self))
     }
 
     /// Calls `work` with the visible records of a batch, unless the batch is hidden. Damage is found as far as `work` iterates.
@@ -110,7 +133,7 @@ impl<'a> BatchReader<'a> {
         loop {
             match self.visit_if_prepared(batch, decoder, &mut work)? {
                 Ok(visited) => return Ok(visited),
-                Err(unprepared) => self.view.prepare(&unprepared)?,
+                Err(unprepared) => self.view.prepare(self.format, &unprepared)?,
             }
         }
     }
@@ -141,16 +164,18 @@ impl<'a> BatchReader<'a> {
     /// Fails with the schemas that the records name, and that are not prepared. Only decompression tells them.
     fn check_schemas(&self, records: &Visible<'_>) -> Result<(), Unprepared> {
         let renderer = &self.view.renderer;
-        let Some((format, schemas)) =
-            self.format.and_then(|format| Some((format, renderer.schemas_for(format)?)))
+        let Some((format, schemas)) = self
+            .format
+            .filter(|_| self.checks_schemas)
+            .and_then(|format| Some((format, renderer.schemas_for(format)?)))
         else {
             return Ok(());
         };
+        let (renderer, format) = renderer.of_format(format);
+        let parts = Part::BOTH.map(|part| renderer.decoder_for(format, part).map(|_| part));
         let mut named = BTreeSet::new();
-        for part in
-            [Part::Key, Part::Value].into_iter().filter(|part| renderer.decoder_for(format, *part).is_some())
-        {
-            named.extend(records.clone().filter_map(|record| schemas.named_by(&record, part)));
+        for record in records.clone().filter(|record| renderer.may_decode(record)) {
+            parts.iter().flatten().for_each(|part| schemas.add_needed(&record, *part, &mut named));
         }
         self.named_schemas.inspect(|all| all.lock().extend(&named));
         named.retain(|id| schemas.fingerprint(*id).is_none());

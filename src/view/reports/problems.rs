@@ -18,6 +18,14 @@ pub fn known(view: &PartitionView) -> Vec<Problem> {
     }
     known.extend(view.partition.notes());
     known.extend(view.problems.unsearched.lock().iter().cloned());
+    for (offset, cause) in
+        view.renderer.schemas.iter().flat_map(|schemas| schemas.notes_of(view.partition.name.partition))
+    {
+        known.push(Problem {
+            offset,
+            ..Problem::of_file(view.partition.origin.path(), Kind::NotDecoded, cause)
+        });
+    }
     known.sort_by(|a, b| (&a.file, a.position).cmp(&(&b.file, b.position)));
     known
 }

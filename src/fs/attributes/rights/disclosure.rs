@@ -1,9 +1,10 @@
 //! Decides whether `info` may show details that come from elsewhere: transactional ids from `__transaction_state`, and
-//! configs from `__cluster_metadata` and `server.properties`.
+//! configs from `__cluster_metadata` and `server.properties`. It also decides whether records are decoded with `_schemas`.
 //!
 //! A file has the same content for all its readers. So a detail is left out unless all of them may read its origin.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::permissions::{has_no_reader_beyond, lets_all_read};
 use crate::format::uuid::Uuid;
@@ -25,6 +26,17 @@ pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &O
         return false;
     };
     other.iter().all(|limit| lets_all_read(limit) || own.iter().any(|one| has_no_reader_beyond(one, limit)))
+}
+
+/// Keeps the schemas in the registry's topic from the readers of `topic`, unless all of them may read it. The kernel looks up a
+/// directory before any file in it, so the look-up of a directory calls this.
+pub(crate) fn limit_schemas(call: &Call<'_>, rights: &Rights, topic: &Arc<str>) {
+    let registry = &*call.options.schemas_topic;
+    if call.options.access != Access::OwnerOnly && call.tree().topics.contains_key(registry) {
+        let is_allowed =
+            may_tell(call, rights, &Origin::Topic(topic.clone()), &Origin::Topic(registry.into()));
+        call.schemas_of(topic).allow_registry_topic(is_allowed);
+    }
 }
 
 /// Returns the topic's id in the cluster and its configs, as far as the readers of `own` may know them.

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::client::{BrokerId, ClientOptions, Settings, SettingsError, is_client_file};
+use crate::client::{BrokerId, ClientOptions, Registry, Settings, SettingsError, is_client_file};
 use crate::format::properties::has_utf16_mark;
 use crate::log::LogError;
 use crate::log::files;
@@ -33,6 +33,17 @@ pub(crate) fn settings_with(
     settings.replica = replica;
     settings.timeout = timeout.unwrap_or(settings.timeout);
     Ok(Some(settings))
+}
+
+/// Returns the schema registry that the options or the client's file name. SOURCE may be that file, or any other source.
+pub(crate) fn registry_of(spec: &str, options: &ClientOptions) -> Result<Option<Registry>, LogError> {
+    let source = Path::new(split_broker(spec).map_or(spec, |(cluster, _)| cluster));
+    let (place, text) = match options.file.as_deref() {
+        Some(file) => (file, read_given(file).map_err(|error| not_a_source(file, &error.to_string()))?),
+        None => client_file(source).map_or((Path::new("the registry"), Vec::new()), |text| (source, text)),
+    };
+    let registry = Registry::assemble(&text, place.parent().unwrap_or(Path::new("")), options);
+    registry.map_err(|error| not_a_source(place, &error.to_string()))
 }
 
 /// Whether `spec` names a cluster, even one whose settings can't be used.

@@ -54,7 +54,7 @@ mod wants;
 
 pub use crate::log::source::spec::CLUSTER_SCHEME;
 pub use address::settings_of;
-pub(crate) use address::{names_cluster, settings_with};
+pub(crate) use address::{names_cluster, registry_of, settings_with};
 pub(in crate::log) use failures::failure;
 
 use std::io;
@@ -321,6 +321,16 @@ impl OnDemand for ClusterSource {
     fn confirm_end(&self, info: &PartitionInfo) -> Result<(), LogError> {
         let answer = self.shared.ask(&self.shared.partition(info), Question::Bounds, Patience::Full);
         answer.map(drop).map_err(|failure| failure.into_error(info.origin.path(), "ask for offsets"))
+    }
+
+    fn forget_end(&self, info: &PartitionInfo) {
+        let partition = self.shared.partition(info);
+        partition
+            .state
+            .lock()
+            .bounds
+            .iter_mut()
+            .for_each(|bounds| bounds.age.fresh_until = bounds.age.requested);
     }
 
     fn truncations(&self, info: &PartitionInfo, skipped: usize) -> Vec<Offset> {

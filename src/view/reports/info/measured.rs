@@ -79,7 +79,9 @@ impl Measured {
             let is_complete = cost <= budget;
             if is_complete && cost > 0 {
                 budget -= cost;
-                map.measure_until(snapshot, Format::Text, Goal::End)?;
+                // The size of `log` comes for free, unless it needs schemas.
+                let format = Some(Format::Text).filter(|text| snapshot.renderer.schemas_for(*text).is_none());
+                map.measure_until(snapshot, format, Goal::End)?;
             }
             let (blocks, summary) = map.summarized();
             measured.from.get_or_insert_with(|| segment.clone());

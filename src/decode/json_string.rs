@@ -134,7 +134,7 @@ mod vectors {
 
     use zerocopy::transmute;
 
-    use super::push_escape;
+    use crate::decode::json_string::push_escape;
 
     const WIDTH: usize = size_of::<__m128i>();
 

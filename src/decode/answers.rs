@@ -1,0 +1,238 @@
+//! The schemas that the records of one topic have named, and the ids that have none.
+//!
+//! An answer never changes, since an open file keeps its bytes. So if `.jsonl` has gone without a schema during an outage, it
+//! goes without it until the mount ends. Decoded files fail during the outage, and ask again afterwards.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+
+use crate::decode::avro::AvroJson;
+use crate::decode::ids::{IdKind, Part, SchemaId};
+use crate::decode::notes::Notes;
+use crate::decode::places::{Miss, Places, Question};
+use crate::decode::schema::Schema;
+
+/// After this many ids without a schema, no others are looked up: first the limit for improbable ids, then for probable ones. Binary
+/// data that only looks like ids would cost a request and memory for each.
+const MAX_MISSES: [usize; 2] = [8, 1000];
+/// The number of ids that are looked up side by side.
+const AT_ONCE: usize = 8;
+
+/// The schemas of one topic. All its partitions share them.
+#[derive(Debug, Default)]
+pub(crate) struct TopicSchemas {
+    pub(super) places: Arc<Places>,
+    pub(super) topic: String,
+    /// For the key and the value: the name of the schema of payloads that name none.
+    rules: [Option<String>; 2],
+    pub(super) avro_json: AvroJson,
+    is_registry_topic_closed: AtomicBool,
+    answers: RwLock<Answers>,
+    /// Locked during look-ups, so that a thousand partitions ask for an id once.
+    asking: Mutex<()>,
+    pub(super) notes: Notes,
+    /// The ids that records are known to name, by the stems of their files.
+    pub(super) used: Mutex<BTreeMap<String, SchemaId>>,
+}
+
+/// Says what happens if the place of a schema doesn't answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// The record is shown without its JSON.
+    Optional,
+    /// The read fails.
+    Required,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Answer {
+    Found(Arc<Schema>),
+    /// There is no usable schema, for this reason.
+    Missing(Arc<str>),
+    /// The place didn't answer. Only [`Need::Optional`] gets this.
+    Outage(Arc<str>),
+    /// The id is beyond [`MAX_MISSES`].
+    Skipped,
+}
+
+#[derive(Debug, Default)]
+struct Answers {
+    known: BTreeMap<SchemaId, Answer>,
+    outages: BTreeMap<SchemaId, Answer>,
+    /// The numbers of ids without a schema, by [`SchemaId::skipped`].
+    misses: BTreeMap<SchemaId, usize>,
+    /// The fingerprints of those ids.
+    skipped: BTreeMap<SchemaId, u64>,
+}
+
+impl TopicSchemas {
+    /// `rules` are the options `key_schema` and `value_schema`, which may be empty.
+    pub(crate) fn new(places: Arc<Places>, topic: &str, rules: [&str; 2], avro_json: AvroJson) -> Self {
+        let rules = Part::BOTH.map(|part| {
+            let by_name = || places.file_of_subject(&subject(topic, part));
+            Some(part.choose(rules)).filter(|rule| !rule.is_empty()).or_else(by_name).map(str::to_owned)
+        });
+        Self { places, topic: topic.to_owned(), rules, avro_json, ..Self::default() }
+    }
+
+    /// Says whether all readers of this topic may read the registry's topic. If not, its schemas must not be shown.
+    pub(crate) fn allow_registry_topic(&self, is_allowed: bool) {
+        self.is_registry_topic_closed.store(!is_allowed, Ordering::Relaxed);
+    }
+
+    pub(super) fn rule(&self, part: Part) -> Option<&str> {
+        part.choose(self.rules.each_ref()).as_deref()
+    }
+
+    /// Returns `None` until the id is prepared.
+    pub(super) fn answer(&self, id: SchemaId, need: Need) -> Option<Answer> {
+        self.answers.read().get(id, need)
+    }
+
+    pub(super) fn fingerprint(&self, id: SchemaId, need: Need) -> Option<u64> {
+        if id.kind == IdKind::Skipped {
+            return self.answers.read().skipped.get(&id).copied();
+        }
+        self.answer(id, need)
+            .map(|answer| if let Answer::Found(schema) = answer { schema.fingerprint } else { 0 })
+    }
+
+    /// Looks ids up, so that each has an answer.
+    pub(super) fn prepare(
+        &self,
+        ids: impl Iterator<Item = SchemaId>,
+        need: Need,
+    ) -> Result<(), (SchemaId, Miss)> {
+        let mut open = ids.filter(|id| self.fingerprint(*id, need).is_none()).peekable();
+        while let Some(first) = open.peek().copied() {
+            let wait = || Miss::before_waiting().map(|()| self.asking.lock()).map_err(|miss| (first, miss));
+            let _turn = self.asking.try_lock().map_or_else(wait, Ok)?;
+            // Another thread may have asked meanwhile.
+            let some: Vec<_> =
+                open.by_ref().take(AT_ONCE).filter(|id| self.fingerprint(*id, need).is_none()).collect();
+            let found = self.find_all(&some);
+            let kept: Vec<_> =
+                some.into_iter().zip(found).map(|(id, found)| self.keep(id, found, need)).collect();
+            kept.into_iter().collect::<Result<(), _>>()?;
+        }
+        Ok(())
+    }
+
+    fn find_all(&self, ids: &[SchemaId]) -> Vec<Result<Arc<Schema>, Miss>> {
+        if ids.len() == 1 || self.places.registry.is_none() || !Miss::may_wait() {
+            return ids.iter().map(|id| self.find(*id)).collect();
+        }
+        std::thread::scope(|scope| {
+            let start = |id: &SchemaId| {
+                let id = *id;
+                (id, std::thread::Builder::new().spawn_scoped(scope, move || self.find(id)))
+            };
+            let threads: Vec<_> = ids.iter().map(start).collect();
+            let join = |(id, thread): (_, std::io::Result<std::thread::ScopedJoinHandle<'_, _>>)| {
+                thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(|| self.find(id))
+            };
+            threads.into_iter().map(join).collect()
+        })
+    }
+
+    /// Asks the places. If only a folder has schemas, the topic's own file stands in for all ids that have none.
+    pub(super) fn find(&self, id: SchemaId) -> Result<Arc<Schema>, Miss> {
+        let of_rule = self.rule(id.part).map(|rule| move || self.find_named(id.part, rule));
+        match (id.kind, of_rule) {
+            (IdKind::Rule, Some(of_rule)) => of_rule(),
+            (IdKind::Rule | IdKind::Skipped, _) => Err(Miss::Unknown(String::new())),
+            (_, Some(of_rule))
+                if id.is_probable() && (id.kind == IdKind::Glue || !self.places.know_ids()) =>
+            {
+                self.ask(id, |question| self.places.find(question)).or_else(|miss| match miss {
+                    Miss::Unknown(_) => of_rule(),
+                    other => Err(other),
+                })
+            }
+            _ => self.ask(id, |question| self.places.find(question)),
+        }
+    }
+
+    pub(super) fn find_named(&self, part: Part, name: &str) -> Result<Arc<Schema>, Miss> {
+        self.ask(SchemaId::rule(part), |question| self.places.find_named(name, question))
+    }
+
+    fn ask<T>(&self, id: SchemaId, ask: impl FnOnce(Question<'_>) -> T) -> T {
+        let may_read_topic = !self.is_registry_topic_closed.load(Ordering::Relaxed);
+        ask(Question { id, subject: &subject(&self.topic, id.part), may_read_topic })
+    }
+
+    fn keep(
+        &self,
+        id: SchemaId,
+        found: Result<Arc<Schema>, Miss>,
+        need: Need,
+    ) -> Result<(), (SchemaId, Miss)> {
+        if found.is_ok() {
+            self.note_used(id);
+        }
+        let answers = &mut *self.answers.write();
+        if id.kind == IdKind::Skipped {
+            // Another mount may find schemas for the skipped ids, so it must not use our measurements. Without places it finds none.
+            let is_final =
+                self.places.is_empty() && !answers.known.values().any(|one| matches!(one, Answer::Found(_)));
+            answers.misses.extend(is_final.then_some((id, usize::MAX)));
+            answers.skipped.insert(id, if is_final { 0 } else { RandomState::new().hash_one(id) });
+            return Ok(());
+        }
+        let (table, answer) = match found {
+            // An earlier id of the same round has reached the limit, so readers have been told that this one is skipped.
+            _ if answers.get(id, need).is_some() => return Ok(()),
+            Ok(schema) => (&mut answers.known, Answer::Found(schema)),
+            Err(Miss::Unknown(cause) | Miss::Unusable(cause)) => {
+                (&mut answers.known, Answer::Missing(cause.into()))
+            }
+            Err(Miss::Failed(cause)) if need == Need::Optional => {
+                (&mut answers.outages, Answer::Outage(cause.into()))
+            }
+            Err(miss) => return Err((id, miss)),
+        };
+        if !matches!(answer, Answer::Found(_)) {
+            *answers.misses.entry(id.skipped()).or_default() += 1;
+        }
+        table.insert(id, answer);
+        Ok(())
+    }
+
+    pub(super) fn note_used(&self, id: SchemaId) {
+        let stem = if id.kind == IdKind::Rule { subject(&self.topic, id.part) } else { id.stem() };
+        self.used.lock().entry(stem).or_insert(id);
+    }
+
+    /// Adds an id to those that a batch needs.
+    pub(super) fn add_needed(&self, id: SchemaId, need: Need, ids: &mut BTreeSet<SchemaId>) {
+        if !ids.contains(&id) {
+            ids.insert(if matches!(self.answer(id, need), Some(Answer::Skipped)) {
+                id.skipped()
+            } else {
+                id
+            });
+        }
+    }
+}
+
+impl Answers {
+    fn get(&self, id: SchemaId, need: Need) -> Option<Answer> {
+        let outage = self.outages.get(&id);
+        let is_skipped = || {
+            let misses = self.misses.get(&id.skipped()).copied().unwrap_or(0);
+            outage.is_none() && id.kind != IdKind::Rule && misses >= MAX_MISSES[usize::from(id.is_probable())]
+        };
+        let answer = outage.filter(|_| need == Need::Optional).or_else(|| self.known.get(&id));
+        answer.cloned().or_else(|| is_skipped().then_some(Answer::Skipped))
+    }
+}
+
+/// The subject that serializers use by default.
+fn subject(topic: &str, part: Part) -> String {
+    format!("{topic}-{}", part.name())
+}

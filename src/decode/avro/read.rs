@@ -1,0 +1,214 @@
+//! Turns Avro's bytes into JSON text in one pass, without a tree.
+
+use crate::decode::avro::logical::Logical;
+use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex};
+use crate::decode::fault::{Fault, MAX_DEPTH, max_json_bytes};
+use crate::decode::jackson::{java_float, push_json_string};
+use crate::decode::json::{
+    close, push_base64, push_bool, push_float, push_if_plain, push_integer, push_text,
+};
+use crate::decode::varint;
+use crate::units::printable::escape_controls;
+
+/// The form of the JSON for Avro.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum AvroJson {
+    /// Unions have no tag, logical types are text, and bytes are Base64.
+    #[default]
+    Plain,
+    /// The JSON encoding of Avro's specification, which `kafka-avro-console-consumer` prints.
+    Tagged,
+}
+
+impl AvroJson {
+    /// All names. The first one is the default.
+    pub(crate) const NAMES: &'static [&'static str] = &["plain", "tagged"];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Plain => "plain",
+            Self::Tagged => "tagged",
+        }
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        [Self::Plain, Self::Tagged].into_iter().find(|form| form.name() == name)
+    }
+}
+
+impl Schema {
+    /// Appends the JSON of a payload that is exactly one value. After an error, `out` may have a part of it.
+    pub(in crate::decode) fn decode(
+        &self,
+        mut payload: &[u8],
+        form: AvroJson,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Fault> {
+        let max_end = out.len() + max_json_bytes(payload.len());
+        self.decode_next(&mut payload, form, max_end, out)?;
+        if payload.is_empty() { Ok(()) } else { Err(Fault::LeftOver) }
+    }
+
+    /// Takes one value from `rest`. `out` may grow to about `max_end` bytes.
+    pub(super) fn decode_next(
+        &self,
+        rest: &mut &[u8],
+        form: AvroJson,
+        max_end: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Fault> {
+        let start = out.len();
+        let mut reader = Reader { schema: self, rest, form, max_end, out };
+        reader.value(self.root, 0)?;
+        reader.check_limits(0)?;
+        *rest = reader.rest;
+        if form == AvroJson::Tagged {
+            let mut json = out.split_off(start);
+            escape_controls(&mut json);
+            out.append(&mut json);
+        }
+        Ok(())
+    }
+}
+
+struct Reader<'a, 'b> {
+    schema: &'a Schema,
+    rest: &'b [u8],
+    form: AvroJson,
+    max_end: usize,
+    out: &'a mut Vec<u8>,
+}
+
+impl Reader<'_, '_> {
+    fn value(&mut self, index: TypeIndex, depth: usize) -> Result<(), Fault> {
+        let rest = &mut self.rest;
+        match self.schema.get(index) {
+            Type::Null => self.out.extend_from_slice(b"null"),
+            Type::Boolean => match varint::take_array(rest)? {
+                [byte @ (0 | 1)] => push_bool(byte == 1, self.out),
+                _ => return Err(Fault::Range),
+            },
+            Type::Int(logical) => {
+                let number = i32::try_from(varint::take_signed(rest)?).map_err(|_| Fault::Range)?;
+                self.number(number.into(), *logical);
+            }
+            Type::Long(logical) => varint::take_signed(rest).map(|number| self.number(number, *logical))?,
+            Type::Float => varint::take_array(rest).map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
+            Type::Double => varint::take_array(rest).map(|bytes| self.float(f64::from_le_bytes(bytes)))?,
+            Type::Bytes(logical) => varint::take_bytes(rest).map(|bytes| self.bytes(bytes, *logical))?,
+            Type::Fixed { len, logical, .. } => {
+                varint::take(rest, *len).map(|bytes| self.bytes(bytes, *logical))?;
+            }
+            Type::String => self.string()?,
+            Type::Enum { symbols, .. } => {
+                push_text(symbols.get(varint::take_index(rest)?).ok_or(Fault::Range)?, self.out);
+            }
+            Type::Record { fields, .. } => self.record(fields, depth + 1)?,
+            Type::Array(items) => self.blocks(*b"[]", depth + 1, |reader| reader.value(*items, depth + 1))?,
+            Type::Map(values) => self.blocks(*b"{}", depth + 1, |reader| {
+                reader.string()?;
+                reader.out.push(b':');
+                reader.value(*values, depth + 1)
+            })?,
+            Type::Union(branches) => {
+                let branch = *branches.get(varint::take_index(rest)?).ok_or(Fault::Range)?;
+                self.branch(branch, depth)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, fields: &[Field], depth: usize) -> Result<(), Fault> {
+        self.check_limits(depth)?;
+        self.out.push(b'{');
+        for field in fields {
+            self.out.extend_from_slice(&field.member);
+            self.value(field.of, depth)?;
+            self.out.push(b',');
+        }
+        close(b'}', self.out);
+        Ok(())
+    }
+
+    /// Reads the items of an array or map. A negative count is followed by the size of its block.
+    fn blocks(
+        &mut self,
+        [opening, closing]: [u8; 2],
+        depth: usize,
+        item: impl Fn(&mut Self) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        self.out.push(opening);
+        loop {
+            let count = varint::take_signed(&mut self.rest)?;
+            if count == 0 {
+                close(closing, self.out);
+                return Ok(());
+            }
+            if count < 0 {
+                varint::take_index(&mut self.rest)?;
+            }
+            for _ in 0..count.unsigned_abs() {
+                self.check_limits(depth)?;
+                item(self)?;
+                self.out.push(b',');
+            }
+        }
+    }
+
+    fn branch(&mut self, branch: TypeIndex, depth: usize) -> Result<(), Fault> {
+        let chosen = self.schema.get(branch);
+        if self.form == AvroJson::Plain || matches!(chosen, Type::Null) {
+            return self.value(branch, depth);
+        }
+        self.out.push(b'{');
+        push_text(chosen.name(), self.out);
+        self.out.push(b':');
+        self.value(branch, depth)?;
+        self.out.push(b'}');
+        Ok(())
+    }
+
+    fn number(&mut self, number: i64, logical: Option<Logical>) {
+        let logical = logical.filter(|_| self.form == AvroJson::Plain);
+        if logical.and_then(|logical| logical.push_number(number, self.out)).is_none() {
+            push_integer(number, self.out);
+        }
+    }
+
+    fn float(&mut self, number: impl zmij::Float + Into<f64> + std::fmt::Debug + std::fmt::LowerExp) {
+        match self.form {
+            AvroJson::Plain => push_float(number, self.out),
+            AvroJson::Tagged => self.out.extend_from_slice(java_float(number).as_bytes()),
+        }
+    }
+
+    fn bytes(&mut self, bytes: &[u8], logical: Option<Logical>) {
+        if self.form == AvroJson::Tagged {
+            let latin: String = bytes.iter().copied().map(char::from).collect();
+            push_json_string(latin.as_bytes(), self.out);
+        } else if logical.and_then(|logical| logical.push_bytes(bytes, self.out)).is_none() {
+            push_base64(bytes, self.out);
+        }
+    }
+
+    fn string(&mut self) -> Result<(), Fault> {
+        let bytes = varint::take_bytes(&mut self.rest)?;
+        if push_if_plain(bytes, self.out) {
+            return Ok(());
+        }
+        let text = std::str::from_utf8(bytes).map_err(|_| Fault::NotUtf8)?;
+        match self.form {
+            AvroJson::Plain => push_text(text, self.out),
+            AvroJson::Tagged => push_json_string(text.as_bytes(), self.out),
+        }
+        Ok(())
+    }
+
+    fn check_limits(&self, depth: usize) -> Result<(), Fault> {
+        match (depth > MAX_DEPTH, self.out.len() > self.max_end) {
+            (true, _) => Err(Fault::Depth),
+            (_, true) => Err(Fault::TooMuchJson),
+            _ => Ok(()),
+        }
+    }
+}

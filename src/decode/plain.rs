@@ -1,0 +1,94 @@
+//! Keys and values of Kafka's plain serializers, and Protobuf without a schema. Only an option can tell their type.
+
+use crate::decode::fault::{Fault, Misfit};
+use crate::decode::jackson::java_float;
+use crate::decode::json::{parse_uuid, push_integer, push_text, uuid_text};
+use crate::decode::protobuf;
+use crate::decode::tree::Json;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PlainType {
+    Int,
+    Long,
+    Double,
+    /// Kafka's serializer writes the 36 characters.
+    Uuid,
+    /// Many others write the 16 bytes.
+    BinaryUuid,
+    ProtobufRaw,
+}
+
+impl PlainType {
+    /// The name in `key_schema` and `value_schema`.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Int => "int",
+            Self::Long => "long",
+            Self::Double => "double",
+            Self::Uuid => "uuid",
+            Self::BinaryUuid => "uuid-binary",
+            Self::ProtobufRaw => "protobuf-raw",
+        }
+    }
+
+    pub(super) fn from_name(name: &str) -> Option<Self> {
+        let all = [Self::Int, Self::Long, Self::Double, Self::Uuid, Self::BinaryUuid, Self::ProtobufRaw];
+        all.into_iter().find(|own| own.name() == name)
+    }
+
+    /// Returns the variant of this type that the bytes have.
+    pub(super) const fn of(self, bytes: &[u8]) -> Self {
+        if matches!(self, Self::Uuid) && bytes.len() == 16 { Self::BinaryUuid } else { self }
+    }
+
+    /// Appends the JSON. After an error, `out` may have a part of it.
+    pub(super) fn decode(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+        match self {
+            Self::Int => push_integer(i32::from_be_bytes(exactly(bytes)?), out),
+            Self::Long => push_integer(i64::from_be_bytes(exactly(bytes)?), out),
+            Self::Double => out.extend_from_slice(java_float(f64::from_be_bytes(exactly(bytes)?)).as_bytes()),
+            Self::Uuid => {
+                let text = std::str::from_utf8(bytes).ok().filter(|text| parse_uuid(text).is_some());
+                push_text(text.ok_or(Fault::NotOfType)?, out);
+            }
+            Self::BinaryUuid => push_text(&uuid_text(u128::from_be_bytes(exactly(bytes)?)), out),
+            Self::ProtobufRaw => protobuf::raw::decode(bytes, out)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn encode(self, json: &str) -> Result<Vec<u8>, Misfit> {
+        let json = Json::parse(json)?;
+        let bytes = match (self, &json) {
+            (Self::ProtobufRaw, _) => {
+                return Err(Misfit::new("protobuf-raw has no types, so it can't be encoded"));
+            }
+            (Self::Int, Json::Number(text)) => {
+                text.parse().ok().map(|number| i32::to_be_bytes(number).into())
+            }
+            (Self::Long, Json::Number(text)) => {
+                text.parse().ok().map(|number| i64::to_be_bytes(number).into())
+            }
+            (Self::Double, Json::Number(text)) => {
+                double(text).filter(|_| text.parse().is_ok_and(f64::is_finite))
+            }
+            (Self::Double, Json::Text(text)) if ["NaN", "Infinity", "-Infinity"].contains(&&**text) => {
+                double(text)
+            }
+            (Self::Uuid, Json::Text(text)) => parse_uuid(text).map(|_| text.as_bytes().into()),
+            (Self::BinaryUuid, Json::Text(text)) => {
+                parse_uuid(text).map(|number| number.to_be_bytes().into())
+            }
+            _ => None,
+        };
+        bytes.ok_or_else(|| Misfit::new(format!("expected {}, not {json}", self.name())))
+    }
+}
+
+fn exactly<const LEN: usize>(bytes: &[u8]) -> Result<[u8; LEN], Fault> {
+    bytes.try_into().map_err(|_| Fault::NotOfType)
+}
+
+fn double(text: &str) -> Option<Vec<u8>> {
+    text.parse().ok().map(|number| f64::to_be_bytes(number).into())
+}

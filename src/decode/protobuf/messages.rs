@@ -1,0 +1,191 @@
+//! The message types of a schema: finds the one that a record names, and decodes and encodes it.
+
+use prost_reflect::prost::Message;
+use prost_reflect::{DynamicMessage, FileDescriptor, MessageDescriptor};
+
+use crate::decode::fault::{Fault, MAX_PAYLOAD_BYTES, Misfit};
+use crate::decode::framing::Layout;
+use crate::decode::protobuf::compile::{MAIN, compile};
+use crate::decode::protobuf::print::{self, Fields};
+use crate::decode::varint;
+
+/// The message types of one file, with its imports.
+#[derive(Debug)]
+pub(in crate::decode) struct Messages {
+    file: FileDescriptor,
+    /// All types of the file, nested ones too, sorted by their full names. Glue numbers them in this order.
+    sorted: Vec<MessageDescriptor>,
+    /// The type that a rule names.
+    chosen: Option<MessageDescriptor>,
+    /// Whether the types of map entries count in a path of indexes. Serializers count the types of the registered text, and
+    /// `map<K, V>` declares none.
+    counts_map_entries: bool,
+}
+
+impl Messages {
+    pub(in crate::decode) fn compile(
+        text: &str,
+        imports: &[(String, String)],
+        chosen: Option<&str>,
+    ) -> Result<Self, String> {
+        let pool = compile(text, imports)?;
+        let file = pool.get_file_by_name(MAIN).ok_or("the schema is empty")?;
+        let mut sorted: Vec<_> =
+            pool.all_messages().filter(|message| message.parent_file() == file).collect();
+        sorted.sort_unstable_by(|a, b| a.full_name().cmp(b.full_name()));
+        let find = |name| pool.get_message_by_name(name).ok_or_else(|| format!("there is no message {name}"));
+        let counts_map_entries = text.contains("map_entry") || !text.contains('<');
+        Ok(Self { file, sorted, chosen: chosen.map(find).transpose()?, counts_map_entries })
+    }
+
+    /// Appends the JSON of a body. After an error, `out` may have a part of it.
+    pub(in crate::decode) fn decode(
+        &self,
+        layout: Layout<'_>,
+        mut body: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(MessageDescriptor, Fields), Fault> {
+        if body.len() > MAX_PAYLOAD_BYTES {
+            return Err(Fault::TooLarge);
+        }
+        let descriptor = self.take_type(layout, &mut body).ok_or(Fault::NoMessage)?;
+        let message = DynamicMessage::decode(descriptor.clone(), body).map_err(|_| Fault::NotProtobuf)?;
+        // Most bytes can be read as unknown fields, and would look like a message of defaults.
+        if message.unknown_fields().next().is_some() && message.fields().next().is_none() {
+            return Err(Fault::ForeignFields);
+        }
+        Ok((descriptor, print::push(&message, body.len(), out)?))
+    }
+
+    /// Takes the type from the beginning of `body`, or from the header.
+    fn take_type(&self, layout: Layout<'_>, body: &mut &[u8]) -> Option<MessageDescriptor> {
+        let named = match layout {
+            Layout::Bare | Layout::ConfluentHeader([]) => self.first(),
+            Layout::Prefix => self.take_name(body).or_else(|| self.take_path(body)),
+            Layout::ConfluentHeader(mut path) => self.take_path(&mut path),
+            Layout::ApicurioHeader(name) => {
+                let in_header = || self.named(std::str::from_utf8(name?).ok()?);
+                let only = || self.first().filter(|_| name.is_none() || self.file.messages().len() == 1);
+                self.take_name(body).or_else(in_header).or_else(only)
+            }
+            Layout::Glue | Layout::GlueZlib => {
+                self.sorted.get(usize::try_from(varint::take_unsigned(body).ok()?).ok()?).cloned()
+            }
+        };
+        self.chosen.clone().or(named)
+    }
+
+    fn first(&self) -> Option<MessageDescriptor> {
+        self.chosen.clone().or_else(|| self.file.messages().next())
+    }
+
+    /// Finds a type by its full name, or by the end of it. Apicurio writes a short name, or that of a Java class.
+    fn named(&self, name: &str) -> Option<MessageDescriptor> {
+        let short = name.rsplit(['.', '$']).next()?;
+        let mut others = self.file.messages().chain(self.sorted.iter().cloned());
+        let exact = self.sorted.iter().find(|message| message.full_name() == name).cloned();
+        exact.or_else(|| others.find(|message| message.name() == short))
+    }
+
+    /// Takes Apicurio's message with the name of the type, if `body` begins with one.
+    fn take_name(&self, body: &mut &[u8]) -> Option<MessageDescriptor> {
+        let mut rest = *body;
+        let mut field = varint::take_delimited(&mut rest).ok()?.strip_prefix(&[0x0a])?;
+        let name = varint::take_delimited(&mut field).ok().filter(|_| field.is_empty())?;
+        self.named(std::str::from_utf8(name).ok()?).inspect(|_| *body = rest)
+    }
+
+    /// Takes Confluent's path: a count, and an index for each level. The empty path stands for the first type.
+    fn take_path(&self, bytes: &mut &[u8]) -> Option<MessageDescriptor> {
+        let count = varint::take_index(bytes).ok()?;
+        let path: Vec<_> = (0..count).map(|_| varint::take_index(bytes).ok()).collect::<Option<_>>()?;
+        let follow = |counts_map_entries: bool| {
+            let top = self.file.messages().nth(path.first().copied().unwrap_or(0))?;
+            let found = path.iter().skip(1).try_fold(top, |parent, index| {
+                parent
+                    .child_messages()
+                    .filter(|child| counts_map_entries || !child.is_map_entry())
+                    .nth(*index)
+            });
+            found.filter(|message| !message.is_map_entry())
+        };
+        // A file from a folder needn't be the text that was registered.
+        follow(self.counts_map_entries).or_else(|| follow(!self.counts_map_entries))
+    }
+
+    /// Returns the bytes that name the type, and those of the message. Without a name and a header, the type is the first one of
+    /// the file that the JSON fits.
+    pub(in crate::decode) fn encode(
+        &self,
+        layout: Layout<'_>,
+        name: Option<&str>,
+        json: &str,
+    ) -> Result<[Vec<u8>; 2], Misfit> {
+        let fixed = match layout {
+            Layout::Bare | Layout::ConfluentHeader(_) | Layout::ApicurioHeader(Some(_)) => {
+                self.take_type(layout, &mut &[][..])
+            }
+            _ => self.chosen.clone(),
+        };
+        let named = name.map(|name| {
+            self.named(name).ok_or_else(|| Misfit::new(format!("the schema has no message {name}")))
+        });
+        let candidates = match (fixed, named.transpose()?) {
+            (Some(fixed), Some(named)) if fixed != named => {
+                return Err(Misfit::new(format!(
+                    "the header or the rule names the message {}",
+                    fixed.full_name()
+                )));
+            }
+            (Some(one), _) | (None, Some(one)) => vec![one],
+            (None, None) => self.file.messages().collect(),
+        };
+        let mut attempts =
+            candidates.iter().map(|message| Ok([self.name_bytes(layout, message), encode(message, json)?]));
+        let first = attempts.next().unwrap_or_else(|| Err(Misfit::new(Fault::NoMessage)));
+        first.or_else(|misfit| attempts.find(Result::is_ok).unwrap_or(Err(misfit)))
+    }
+
+    /// The reverse of [`Self::take_type`].
+    fn name_bytes(&self, layout: Layout<'_>, message: &MessageDescriptor) -> Vec<u8> {
+        let mut out = Vec::new();
+        match layout {
+            Layout::Bare | Layout::ConfluentHeader(_) | Layout::ApicurioHeader(Some(_)) => {}
+            Layout::Prefix => {
+                let path = Some(self.path_of(message)).filter(|path| *path != [0]).unwrap_or_default();
+                [path.len()].iter().chain(&path).for_each(|index| varint::push_index(*index, &mut out));
+            }
+            Layout::ApicurioHeader(None) => out = message.name().to_owned().encode_length_delimited_to_vec(),
+            Layout::Glue | Layout::GlueZlib => {
+                varint::push_unsigned(
+                    self.sorted.iter().take_while(|own| *own != message).count() as u64,
+                    &mut out,
+                );
+            }
+        }
+        out
+    }
+
+    fn path_of(&self, message: &MessageDescriptor) -> Vec<usize> {
+        let Some(parent) = message.parent_message() else {
+            return vec![self.file.messages().take_while(|own| own != message).count()];
+        };
+        let before = parent.child_messages().take_while(|own| own != message);
+        let index = before.filter(|own| self.counts_map_entries || !own.is_map_entry()).count();
+        [self.path_of(&parent), vec![index]].concat()
+    }
+}
+
+fn encode(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Misfit> {
+    let (mut parser, mut track) =
+        (serde_json::Deserializer::from_str(json), serde_path_to_error::Track::new());
+    let parsed = DynamicMessage::deserialize(
+        message.clone(),
+        serde_path_to_error::Deserializer::new(&mut parser, &mut track),
+    );
+    parsed.map(|parsed| parsed.encode_to_vec()).map_err(|error| {
+        let (path, cause) = (track.path().to_string(), error.to_string());
+        let misfit = Misfit::new(cause.rsplit_once(" at line ").map_or(&*cause, |(cause, _)| cause));
+        if path == "." { misfit } else { misfit.in_member(&path) }
+    })
+}

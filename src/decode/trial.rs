@@ -1,0 +1,51 @@
+//! One schema without a source, for the fuzz targets. This is no stable interface.
+
+use std::sync::Arc;
+
+use crate::decode::avro::{AvroJson, container};
+use crate::decode::framing::{Frame, Layout};
+use crate::decode::ids::Part;
+use crate::decode::plain::PlainType;
+use crate::decode::schema::{Definition, Language, Schema};
+
+/// A schema for bare payloads. All methods return `None` for input that doesn't fit.
+#[derive(Debug)]
+pub struct Trial(Arc<Schema>);
+
+impl Trial {
+    /// Parses the text of an `.avsc` file.
+    pub fn avro(text: &str) -> Option<Self> {
+        Self::new(Language::Avro, text)
+    }
+
+    /// Parses the text of a `.proto` file.
+    pub fn protobuf(text: &str) -> Option<Self> {
+        Self::new(Language::Protobuf, text)
+    }
+
+    fn new(language: Language, text: &str) -> Option<Self> {
+        Schema::new(&Definition { language, text: text.to_owned(), ..Definition::default() }).ok().map(Self)
+    }
+
+    /// Decodes a payload, or an Avro container.
+    pub fn decode(&self, bytes: &[u8], form: AvroJson) -> Option<String> {
+        let mut json = Vec::new();
+        match bytes.starts_with(container::MAGIC) {
+            true => container::decode(bytes, form, &mut json).ok()?,
+            false => drop(self.0.decode(Frame::bare(Part::Value, bytes), form, &mut json).ok()?),
+        }
+        String::from_utf8(json).ok()
+    }
+
+    /// Decodes Protobuf without a schema.
+    pub fn decode_raw(bytes: &[u8]) -> Option<String> {
+        let mut json = Vec::new();
+        PlainType::ProtobufRaw.decode(bytes, &mut json).ok()?;
+        String::from_utf8(json).ok()
+    }
+
+    /// Encodes a payload.
+    pub fn encode(&self, json: &str, form: AvroJson) -> Option<Vec<u8>> {
+        self.0.encode(Layout::Bare, None, json, form).ok().map(|[_, payload]| payload)
+    }
+}
