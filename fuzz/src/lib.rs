@@ -25,7 +25,7 @@ pub const MEMORY: usize = 1 << 20;
 pub type Target = (&'static str, fn(&[u8]), usize);
 
 /// All targets. Each also has a program in `fuzz_targets/`.
-pub const TARGETS: [Target; 29] = [
+pub const TARGETS: [Target; 31] = [
     ("batch", targets::batch::check, 512),
     ("message_set", targets::message_set::check, 512),
     ("gzip", targets::compressed::gzip, 512),
@@ -53,6 +53,8 @@ pub const TARGETS: [Target; 29] = [
     ("jks", targets::client_files::jks, 256),
     ("template", targets::template::check, 128),
     ("append_lines", targets::append_lines::check, 256),
+    ("avro", targets::schemas::avro, 1024),
+    ("protobuf", targets::schemas::protobuf, 1024),
     ("answers", targets::answers::check, 512),
     ("directory", targets::directory::check, 8192),
 ];

@@ -13,7 +13,7 @@ use topicfs::format::batch::{Batch, Codec, Decoder, Limits};
 
 use crate::archive::Archive;
 use crate::oracle;
-use crate::targets::{answers, client_files};
+use crate::targets::{answers, client_files, schemas};
 
 /// The largest number of seeds for a target.
 const MOST: usize = 150;
@@ -303,6 +303,9 @@ fn add_texts(corpora: &mut Corpora, root: &Path) {
         "\x04\x03blob",
     ] {
         add(corpora, "append_lines", lines.as_bytes().to_vec(), MAX_LEN);
+    }
+    for (target, seed) in schemas::seeds() {
+        add(corpora, target, seed, MAX_LEN);
     }
     for template in [
         "%t/%p %o %T %K:%k %S:%s%R [%h]%%\\n",

@@ -10,5 +10,6 @@ pub mod directory;
 pub mod grammars;
 pub mod indexes;
 pub mod message_set;
+pub mod schemas;
 pub mod small_files;
 pub mod template;

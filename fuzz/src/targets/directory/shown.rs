@@ -164,10 +164,10 @@ pub fn check_problems(fs: &Fs, archive: &Archive) {
             assert!(has_logs || cause.starts_with("it has no segments"), "{line}");
             continue;
         }
-        // Problems of checkpoints belong to the data directory, and problems of unread data to the whole
+        // Problems of checkpoints belong to the data directory, and those of unread or undecoded data to the whole
         // partition.
         let Some((_, file)) = archive.partition().find(|(known, _)| *known == name) else {
-            assert!(["checkpoint", "unread"].contains(&kind), "{line}");
+            assert!(["checkpoint", "unread", "not-decoded"].contains(&kind), "{line}");
             continue;
         };
         let end = number(position, "position") + number(length, "length");
