@@ -4,7 +4,7 @@
 //! {"topic":"orders","partition":0,"offset":1,"timestamp":1700000000000,"key":"k","value":"v","headers":[["h","x"]]}
 //! ```
 //! Keys and values that can be decoded have more members after these: `value_json`, `value_schema` unless the topic is one of Kafka's
-//! internal topics, and `value_message` with the type of a Protobuf message. Those of the key come first.
+//! internal topics, and `value_message` with the type of a Protobuf message. The key's members precede the value's.
 //!
 //! The members are always in this order. The timestamp is in milliseconds, or null if the record has none. Bytes that
 //! are not UTF-8 become `{"base64":"..."}`; the topic's options may choose another encoding (see
