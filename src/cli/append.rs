@@ -1,61 +1,71 @@
-//! `topicfs append`: appends lines from standard input to a partition.
+//! `topicfs append`: appends lines from standard input to a topic or a partition.
 
 use std::cell::OnceCell;
-use std::io::{ErrorKind, IsTerminal, Read};
+use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::args::AppendArgs;
-use super::own::Configs;
+use super::destination::{Destination, NewTopic, check_topic};
+use super::messages::counted;
 use super::{mount, own, progress};
-use crate::client::Cluster;
 use crate::config::Config;
 use crate::decode::Encoder;
-use crate::format::names::{self, PartitionDir};
-use crate::fs::appending::{chosen_config, replicas_warning};
-use crate::log::append::appender::Appender;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::producer::PartitionProducer;
-use crate::log::append::remote::RemoteCluster;
+use crate::format::names::PartitionDir;
+use crate::fs::appending::whole_topic::{line_options, topic_sink};
+use crate::fs::names::grammar::append_format;
+use crate::fs::options::topic_configs::TopicConfigs;
+use crate::log::append::now;
 use crate::log::append::sink::Sink;
-use crate::log::append::{now, topics, written_down};
-use crate::units::TopicPartition;
+use crate::units::{PartitionId, TopicPartition};
+use crate::view::find::newest::newest_keys;
 use crate::view::lines::LineFormat;
-use crate::view::lines::writer::LineWriter;
+use crate::view::lines::reader::LineOptions;
+use crate::view::lines::writer::{LineWriter, WriteError};
 
-/// How many bytes of standard input are read at once.
+/// How many bytes of standard input are appended to a partition at once. It is about the size of a batch.
 const PIECE: usize = 1024 * 1024;
+/// The same for a topic, which takes several batches in one round trip.
+const TOPIC_PIECE: usize = 8 * 1024 * 1024;
+/// A pipe gives 64 KiB at a time, and each write to a cluster takes a round trip. So input is collected while more follows
+/// within this time, but no longer than [`MAX_COLLECTING`].
+const LINGER: Timespec = Timespec { tv_sec: 0, tv_nsec: 5_000_000 };
+const MAX_COLLECTING: Duration = Duration::from_millis(100);
+
+/// The append file that the command line names.
+#[derive(Debug, PartialEq, Eq)]
+struct Target<'a> {
+    topic: &'a str,
+    partition: Option<PartitionId>,
+    format: LineFormat,
+}
 
 /// Runs `topicfs append`.
 ///
 /// # Errors
-/// If the command can't run, or at the first invalid line. The records before that line are appended.
+/// If the command can't run, or at the first invalid line. The message says which lines are appended.
 pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
-    let args = &AppendArgs { source, ..args.clone() };
-    let (name, format) = target(&args.partition)?;
+    let target = Target::parse(&args.partition)?;
     config.options.check_schemas()?;
-    let writer =
-        |sink| LineWriter::new(format, sink).with_encoder(encoder(&args.source, &config, &name.topic));
-    if let Some(settings) = own::brokers_for_appending(&args.source, &config)? {
-        let cluster = RemoteCluster::new(Cluster::new(settings));
-        let producer = open_in_cluster(&args.source, &cluster, &name, args.create, &config)?;
-        eprintln!("{}", append_all(format, &mut writer(Sink::Cluster(producer)))?);
-        return Ok(ExitCode::SUCCESS);
-    }
-    let owned = own::lock_and_recover(&args.source, &config)?;
-    owned.iter().for_each(own::warn_about_cluster);
-    let appender = open(&args.source, &owned, &name, args.create, &config);
-    let appended = appender.and_then(|appender| append_all(format, &mut writer(appender.into())));
-    // Close the logs cleanly even after an error.
-    let closed = owned.iter().try_for_each(OwnedDirectory::close);
-    let text = appended?;
-    closed?;
-    eprintln!("{text}");
+    let summary = Destination::open(&source, &config, own::lock_and_recover)?.close_after(|destination| {
+        create_if_missing(destination, &target, args)?;
+        let configs = destination.configs(target.topic);
+        let options = LineOptions {
+            key: args.key.clone().map(String::into_bytes),
+            headers: args.headers.clone(),
+            ignores_times: args.timestamp.is_some(),
+            ..line_options(&config.options.of_topic(target.topic), &configs)
+        };
+        let writer = LineWriter::new(target.format, open(destination, &target, args, &configs)?);
+        let mut writer = writer.with_options(options).with_encoder(encoder(&source, &config, target.topic));
+        append_all(&mut writer, if target.partition.is_some() { PIECE } else { TOPIC_PIECE })
+    })?;
+    eprintln!("{summary}");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -70,128 +80,143 @@ fn encoder(source: &str, config: &Config, topic: &str) -> Encoder {
     })
 }
 
-/// Parses `TOPIC/PARTITION[.FORMAT]`.
-fn target(text: &str) -> anyhow::Result<(TopicPartition, LineFormat)> {
-    let expected =
-        || anyhow!("{text:?}: expected TOPIC/PARTITION, or that with .jsonl, .tsv, .nul or .blob behind it");
-    let (topic, rest) = text.split_once('/').ok_or_else(expected)?;
-    let (number, format) = match rest.split_once('.') {
-        Some((number, extension)) => (number, LineFormat::from_extension(extension).ok_or_else(expected)?),
-        None => (rest, LineFormat::Text),
-    };
-    let dir = PartitionDir::parse(&format!("{topic}-{number}")).ok_or_else(expected)?;
-    if names::INTERNAL_TOPICS.contains(&topic) {
-        return Err(anyhow!("{topic}: an internal topic, whose records are Kafka's own"));
+impl<'a> Target<'a> {
+    /// Parses the path of an append file, `TOPIC`, or `TOPIC/PARTITION[.FORMAT]`.
+    fn parse(text: &'a str) -> anyhow::Result<Self> {
+        let (topic, rest) = text.split_once('/').unwrap_or((text, ""));
+        let (number, format) = match (rest.split_once('/'), rest.split_once('.')) {
+            _ if rest.is_empty() => (None, Some(LineFormat::Text)),
+            _ if rest.starts_with("append") => (None, append_format(rest)),
+            (Some((number, file)), _) => (Some(number), append_format(file)),
+            (None, Some((number, extension))) => (Some(number), LineFormat::from_extension(extension)),
+            (None, None) => (Some(rest), Some(LineFormat::Text)),
+        };
+        let expected = || {
+            anyhow!(
+                "{text:?}: expected TOPIC/PARTITION, TOPIC or TOPIC/append, the first and the last also with .jsonl, .tsv, .csv, .nul \
+                 or .blob behind it"
+            )
+        };
+        let partition = |number| {
+            PartitionDir::parse(&format!("t-{number}"))
+                .filter(|dir| dir.partition.topic == "t")
+                .ok_or_else(expected)
+        };
+        let partition = number.map(partition).transpose()?.map(|dir| dir.partition.partition);
+        check_topic(topic)?;
+        Ok(Self { topic, partition, format: format.ok_or_else(expected)? })
     }
-    Ok((dir.partition, format))
 }
 
-/// Opens a partition for appending. Creates it if it doesn't exist and `create` is true.
+/// Checks that the topic and the partition exist, or creates them if the user says so.
+fn create_if_missing(
+    destination: &Destination<'_>,
+    target: &Target<'_>,
+    args: &AppendArgs,
+) -> anyhow::Result<()> {
+    let (topic, present) = (target.topic, destination.partitions(target.topic)?);
+    let (is_live, next) = (destination.cluster.is_some(), present.last().map_or(0, |last| last + 1));
+    if let Some(wanted) = args.layout.partitions.filter(|wanted| next > 0 && next != *wanted) {
+        bail!("{topic}: the topic exists with {}, not with {wanted}", counted(next, "partition"));
+    }
+    if target.partition.map_or(next > 0, |partition| present.contains(&partition)) {
+        return Ok(());
+    }
+    let partitions = match (args.layout.partitions, target.partition) {
+        (_, Some(partition)) if next > 0 && is_live => {
+            bail!(
+                "{topic}/{partition}: the cluster has no such partition, but 0 to {}; kafka-topics --alter adds more",
+                next - 1
+            )
+        }
+        (_, Some(partition)) if next > 0 && !args.create => {
+            bail!(
+                "{topic}/{partition}: there is no such partition; --create makes the next one, which is {next}"
+            )
+        }
+        _ if !args.create => bail!("{topic}: {}", missing_topic(topic, is_live)),
+        (Some(count), Some(partition)) if partition >= count => {
+            bail!("{topic}/{partition}: the partitions would be 0 to {}", count - 1)
+        }
+        (Some(count), _) => Some(count),
+        (None, Some(partition)) if partition != next => {
+            let all = if next == 0 {
+                format!(", and --partitions {} makes them", partition + 1)
+            } else {
+                String::new()
+            };
+            bail!("{topic}: a topic's partitions have all numbers from 0: the next one is {next}{all}")
+        }
+        (None, _) if is_live && !destination.config.options.allow_cluster_topics => {
+            bail!(
+                "{topic}: say how many partitions it gets with --partitions N, or leave that to the brokers with -o allow_create"
+            )
+        }
+        (None, _) => (!is_live).then_some(next + 1),
+    };
+    let configs =
+        TopicConfigs::of(&destination.config.options.chosen_for(topic), Default::default()).for_new_topic();
+    destination.create(&NewTopic { name: topic, partitions, replicas: args.layout.replicas, configs })
+}
+
+fn missing_topic(topic: &str, is_live: bool) -> String {
+    let hidden = if is_live { ", or you may not see it" } else { "" };
+    match topic.rsplit_once('.').filter(|(_, extension)| LineFormat::from_extension(extension).is_some()) {
+        Some((name, extension)) => {
+            format!("there is no such topic{hidden}; did you mean {name}/append.{extension}?")
+        }
+        None if is_live => format!("there is no such topic{hidden}; --create --partitions N makes it"),
+        None => "there is no such topic; --create makes it with one partition, and --create --partitions N with more".to_owned(),
+    }
+}
+
 fn open(
-    source: &str,
-    owned: &[OwnedDirectory],
-    name: &TopicPartition,
-    create: bool,
-    config: &Config,
-) -> anyhow::Result<Arc<Appender>> {
-    let configs = Configs::new(source, config);
-    let log_config = configs.of(name).log_config();
-    let mut siblings = Vec::new();
-    for directory in owned {
-        for (found, path) in written_down::current_partitions(directory.path())? {
-            if found == *name {
-                if let Some(warning) = replicas_warning(&configs.cluster, name) {
-                    eprintln!("topicfs: {warning}");
-                }
-                return Ok(directory.appender(name, &path, &log_config)?);
-            }
-            siblings.push((found, path));
-        }
+    destination: &Destination<'_>,
+    target: &Target<'_>,
+    args: &AppendArgs,
+    configs: &TopicConfigs,
+) -> anyhow::Result<Sink> {
+    let topic = target.topic.to_owned();
+    destination.warn_about_replicas(&topic, target.partition.unwrap_or(0));
+    if let Some(partition) = target.partition {
+        return destination.partition(&TopicPartition { topic, partition }, configs);
     }
-    let (Some(directory), true) = (owned.first(), create) else {
-        return Err(anyhow!(
-            "{}/{}: there is no such partition; --create makes it",
-            name.topic,
-            name.partition
-        ));
+    let mut options = destination.config.options.of_topic(&topic);
+    options.partitions = args.layout.partitions.map_or(options.partitions, i64::from);
+    let (path, log) =
+        (Path::new(destination.spec).join(&topic), destination.log(&topic, configs.log_config())?);
+    let (source, config) = (destination.spec.to_owned(), destination.config.clone());
+    let sample = move || {
+        let fs = mount::open(&source, &config)?;
+        anyhow::Ok(newest_keys(&fs.views_of(&topic)?)?)
     };
-    if crate::fs::appending::topics::cluster_of(directory).is_some() && !config.options.allow_cluster_topics {
-        return Err(anyhow!(
-            "a cluster's directory, whose metadata wouldn't know a new partition; -o allow_cluster_topics makes it"
-        ));
-    }
-    topics::check_name(&name.topic, siblings.iter().map(|(found, _)| &*found.topic))?;
-    let same = siblings.iter().filter(|(found, _)| found.topic == name.topic);
-    let next = same.clone().map(|(found, _)| found.partition + 1).max().unwrap_or(0);
-    if name.partition != next {
-        return Err(anyhow!(
-            "{}: a topic's partitions have all numbers from 0: the next one is {next}",
-            name.topic
-        ));
-    }
-    let others: Vec<_> = same.map(|(_, path)| path.clone()).collect();
-    let id = others.iter().find_map(|path| topics::topic_id(path)).unwrap_or_else(topics::new_topic_id);
-    let path = directory.create_partition_beside(name, id, None, &others)?;
-    Ok(directory.appender(name, &path, &log_config)?)
-}
-
-/// Opens a partition of a live cluster. Creates its topic if there is none and `create` is true.
-fn open_in_cluster(
-    source: &str,
-    cluster: &RemoteCluster,
-    name: &TopicPartition,
-    create: bool,
-    config: &Config,
-) -> anyhow::Result<Arc<PartitionProducer>> {
-    let TopicPartition { topic, partition } = name;
-    if !cluster.has(name)? {
-        if !create || *partition != 0 {
-            return Err(anyhow!(
-                "{topic}/{partition}: the cluster has no such partition; --create makes topics"
-            ));
-        }
-        if !config.options.allow_cluster_topics {
-            return Err(anyhow!("{topic}: topics of a live cluster are made with -o allow_create only"));
-        }
-        cluster.create_topic(topic)?;
-    }
-    let chosen = chosen_config(&Configs::new(source, config).of(name));
-    let path = Path::new(source).join(name.to_string());
-    Ok(cluster.producer(name, &path, chosen)?)
+    let sample = move || sample().map_err(|error| error.to_string());
+    Ok(topic_sink(path, log, &options, destination.metadata().as_deref(), sample))
 }
 
 /// Appends all lines of standard input. Returns a summary for the user.
-fn append_all(format: LineFormat, writer: &mut LineWriter) -> anyhow::Result<String> {
-    let mut input = std::io::stdin().lock();
-    if input.is_terminal() {
+fn append_all(writer: &mut LineWriter, piece_len: usize) -> anyhow::Result<String> {
+    if io::stdin().is_terminal() {
         eprintln!("topicfs: lines from the terminal; ^D ends them");
     }
     let len = std::fs::metadata("/dev/stdin").map_or(0, |meta| if meta.is_file() { meta.len() } else { 0 });
     let (bar, begun) = (progress::bar(len), Instant::now());
-    let (mut piece, mut bytes, mut lines) = (vec![0; PIECE], 0_u64, 0);
-    loop {
-        let read = match input.read(&mut piece) {
-            Ok(0) => break,
-            Ok(read) => read,
-            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            Err(error) => return Err(refused(writer, lines, &format!("standard input: {error}"))),
-        };
-        let mut rest = piece.get(..read).unwrap_or_default();
+    let (mut piece, mut bytes, mut has_more) = (vec![0; piece_len], 0_u64, true);
+    while has_more {
+        let (len, read) = collect(&mut piece);
+        let mut rest = piece.get(..len).unwrap_or_default();
         while !rest.is_empty() {
             let written = writer.write(rest, now());
-            let (taken, left) = rest.split_at(written.bytes);
-            rest = left;
-            bytes += taken.len() as u64;
-            lines += format.terminator().map_or(0, |end| memchr::memchr_iter(end, taken).count());
+            rest = rest.split_at(written.bytes).1;
             warn(writer);
-            if let Some(error) = written.refused {
-                return Err(refused(writer, lines, &error));
-            }
+            written.refused.map_or(Ok(()), |error| Err(refused(writer, &error)))?;
         }
+        has_more = read.map_err(|error| stopped(writer, &format!("standard input: {error}")))?;
+        bytes += len as u64;
         writer.sink().begin_sync();
         bar.set_position(bytes);
     }
-    writer.end_record(now()).map_err(|error| refused(writer, lines, &error))?;
+    writer.end_record(now()).map_err(|error| refused(writer, &error))?;
     warn(writer);
     writer.sink().flush()?;
     bar.finish_and_clear();
@@ -203,6 +228,23 @@ fn append_all(format: LineFormat, writer: &mut LineWriter) -> anyhow::Result<Str
     ))
 }
 
+/// Reads standard input into `piece`. Returns the number of bytes, and whether more may follow.
+fn collect(piece: &mut [u8]) -> (usize, io::Result<bool>) {
+    let (input, mut len, mut begun) = (io::stdin(), 0, None);
+    loop {
+        match rustix::io::read(&input, piece.split_at_mut(len).1) {
+            Ok(0) => return (len, Ok(false)),
+            Ok(read) => len += read,
+            Err(rustix::io::Errno::INTR) => continue,
+            Err(error) => return (len, Err(error.into())),
+        }
+        let is_due = len == piece.len() || begun.get_or_insert_with(Instant::now).elapsed() >= MAX_COLLECTING;
+        if is_due || poll(&mut [PollFd::new(&input, PollFlags::IN)], Some(&LINGER)) != Ok(1) {
+            return (len, Ok(true));
+        }
+    }
+}
+
 /// Prints warnings about likely mistakes in the appended lines, each kind once.
 fn warn(writer: &mut LineWriter) {
     for warning in writer.take_warnings() {
@@ -210,12 +252,41 @@ fn warn(writer: &mut LineWriter) {
     }
 }
 
-/// Formats the error for the line after the first `lines`, which is not appended.
-fn refused(writer: &LineWriter, lines: usize, error: &dyn std::fmt::Display) -> anyhow::Error {
+fn refused(writer: &LineWriter, error: &WriteError) -> anyhow::Error {
+    match error {
+        WriteError::Partly { .. } => anyhow!("line {}: {error}", writer.next_line()),
+        _ => stopped(writer, error),
+    }
+}
+
+/// Formats the error for the next line, which is not appended.
+fn stopped(writer: &LineWriter, error: &dyn std::fmt::Display) -> anyhow::Error {
     let before = match writer.records() {
         0 => "Nothing was appended".to_owned(),
         1 => "The record before it was appended".to_owned(),
         records => format!("The {records} records before it were appended"),
     };
-    anyhow!("line {}: {error}. {before}", lines + 1)
+    anyhow!("line {}: {error}. {before}", writer.next_line())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bare_name_is_the_topic() {
+        for (text, topic, partition, format) in [
+            ("a.jsonl", "a.jsonl", None, LineFormat::Text),
+            ("a.b/append.csv", "a.b", None, LineFormat::Csv),
+            ("a/append", "a", None, LineFormat::Text),
+            ("a/7", "a", Some(7), LineFormat::Text),
+            ("a/7.tsv", "a", Some(7), LineFormat::Tsv),
+            ("a/7/append.nul", "a", Some(7), LineFormat::Nul),
+        ] {
+            assert_eq!(Target::parse(text).unwrap(), Target { topic, partition, format });
+        }
+        for text in ["", "a/x", "a/x-1", "a/-1", "a/append.txt", "a/7/log", "__consumer_offsets"] {
+            assert!(Target::parse(text).is_err(), "{text}");
+        }
+    }
 }

@@ -4,6 +4,7 @@ mod examples;
 mod replicas;
 mod shared;
 pub mod upkeep;
+mod writing;
 
 use std::path::PathBuf;
 
@@ -12,12 +13,12 @@ use clap::{Args, Parser, Subcommand};
 use super::logging::Level;
 
 use examples::{
-    APPEND_EXAMPLES, CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE,
-    GROUPS_EXAMPLES, MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP,
-    mount_examples,
+    CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, GROUPS_EXAMPLES,
+    MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
 };
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 pub use shared::{OptionArgs, ReportFormat};
+pub use writing::{AppendArgs, CopyArgs};
 
 /// For example `0.2.0 (commit 446b328a1b2c, features: none)`.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUILD"), ")");
@@ -58,8 +59,10 @@ pub enum Command {
     Manifest(ManifestArgs),
     /// Copy all readable batches from a damaged source into clean data directories
     Salvage(SalvageArgs),
-    /// Append lines from standard input to a partition
+    /// Append lines from standard input to a topic or a partition
     Append(AppendArgs),
+    /// Copy a topic to a cluster or a directory: back up, restore, migrate
+    Copy(CopyArgs),
     /// Repair logs after a crash; what is cut off is kept
     Recover(RecoverArgs),
     /// Delete or compact old records by the policies of their topics, or explain why not
@@ -104,22 +107,6 @@ pub struct MountArgs {
     /// Write messages to this file instead of syslog
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
-}
-
-/// `topicfs append`
-#[derive(Debug, Clone, Args)]
-#[command(after_help = APPEND_EXAMPLES)]
-pub struct AppendArgs {
-    /// A data directory, several separated by commas, or a server.properties; the broker must be stopped. Or a live cluster: kafka://HOST:PORT
-    pub source: String,
-    /// TOPIC/PARTITION: each line is a value. TOPIC/PARTITION.jsonl and .tsv take lines with keys
-    pub partition: String,
-    /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
-    #[command(flatten)]
-    pub options: OptionArgs,
-    /// Create the topic or partition if it does not exist
-    #[arg(long)]
-    pub create: bool,
 }
 
 /// `topicfs recover`

@@ -12,7 +12,8 @@
 //! | [`groups`] | shows how far consumer groups are |
 //! | [`manifest`] | describes each file of a source |
 //! | [`salvage`] | copies undamaged data to clean data directories |
-//! | [`append`], [`recover`] | append lines to a partition; repair logs after an unclean shutdown |
+//! | [`append`], [`recover`] | append lines to a topic; repair logs after an unclean shutdown |
+//! | `copy`, `destination` | copy a topic; open and create the topics that are written to |
 //! | [`clean`] | applies or explains retention and compaction |
 //! | [`reindex`] | rebuilds indexes from logs |
 //! | [`diff`] | compares two copies of partitions |
@@ -50,7 +51,9 @@ pub mod cat;
 pub mod clean;
 mod closed;
 pub mod config;
+mod copy;
 pub mod demo;
+mod destination;
 pub mod diff;
 pub mod documents;
 pub mod dump;
@@ -128,6 +131,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Manifest(args) => prepare_reading(level).and_then(|()| manifest::run(args)),
         Command::Salvage(args) => prepare_changes(level).and_then(|()| salvage::run(args)),
         Command::Append(args) => prepare_changes(level).and_then(|()| append::run(args)),
+        Command::Copy(args) => prepare_changes(level).and_then(|()| copy::run(args)),
         Command::Recover(args) => prepare_changes(level).and_then(|()| recover::run(args)),
         Command::Clean(args) => prepare_changes(level).and_then(|()| clean::run(args)),
         Command::Reindex(args) => prepare_changes(level).and_then(|()| reindex::run(args)),

@@ -282,6 +282,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
             Some(cluster) => fs.produce_to(RemoteCluster::new(cluster.clone())),
             None => fs.write_to(owned),
         }
+        sys::raise_open_files_limit();
         let _ = serving.set(fs.clone());
     }
     let MountOptions { allow_other, append: is_writable, .. } = config.mount;

@@ -36,6 +36,11 @@ pub(super) trait Api: Encodable + HeaderVersion {
         Self::OLDEST..=Self::NEWEST
     }
 
+    /// The probable size of the answer, if a connection queues requests by that and not by their own size.
+    fn answer_len(&self) -> Option<usize> {
+        None
+    }
+
     /// The id of the cluster, if the answer has it.
     fn cluster_id(_: &Self::Answer) -> Option<&str> {
         None
@@ -48,7 +53,7 @@ pub(super) trait Api: Encodable + HeaderVersion {
 }
 
 macro_rules! apis {
-    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr $(, $throttled_from:literal)? $(, versions by $narrowed:ident)? $(, cluster in $id:ident)?;)*) => {$(
+    ($($request:ident => $answer:ident: $name:literal, $key:literal, $versions:expr $(, $throttled_from:literal)? $(, versions by $narrowed:ident)? $(, cluster in $id:ident)? $(, answer by $sized:ident)?;)*) => {$(
         impl Api for $request {
             type Answer = $answer;
             const NAME: &'static str = $name;
@@ -58,6 +63,10 @@ macro_rules! apis {
 
             $(fn versions(&self) -> RangeInclusive<i16> {
                 $narrowed(self)
+            })?
+
+            $(fn answer_len(&self) -> Option<usize> {
+                Some($sized(self))
             })?
 
             $(fn cluster_id(answer: &$answer) -> Option<&str> {
@@ -76,7 +85,7 @@ macro_rules! apis {
 // Name, key, versions, and the first version after which the client waits.
 apis! {
     // 12 is the last version that names topics; later ones have ids. The same holds for `Fetch`.
-    ProduceRequest => ProduceResponse: "Produce", 0, 3..=12, 6;
+    ProduceRequest => ProduceResponse: "Produce", 0, 3..=12, 6, answer by produce_answer_len;
     FetchRequest => FetchResponse: "Fetch", 1, 4..=12, 8;
     ListOffsetsRequest => ListOffsetsResponse: "ListOffsets", 2, 1..=10, 3, versions by list_offsets_versions;
     // In versions before 4, asking for a topic may create it.
@@ -107,6 +116,11 @@ pub(super) const MAX_TIMESTAMP: i64 = -3;
 /// Whether requests of this API change the cluster.
 pub(super) const fn writes(api_key: i16) -> bool {
     matches!(api_key, ProduceRequest::KEY | CreateTopicsRequest::KEY | InitProducerIdRequest::KEY)
+}
+
+/// Has room for the message of an error in each partition.
+fn produce_answer_len(request: &ProduceRequest) -> usize {
+    request.topic_data.iter().map(|topic| 32 + topic.name.len() + 128 * topic.partition_data.len()).sum()
 }
 
 fn list_offsets_versions(request: &ListOffsetsRequest) -> RangeInclusive<i16> {

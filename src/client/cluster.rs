@@ -169,7 +169,7 @@ impl Cluster {
         mut attempt: impl FnMut(&Attempt) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
         let began = Instant::now();
-        let mut oldest = began.checked_sub(ROUTING_AGE);
+        let mut oldest = oldest_for_routing();
         let (limit, mut pauses) = (TimeLimit::new(deadline), Pauses::new());
         loop {
             let result = self
@@ -382,6 +382,11 @@ impl Cluster {
             }
         }
     }
+}
+
+/// Returns the time from which metadata is new enough to find a leader.
+pub(super) fn oldest_for_routing() -> Option<Instant> {
+    Instant::now().checked_sub(ROUTING_AGE)
 }
 
 impl Attempt {

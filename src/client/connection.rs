@@ -23,7 +23,8 @@ use crate::net::socket::{host_and_port, uptime};
 use crate::net::stream::Stream;
 
 /// How many bytes of requests may be without an answer, unless they are one request. A broker reads nothing while it
-/// sends an answer, so they have to fit into the buffers of the two sockets. Otherwise both sides would wait.
+/// sends an answer, so they have to fit into the buffers of the two sockets. Otherwise both sides would wait. For
+/// batches it is enough that their answers fit.
 const MAX_QUEUED: usize = 64 * 1024;
 
 /// A connection that was idle for so long is checked again.
@@ -215,22 +216,23 @@ impl Connection {
             self.end_check(check.take())?;
         }
         let mut answers = Vec::with_capacity(requests.len());
-        let mut open: VecDeque<Ticket> = VecDeque::new();
+        let mut open: VecDeque<(Ticket, usize)> = VecDeque::new();
         for (request, version) in requests.iter().zip(versions) {
             let (frame, ticket) = self.frames.encode(request, version)?;
-            while open.iter().map(|open| open.len).sum::<usize>() + ticket.len > MAX_QUEUED {
+            let len = request.answer_len().unwrap_or(ticket.len);
+            while open.iter().map(|(_, len)| len).sum::<usize>() + len > MAX_QUEUED {
                 self.end_check(check.take())?;
-                let Some(oldest) = open.pop_front() else { break };
+                let Some((oldest, _)) = open.pop_front() else { break };
                 answers.push(self.answer::<R>(oldest, patience, heard).map_err(ClientError::in_doubt)?);
             }
             if check.is_none() {
                 self.frames.stream.set_patience(patience + self.muted_for());
             }
             self.frames.send(&frame).map_err(ClientError::in_doubt)?;
-            open.push_back(ticket);
+            open.push_back((ticket, len));
         }
         self.end_check(check)?;
-        for ticket in open {
+        for (ticket, _) in open {
             answers.push(self.answer::<R>(ticket, patience, heard).map_err(ClientError::in_doubt)?);
         }
         Ok(answers)

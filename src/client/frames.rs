@@ -64,7 +64,10 @@ impl Frames {
             .with_request_api_version(version)
             .with_correlation_id(self.correlation_id)
             .with_client_id(Some(self.client_id.clone()));
-        let mut frame = BytesMut::zeroed(4);
+        // A buffer that grows would copy large batches again.
+        let mut frame =
+            BytesMut::with_capacity(request.compute_size(version).unwrap_or(0) + 64 + self.client_id.len());
+        frame.resize(4, 0);
         let encoded = header
             .encode(&mut frame, R::header_version(version))
             .and_then(|()| request.encode(&mut frame, version));

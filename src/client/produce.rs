@@ -1,15 +1,18 @@
 //! Writing record batches.
 
+use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::cluster::Cluster;
+use super::cluster::{Attempt, Cluster, oldest_for_routing};
 use super::error::{ClientError, ErrorCode, check, unanswered};
-use crate::units::{Offset, ProducerId, TopicPartition};
+use super::metadata::{Broker, BrokerId};
+use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
 /// The position of the base offset in a batch. It isn't under the checksum.
 const BASE_OFFSET: std::ops::Range<usize> = 0..8;
@@ -19,6 +22,9 @@ const PRODUCER_ID: std::ops::Range<usize> = 43..51;
 
 /// All replicas in sync have to confirm the batch.
 const ALL: i16 = -1;
+
+/// The offset of a batch's first record, or why it may not be written.
+pub(crate) type Produced = Result<Offset, ClientError>;
 
 impl Cluster {
     /// Appends one batch, whatever its base offset is, and returns the offset of its first record when all replicas in sync have it.
@@ -36,19 +42,12 @@ impl Cluster {
         }
         let is_recognised =
             batch.get(PRODUCER_ID).and_then(|id| id.first()).is_some_and(|first| *first < 0x80);
-        let data = PartitionProduceData::default()
-            .with_index(partition.partition)
-            .with_records(Some(batch.freeze()));
-        let topic = TopicProduceData::default()
-            .with_name(StrBytes::from_string(partition.topic.clone()).into())
-            .with_partition_data(vec![data]);
-        let mut request = ProduceRequest::default().with_acks(ALL).with_topic_data(vec![topic]);
-        let mut is_in_doubt = false;
+        let (batch, mut is_in_doubt) = (batch.freeze(), false);
         let written = self.repeat(self.deadline(), |attempt| {
             let (_, leader) = attempt.leader(partition)?;
-            let remaining = attempt.deadline.saturating_duration_since(Instant::now());
-            request.timeout_ms = i32::try_from(remaining.as_millis()).unwrap_or(i32::MAX);
-            self.ask(attempt, leader, &request).and_then(base_offset).map_err(|error| {
+            let request = request(attempt, &partition.topic, [(partition.partition, &batch)].into_iter());
+            let answer = self.ask(attempt, leader, &request);
+            answer.and_then(|answer| base_offset(parts(&answer).get(&partition.partition))).map_err(|error| {
                 is_in_doubt |= error.is_in_doubt();
                 // Nearly always, the broker had lost the partition before the batch arrived.
                 let has_moved = error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -58,6 +57,79 @@ impl Cluster {
         self.count_produced();
         let written = written.map_err(|error| if is_in_doubt { error.in_doubt() } else { error });
         written.map_err(|error| error.in_request("Produce", Some(partition)))
+    }
+
+    /// Sends the batches of many partitions to their leaders, in one round trip and without repeating anything. Returns the
+    /// answer for each batch, or one error for a partition that got none. The metadata is newer than `failed_at`.
+    pub(crate) fn produce_all(
+        &self,
+        topic: &str,
+        batches: BTreeMap<PartitionId, Vec<Bytes>>,
+        failed_at: Option<Instant>,
+    ) -> Vec<(PartitionId, Vec<Produced>)> {
+        let name = |partition| TopicPartition { topic: topic.to_owned(), partition };
+        let partitions: Vec<_> = batches.keys().copied().collect();
+        let answers = self.once(failed_at.or_else(oldest_for_routing), |attempt| {
+            let (mut answers, mut by_leader) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+            for (partition, batches) in batches {
+                match attempt.leader(&name(partition)) {
+                    Ok((_, leader)) => by_leader.entry(leader).or_default().push((partition, batches)),
+                    Err(error) => answers.push((partition, vec![Err(error)])),
+                }
+            }
+            let send =
+                |(leader, batches): (&BrokerId, &Vec<_>)| self.produce_at(attempt, *leader, topic, batches);
+            std::thread::scope(|scope| {
+                let mut leaders = by_leader.iter();
+                let first = leaders.next();
+                let others: Vec<_> = leaders.map(|leader| scope.spawn(move || send(leader))).collect();
+                answers.extend(first.into_iter().flat_map(send));
+                answers.extend(
+                    others.into_iter().flat_map(|other| {
+                        other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                    }),
+                );
+            });
+            Ok(answers)
+        });
+        self.count_produced();
+        let failed = |error: ClientError| {
+            partitions.iter().map(|partition| (*partition, vec![Err(error.clone())])).collect()
+        };
+        let named = |(partition, answers): (_, Vec<Produced>)| {
+            let named = |answer: Produced| {
+                answer.map_err(|error| error.in_request("Produce", Some(&name(partition))))
+            };
+            (partition, answers.into_iter().map(named).collect())
+        };
+        answers.unwrap_or_else(failed).into_iter().map(named).collect()
+    }
+
+    /// Sends several requests on one connection, since each may have only one batch of a partition.
+    fn produce_at(
+        &self,
+        attempt: &Attempt,
+        leader: BrokerId,
+        topic: &str,
+        batches: &[(PartitionId, Vec<Bytes>)],
+    ) -> Vec<(PartitionId, Vec<Produced>)> {
+        let count = batches.iter().map(|(_, batches)| batches.len()).max().unwrap_or(0);
+        let nth = |index: usize| {
+            batches.iter().filter_map(move |(partition, batches)| Some((*partition, batches.get(index)?)))
+        };
+        let requests: Vec<_> = (0..count).map(|index| request(attempt, topic, nth(index))).collect();
+        let answers = self.ask_all(attempt, leader, &requests);
+        let parts: Result<Vec<_>, _> = answers.as_ref().map(|answers| answers.iter().map(parts).collect());
+        let address = attempt.metadata.broker(leader).map(Broker::address).unwrap_or_default();
+        let answer = |partition: &PartitionId, index: usize| match &parts {
+            Ok(parts) => base_offset(parts.get(index).and_then(|parts| parts.get(partition)))
+                .map_err(|error| error.at_broker(&address)),
+            Err(error) => Err((*error).clone()),
+        };
+        let of_partition = |(partition, batches): &(_, Vec<_>)| {
+            (*partition, (0..batches.len()).map(|index| answer(partition, index)).collect())
+        };
+        batches.iter().map(of_partition).collect()
     }
 
     /// Asks for a new producer id and its epoch. Batches with them and with sequence numbers are written once,
@@ -79,12 +151,36 @@ impl Cluster {
     }
 }
 
+fn request<'a>(
+    attempt: &Attempt,
+    topic: &str,
+    batches: impl Iterator<Item = (PartitionId, &'a Bytes)>,
+) -> ProduceRequest {
+    let data = |(partition, batch): (_, &Bytes)| {
+        PartitionProduceData::default().with_index(partition).with_records(Some(batch.clone()))
+    };
+    let topic = TopicProduceData::default()
+        .with_name(StrBytes::from_string(topic.to_owned()).into())
+        .with_partition_data(batches.map(data).collect());
+    let remaining = attempt.deadline.saturating_duration_since(Instant::now());
+    let timeout_ms = i32::try_from(remaining.as_millis()).unwrap_or(i32::MAX);
+    ProduceRequest::default().with_acks(ALL).with_timeout_ms(timeout_ms).with_topic_data(vec![topic])
+}
+
+fn parts(answer: &ProduceResponse) -> HashMap<PartitionId, &PartitionProduceResponse> {
+    answer
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partition_responses)
+        .map(|part| (part.index, part))
+        .collect()
+}
+
 /// Returns the offset that the broker has given to the batch.
-fn base_offset(answer: ProduceResponse) -> Result<Offset, ClientError> {
-    let one = answer.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
-    let one = one.ok_or_else(|| unanswered().in_doubt())?;
+fn base_offset(part: Option<&&PartitionProduceResponse>) -> Produced {
+    let one = part.ok_or_else(|| unanswered().in_doubt())?;
     let Some(code) = ErrorCode::of(one.error_code) else { return Ok(Offset(one.base_offset)) };
-    let error = ClientError::of_code(code).because(&one.error_message.unwrap_or_default());
+    let error = ClientError::of_code(code).because(one.error_message.as_deref().unwrap_or_default());
     // Most errors that pass can also happen while the leader waits for its followers to copy the batch.
     let is_refused = !error.is_passing()
         || matches!(code, ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);

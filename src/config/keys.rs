@@ -10,8 +10,8 @@ use super::{Config, client, schemas};
 use crate::decode::AvroJson;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
 use crate::fs::options::{
-    ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Passthrough, TimestampType,
-    UpTo,
+    ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Partitioner, Passthrough,
+    TimestampType, UpTo,
 };
 use crate::view::formats::encoding::Encoding;
 
@@ -125,6 +125,12 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         "append_to_open_transactions",
         "append to a partition with an open transaction",
         of_topic!(Flag, append_to_open_transactions),
+    ),
+    key("partitioner", "where TOPIC/append puts a key", choice!(Partitioner, partitioner)),
+    key(
+        "partitions",
+        "how many a topic has, if a directory may hold only some",
+        in_range!(0..=100_000, partitions),
     ),
     key(
         "cleanup.policy",
@@ -388,6 +394,8 @@ const GROUPS: &[(&str, &[&str])] = &[
             "allow_cluster_topics",
             "allow_create",
             "append_to_open_transactions",
+            "partitioner",
+            "partitions",
             "compression.type",
             "compression.gzip.level",
             "compression.zstd.level",

@@ -9,7 +9,7 @@ use zerocopy::IntoBytes;
 
 use crate::format::batch::{Codec, HEADER_V2_LEN, LOG_APPEND_TIME, RawHeader, SIZE_OVERHEAD, checksum_v2};
 use crate::format::compression::encoder::{Compression, Encoder};
-use crate::format::record::Header;
+use crate::format::record::{Header, Record};
 use crate::format::written_record::{WrittenHeaders, WrittenRecord, longest_value};
 use crate::units::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
@@ -78,6 +78,10 @@ impl BatchBuilder {
         self.append_time = Some(time);
     }
 
+    pub(crate) const fn append_time(&self) -> Option<Timestamp> {
+        self.append_time
+    }
+
     /// Sets the producer of the next batches, until it is set again.
     pub const fn set_producer(&mut self, producer: BatchProducer) {
         self.producer = producer;
@@ -112,21 +116,40 @@ impl BatchBuilder {
     /// Adds a record and returns true, unless the batch would then have more than `most` bytes before
     /// compression. Kafka compares `max.message.bytes` with the compressed size, which is hardly ever larger.
     pub fn push(&mut self, record: &NewRecord<'_>, most: usize) -> bool {
-        let base = if self.is_empty() { record.timestamp } else { self.base_timestamp };
-        let written = WrittenRecord {
-            time_delta: record.timestamp.0.wrapping_sub(base.0),
-            offset_delta: i64::from(self.count),
-            key: record.key,
-            value: record.value,
-            headers: WrittenHeaders::List(record.headers),
-        };
+        self.put(
+            record.timestamp,
+            WrittenRecord::first(record.key, record.value, WrittenHeaders::List(record.headers)),
+            most,
+        )
+    }
+
+    /// Like [`Self::push`], for a record of another batch.
+    pub(crate) fn push_stored(&mut self, record: &Record<'_>, most: usize) -> bool {
+        self.put(
+            record.timestamp,
+            WrittenRecord::first(record.key, record.value, WrittenHeaders::Stored(record.headers)),
+            most,
+        )
+    }
+
+    /// The size of a batch with only this record, before compression.
+    pub(crate) fn len_alone(record: &NewRecord<'_>) -> usize {
+        let written = WrittenRecord::first(record.key, record.value, WrittenHeaders::List(record.headers));
+        written.len().saturating_add(HEADER_V2_LEN)
+    }
+
+    #[inline]
+    fn put(&mut self, timestamp: Timestamp, record: WrittenRecord<'_>, most: usize) -> bool {
+        let base = if self.is_empty() { timestamp } else { self.base_timestamp };
+        let (time_delta, offset_delta) = (timestamp.0.wrapping_sub(base.0), i64::from(self.count));
+        let written = WrittenRecord { time_delta, offset_delta, ..record };
         let whole = self.entry.len().saturating_add(written.len());
         let (Some(count), true) = (self.count.checked_add(1), whole <= most && i32::try_from(whole).is_ok())
         else {
             return false;
         };
         written.put(&mut self.entry);
-        self.max_timestamp = if self.is_empty() { base } else { self.max_timestamp.max(record.timestamp) };
+        self.max_timestamp = if self.is_empty() { base } else { self.max_timestamp.max(timestamp) };
         (self.count, self.base_timestamp) = (count, base);
         true
     }
@@ -163,6 +186,11 @@ impl BatchBuilder {
         if self.encoder.codec() == Codec::None { &self.entry } else { &self.encoded }
     }
 
+    /// Returns the room for the header, and the uncompressed records behind it.
+    pub(super) fn into_entry(self) -> Vec<u8> {
+        self.entry
+    }
+
     /// Removes all records and keeps the memory for the next batch.
     pub fn clear(&mut self) {
         self.entry.truncate(HEADER_V2_LEN);
@@ -170,7 +198,7 @@ impl BatchBuilder {
     }
 
     /// The header without size and checksum.
-    fn header(&self, base: Offset, epoch: LeaderEpoch) -> RawHeader {
+    pub(super) fn header(&self, base: Offset, epoch: LeaderEpoch) -> RawHeader {
         let time_type = self.append_time.map_or(0, |_| LOG_APPEND_TIME);
         RawHeader {
             base_offset: base.0.into(),

@@ -7,6 +7,8 @@
 //! |---|---|
 //! | [`batch`] | one entry of a `.log` of any magic: its header, checksum and records |
 //! | [`batch_builder`] | builds batches of magic 2 from records |
+//! | `new_batch` | a complete batch that has no place in a log yet |
+//! | `key_hash` | the partition of a key |
 //! | [`batch_rewriter`] | writes a batch again with fewer records, for compaction |
 //! | [`message_set`] | the differences of magic 0 and 1 (before KIP-98) |
 //! | [`record`] | one record and its headers |
@@ -63,6 +65,8 @@ pub mod uuid;
 mod codec;
 mod cursor;
 mod error;
+pub(crate) mod key_hash;
+pub(crate) mod new_batch;
 mod records;
 #[cfg(test)]
 pub(crate) mod testing;

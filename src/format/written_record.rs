@@ -21,7 +21,16 @@ pub(super) enum WrittenHeaders<'a> {
     Stored(Headers<'a>),
 }
 
-impl WrittenRecord<'_> {
+impl<'a> WrittenRecord<'a> {
+    /// Describes the first record of a batch.
+    pub(super) const fn first(
+        key: Option<&'a [u8]>,
+        value: Option<&'a [u8]>,
+        headers: WrittenHeaders<'a>,
+    ) -> Self {
+        Self { time_delta: 0, offset_delta: 0, key, value, headers }
+    }
+
     /// Length of the encoded record in bytes.
     pub(super) fn len(&self) -> usize {
         let len = self.body_len();

@@ -103,6 +103,13 @@ impl Call<'_> {
         self.view(&PartitionKey { topic, label, isolation: Isolation::default(), is_decoded: false })
     }
 
+    /// Returns the lasting states of a topic's partitions, in order. There are none if the topic doesn't exist.
+    pub(super) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
+        let tree = self.tree();
+        tree.check_listed(topic)?;
+        tree.numbered(topic).map(|partition| self.view_of(partition)).collect()
+    }
+
     /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.
     pub(super) fn look_at_topic(&self, topic: &Arc<str>) {
         if self.listed.whole_topic.replace(Some(topic.clone())).as_ref() != Some(topic) {
@@ -242,8 +249,12 @@ impl Call<'_> {
 
     /// Whether a partition has append files.
     pub(super) fn is_appendable(&self, key: &PartitionKey) -> bool {
-        let is_internal = names::INTERNAL_TOPICS.contains(&&*key.topic);
-        self.is_writable && !is_internal && key.label.bytes().all(|byte| byte.is_ascii_digit())
+        self.is_topic_appendable(&key.topic) && key.label.bytes().all(|byte| byte.is_ascii_digit())
+    }
+
+    /// Whether a topic has append files.
+    pub(super) fn is_topic_appendable(&self, topic: &str) -> bool {
+        self.is_writable && !names::INTERNAL_TOPICS.contains(&topic)
     }
 
     /// Returns the numbers of a topic's partitions in order, without leftovers such as `0.delete`.

@@ -156,7 +156,10 @@ impl FsError {
             | Self::Topic(TopicError::Name { .. } | TopicError::Collision { .. }) => libc::EINVAL,
             Self::Write(WriteError::Line { error: LineError::TooLong { .. }, .. }) => libc::EMSGSIZE,
             Self::Write(WriteError::Line { .. }) => libc::EINVAL,
-            Self::Write(WriteError::Append(error)) => errno_of_append(error),
+            Self::Write(WriteError::Ended) => libc::EIO,
+            Self::Write(WriteError::Append(error) | WriteError::Partly { error, .. }) => {
+                errno_of_append(error)
+            }
             Self::Topic(TopicError::Log(error)) | Self::Open(OpenError::Log(error)) => errno_of_log(error),
             Self::Open(OpenError::Recovery(RecoveryError::Log(error))) => errno_of_log(error),
             Self::Open(OpenError::Recovery(RecoveryError::Packed { .. } | RecoveryError::NoFile { .. })) => {
@@ -198,9 +201,12 @@ impl FsError {
 fn errno_of_append(error: &AppendError) -> i32 {
     match error {
         AppendError::TooLarge { .. } => libc::EMSGSIZE,
-        AppendError::NoKey => libc::EINVAL,
+        AppendError::NoKey | AppendError::NoPartition { .. } => libc::EINVAL,
+        AppendError::Partly { cause, .. } => errno_of_append(cause),
         AppendError::LockLost { .. } => libc::EROFS,
-        AppendError::Broken { .. } => libc::EIO,
+        AppendError::Broken { .. } | AppendError::Unopened { .. } | AppendError::Truncated { .. } => {
+            libc::EIO
+        }
         AppendError::OpenTransaction { .. } => libc::EPERM,
         AppendError::Gone { .. } | AppendError::Closed { .. } => libc::ESTALE,
         AppendError::Cluster(error) => errno_of_cluster(error),

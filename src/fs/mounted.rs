@@ -21,6 +21,7 @@ use crate::fs::names::lookup::Resolver;
 use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::waiting::Waiting;
+use crate::fs::open_files::watches::Watches;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
 
@@ -169,6 +170,16 @@ impl Fs {
     /// [`FsError::NotFound`] when the partition is gone.
     pub fn view(&self, key: &PartitionKey) -> Result<Arc<PartitionView>, FsError> {
         self.call().view(key)
+    }
+
+    /// See [`Call::views_of`].
+    pub(crate) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
+        self.call().views_of(topic)
+    }
+
+    /// Counts the changes of a partition while the result is kept, and raises [`Self::signal`] at each.
+    pub(crate) fn watches_of(&self, view: &PartitionView) -> Watches {
+        Watches::of_partition(&self.call(), view)
     }
 
     /// Returns the schemas of a topic, which needn't exist.

@@ -312,7 +312,10 @@ impl Fs {
 
     /// Whether `ino` is an append file.
     pub fn is_append(&self, ino: u64) -> bool {
-        self.names.inodes.get(ino).is_ok_and(|node| matches!(*node, Node::Of(_, Item::Append(_))))
+        self.names
+            .inodes
+            .get(ino)
+            .is_ok_and(|node| matches!(*node, Node::Of(_, Item::Append(_)) | Node::TopicAppend(..)))
     }
 
     /// Calls `add` with the entries of an open directory after `cookie`, and with the cookie of each, until it returns

@@ -147,6 +147,13 @@ pub(crate) fn ending_signals() -> Vec<i32> {
     usual.into_iter().chain(timers).chain(libc::SIGRTMIN()..=libc::SIGRTMAX()).collect()
 }
 
+/// Allows as many open files as the system does. Each partition that is appended to keeps three open.
+pub(crate) fn raise_open_files_limit() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
 /// Ends the process by a signal that [`SignalSet::wait`] has returned, so that a shell sees why it ended.
 pub(crate) fn end_by(signal: i32) -> ! {
     if let Ok(SignalSet(set)) = SignalSet::block(&[signal]) {

@@ -1,5 +1,6 @@
 //! Appending records to a data directory, with and without a mount.
 
+mod copy;
 mod crash;
 mod faults;
 mod guards;
@@ -8,4 +9,5 @@ mod kill;
 mod lock;
 mod losses;
 mod mount;
+mod topics;
 mod without_mount;

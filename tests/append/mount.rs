@@ -488,7 +488,7 @@ fn lines_are_appended_without_a_mount() {
     let cat = topicfs().arg("cat").arg(data.path()).arg("notes/0/log").succeed();
     assert_eq!(cat, "one\ntwo\nthree\nfour\nfive\n");
     assert!(data.path().join(".kafka_cleanshutdown").exists());
-    for wrong in ["notes", "notes/0.xml", "__consumer_offsets/0", "notes/2"] {
+    for wrong in ["notes/append.xml", "notes/0.xml", "__consumer_offsets/0", "notes/2"] {
         assert_eq!(append(&[wrong, "--create"], b"x\n").status.code(), Some(2), "{wrong}");
     }
     assert!(Path::new(data.path()).join("notes-0").is_dir());

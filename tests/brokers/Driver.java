@@ -35,6 +35,8 @@
 //   produce BOOT TOPIC COUNT            appends records
 //   transact BOOT TOPIC COUNT [KEYS]    runs three transactions of COUNT records each: committed, aborted, committed
 //   fill BOOT TOPIC COUNT WORD KEYS     appends the records "WORD 0", "WORD 1" .. in batches of one, with KEYS different keys
+//   scatter BOOT TOPIC COUNT SEED CODEC IN_TRANSACTIONS  appends random records to all partitions
+//   consume BOOT TOPIC                  returns the committed records of all partitions
 //   offsets BOOT TOPIC                  returns the earliest and the latest offset, the leader, the in-sync replicas and their sizes
 //   abort BOOT TOPIC                    aborts open transactions like kafka-transactions.sh, and returns their number
 //   reassign BOOT TOPIC REPLICAS        moves the partition to other replicas and waits until they are in sync
@@ -131,6 +133,8 @@ public class Driver {
             case "records" -> records(w[1], w[2], w[3]);
             case "produce" -> produce(w[1], w[2], Integer.parseInt(w[3]));
             case "transact" -> transact(w[1], w[2], Integer.parseInt(w[3]), w.length > 4 ? Integer.parseInt(w[4]) : 0);
+            case "scatter" -> Topics.scatter(w[1], w[2], Integer.parseInt(w[3]), Long.parseLong(w[4]), w[5], Boolean.parseBoolean(w[6]));
+            case "consume" -> Topics.consume(w[1], w[2]);
             case "offsets" -> offsets(w[1], w[2]);
             case "abort" -> abort(w[1], w[2]);
             case "reassign" -> reassign(w[1], w[2], w[3]);

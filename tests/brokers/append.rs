@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::common::fixtures;
 use crate::common::kafka::{Broker, Kafka, dump, reported_damage};
-use crate::common::mounted::{Mounted, has, topicfs};
+use crate::common::mounted::{Mounted, topicfs};
 use crate::common::salvaged::files;
 use crate::common::script::sh;
 use base64::Engine as _;
@@ -74,39 +74,29 @@ fn a_broker_serves_and_continues_appended_logs() {
         }
         check_transactions(&mut kafka, &broker, round + 1);
     }
-    copies_with_kcat(&mut kafka, &broker);
+    runs_the_cookbooks_commands(&mut kafka, &broker);
     broker.stop(&mut kafka);
 }
 
-/// The cookbook's command keeps keys and values that have tabs, newlines and backslashes.
-fn copies_with_kcat(kafka: &mut Kafka, broker: &Broker) {
-    if !has("kcat") {
-        return;
-    }
-    kafka.run(&["create", &broker.boot, "copy", "1"]);
-    let pairs = [
-        (Some("a\\b"), Some("tab\there")),
-        (Some("k"), Some("two\nlines \\n")),
-        (None, Some("ü€")),
-        (Some("gone"), None),
-    ];
-    let lines: String =
-        pairs.iter().map(|(key, value)| format!("{}\n", json!({ "key": key, "value": value }))).collect();
+/// The cookbook's commands for a live cluster send, replay, back up, restore and copy records.
+fn runs_the_cookbooks_commands(kafka: &mut Kafka, broker: &Broker) {
+    let commands = crate::cli::cookbook::cluster_commands().replace("localhost:9092", &broker.boot);
+    let script = format!(
+        r#"set -e; c=kafka://{}
+           topicfs append --create --partitions 1 $c orders < /dev/null
+           echo '{{"key":"order-2","value":"failed"}}' | topicfs append --create --partitions 1 $c orders-dlt/append.jsonl
+           {commands}"#,
+        broker.boot
+    );
     let directory = tempfile::tempdir().unwrap();
-    fs::create_dir(directory.path().join("data")).unwrap();
-    fs::write(directory.path().join("lines"), lines).unwrap();
-    let copy = crate::cli::cookbook::copy_command().replace("localhost:9092", &broker.boot);
-    let script = format!("set -e\ntopicfs append --create data orders/0.jsonl < lines\n{copy}");
     let output = sh(directory.path(), &script).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let text =
-        |value: &Value| value.as_str().map(|text| String::from_utf8(BASE64.decode(text).unwrap()).unwrap());
-    let copied: Vec<Pair> = consumed_records(kafka, broker, "copy", "read_committed")
-        .iter()
-        .map(|record| (text(&record[2]), text(&record[3])))
-        .collect();
-    let expected = pairs.map(|(key, value)| (key.map(str::to_owned), value.map(str::to_owned)));
-    assert_eq!(copied, expected);
+    for topic in ["orders", "orders-restored", "orders-test"] {
+        let records = consumed_records(kafka, broker, topic, "read_committed");
+        let keys: Vec<_> =
+            records.iter().map(|record| BASE64.decode(record[2].as_str().unwrap()).unwrap()).collect();
+        assert_eq!(keys, [b"order-1", b"order-2"], "{topic}");
+    }
 }
 
 fn topic(codec: &str) -> String {

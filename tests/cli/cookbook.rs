@@ -48,11 +48,9 @@ fn scripts(document: &str) -> Vec<&str> {
     blocks.map(|block| block.split_once("```").expect("its end").0).collect()
 }
 
-/// The command that copies records to a running cluster. `brokers::append` runs it.
-pub fn copy_command() -> String {
-    let cookbook = cookbook();
-    let command = scripts(&cookbook).into_iter().find(|script| script.contains("kcat"));
-    command.expect("a command with kcat").to_owned()
+/// The commands that need a live cluster. `brokers::append` runs them.
+pub fn cluster_commands() -> String {
+    scripts(&cookbook()).into_iter().filter(|script| script.contains("kafka://")).collect()
 }
 
 #[test]
@@ -68,7 +66,8 @@ fn commands_without_output_run_too() {
     let (cookbook, (_, without_fuse)) =
         (cookbook(), readme.split_once("## Without FUSE").expect("a section"));
     let scripts = scripts(&cookbook).into_iter().chain(scripts(without_fuse));
-    let commands: Vec<_> = scripts.filter(|script| !script.contains("kcat")).flat_map(str::lines).collect();
+    let commands: Vec<_> =
+        scripts.filter(|script| !script.contains("kafka://")).flat_map(str::lines).collect();
     assert!(commands.len() >= 6, "{commands:?}");
     for command in commands {
         let mut reader = Reader::spawn(&mut sh(data.path(), command), data.path());

@@ -16,7 +16,7 @@ fn shell(program: &str, directory: &Path, script: &str) -> Command {
     let mut command = interruptible(program);
     command.args(["-c", &format!("umask 022; {script}")]).current_dir(directory).stdin(Stdio::null());
     command.env("PATH", path).env("XDG_CACHE_HOME", directory.join("cache"));
-    command.env("LC_ALL", "C").env_remove("RUST_LOG");
+    command.env("XDG_STATE_HOME", directory.join("state")).env("LC_ALL", "C").env_remove("RUST_LOG");
     command
 }
 

@@ -10,12 +10,25 @@ Examples:
 Without --quarantine only an incomplete last batch, or zeros at the end, are cut off. The exit status is 1 if more
 has to be cut.";
 
+pub(super) const COPY_EXAMPLES: &str = "\
+Examples:
+  topicfs copy --create kafka://localhost:9092 orders backup
+  topicfs copy --create backup orders kafka://localhost:9092 orders-restored
+  topicfs copy --create --from last-1h prod.properties orders test.properties
+  topicfs copy --resume --follow prod.properties orders backup
+
+Partitions, order, keys, headers and timestamps stay; offsets differ. Only committed records are copied, unless you
+set -o isolation=read_uncommitted. The exit status is 1 if records of the source are damaged or missing.";
+
 pub(super) const APPEND_EXAMPLES: &str = "\
 Examples:
-  topicfs append data notes/0 < notes.txt                one record per line
-  journalctl -o json | topicfs append --create -o compression.type=zstd data journal/0
-  topicfs cat data orders/0/log.jsonl | topicfs append --create other orders/0.jsonl
+  echo shipped | topicfs append --key order-1 kafka://localhost:9092 orders
+  topicfs append --create --partitions 6 data notes < notes.txt
+  topicfs append data notes/0 < notes.txt                one partition
+  topicfs append data customers/append.csv < sheet.csv
+  topicfs cat data orders-dlt/all/log.jsonl | topicfs append data orders/append.jsonl
 
+A record goes where Java's producer would put its key; -o partitioner=crc32, fnv1a or keep choose another rule.
 .nul and .blob take values that end with a NUL byte, and one value for the whole input. When the command ends with
 exit status 0, all records are on disk.";
 

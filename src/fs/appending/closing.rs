@@ -16,10 +16,11 @@ use std::time::{Duration, Instant};
 
 use crate::fs::appending::Writing;
 use crate::fs::appending::file::{AppendFile, MAX_CLOSE_WAIT, not_stored};
+use crate::fs::appending::refusals::Destination;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metrics::topics::{TopicCounts, Topics};
-use crate::fs::names::node::{Node, PartitionKey};
+use crate::fs::names::node::Node;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::log::append::appender::AppendError;
 use crate::log::append::now;
@@ -27,14 +28,14 @@ use crate::view::lines::writer::WriteError;
 
 impl Writing {
     /// Waits until files that were just closed have appended their last records.
-    fn wait_for_closing(&self, is_synced: impl Fn(&PartitionKey) -> bool) {
+    fn wait_for_closing(&self, is_synced: impl Fn(&Destination) -> bool) {
         let mut awaited: Vec<_> = self.written.lock().iter().map(|(file, _)| file.clone()).collect();
         // A shell that writes a line in pieces closes a descriptor after each of them.
         let begun = Instant::now();
         loop {
             let written = self.written.lock();
             awaited.retain(|file| {
-                is_synced(&file.key)
+                is_synced(&file.destination)
                     && written.iter().any(|(other, _)| Arc::ptr_eq(other, file))
                     && file.is_pending()
                     && file.is_closing()
@@ -51,8 +52,9 @@ impl Writing {
     /// Makes everything durable that was written to the partition or the topic of `node`, or else to the whole mount.
     fn sync(&self, node: &Node) -> Result<(), FsError> {
         let (topic, label) = (node.topic(), node.partition().map(|key| &key.label));
-        let is_synced = |key: &PartitionKey| {
-            topic.is_none_or(|topic| *topic == key.topic) && label.is_none_or(|label| *label == key.label)
+        let is_synced = |key: &Destination| {
+            let labels = label.zip(key.partition.as_ref().map(|key| &key.label));
+            topic.is_none_or(|topic| *topic == key.topic) && labels.is_none_or(|(one, other)| one == other)
         };
         self.wait_for_closing(is_synced);
         let mut appenders = self.appenders(topic.map(|topic| &**topic));
@@ -126,7 +128,7 @@ impl Writing {
         let Content::Append(file) = &handle.content else { return Ok(()) };
         file.progress.lock().closed = Some(Instant::now());
         if file.is_abandoned_by(thread) {
-            self.refusals.note_loss(&file.key);
+            self.refusals.note_loss(&file.destination);
         }
         file.check_skipped()?;
         // A write may wait for a broker. Closing the file must not wait for it.
@@ -146,7 +148,7 @@ impl Writing {
         let before = writer.records();
         if let Err(error) = writer.end_record(now()) {
             self.refusals.report(&writer, &error);
-            self.refusals.note_loss(&file.key);
+            self.refusals.note_loss(&file.destination);
         }
         writer.drop_unfinished();
         counts.appended_records.add(writer.records() - before);
@@ -157,7 +159,7 @@ impl Writing {
     fn finish_closed_files(&self, topic_counts: &Topics) {
         let written = self.written.lock().clone();
         for (file, _) in written.iter().filter(|(file, _)| file.progress.lock().closed.is_some()) {
-            self.finish(file, &topic_counts.of(Some(&file.key.topic)));
+            self.finish(file, &topic_counts.of(Some(&file.destination.topic)));
         }
     }
 
@@ -167,7 +169,7 @@ impl Writing {
         for (file, partition) in &written {
             if std::mem::take(&mut file.progress.lock().has_unfinished) {
                 self.refusals.add(partition, "the mount ended while an open file had an unfinished record");
-                self.refusals.note_loss(&file.key);
+                self.refusals.note_loss(&file.destination);
             }
         }
     }

@@ -1,11 +1,11 @@
 //! An open append file, and what is known about the program that writes to it.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::fs::appending::refusals::Fingerprint;
+use crate::fs::appending::refusals::{Destination, Fingerprint};
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::append_name;
 use crate::fs::names::node::PartitionKey;
@@ -19,7 +19,7 @@ pub(super) const MAX_CLOSE_WAIT: Duration = Duration::from_secs(2);
 /// An open append file.
 #[derive(Debug)]
 pub struct AppendFile {
-    pub(super) key: PartitionKey,
+    pub(super) destination: Destination,
     pub(super) format: LineFormat,
     /// Created by the first write, so that opening the file is cheap and never fails.
     pub(super) writer: Mutex<Option<LineWriter>>,
@@ -61,8 +61,13 @@ enum Callers {
 }
 
 impl AppendFile {
-    pub(crate) fn new(key: PartitionKey, format: LineFormat) -> Self {
-        Self { key, format, writer: Mutex::new(None), progress: Mutex::default() }
+    pub(crate) fn new(topic: &Arc<str>, partition: Option<PartitionKey>, format: LineFormat) -> Self {
+        Self {
+            destination: Destination { topic: topic.clone(), partition },
+            format,
+            writer: Mutex::new(None),
+            progress: Mutex::default(),
+        }
     }
 
     /// Notes a thread that opens the file or writes to it. 0 stands for one in another container.

@@ -3,7 +3,7 @@
 //!
 //! | file | |
 //! |---|---|
-//! | `append`, `append.jsonl`, `append.tsv`, `append.nul`, `append.blob` | see [`crate::view::lines`]; size 0, nothing to read, and nothing to truncate: `>` appends as `>>` does |
+//! | `append`, `append.jsonl`, `append.tsv`, `append.csv`, `append.nul`, `append.blob`, in a partition or a topic | see [`crate::view::lines`]; size 0, nothing to read, and nothing to truncate: `>` appends as `>>` does |
 //!
 //! A handle keeps an unfinished line until the program writes the rest. `Fs::fsync` and the last close append it as
 //! it is.
@@ -24,6 +24,7 @@ pub(super) mod file;
 mod operations;
 mod refusals;
 pub mod topics;
+pub(crate) mod whole_topic;
 
 pub use cluster::chosen_config;
 #[doc(hidden)]
@@ -39,7 +40,8 @@ use parking_lot::Mutex;
 
 use crate::decode::Encoder;
 use crate::fs::appending::cleaner::Cleaner;
-use crate::fs::appending::refusals::Refusals;
+use crate::fs::appending::refusals::{Destination, Refusals};
+use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metadata;
@@ -51,8 +53,10 @@ use crate::log::append::now;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::remote::RemoteCluster;
 use crate::log::append::sink::Sink;
+use crate::log::append::topic_log::TopicLog;
 use crate::log::metadata::Cluster;
 use crate::units::TopicPartition;
+use crate::view::find::newest::newest_keys;
 use crate::view::lines::writer::{LineWriter, WriteError};
 
 /// How often `flush.ms` is checked.
@@ -156,7 +160,7 @@ impl Writing {
             tracing::warn!(partition = %writer.sink().path().display(), "{warning}");
         }
         if file.note_write(bytes, &written, writer.has_unfinished()) {
-            self.refusals.note_loss(&file.key);
+            self.refusals.note_loss(&file.destination);
         }
         if let Some(error) = &written.refused {
             self.refusals.report(writer, error);
@@ -169,15 +173,50 @@ impl Writing {
 
     /// Makes the writer of a file, for its first write.
     fn new_writer(&self, call: &Call<'_>, file: &Arc<AppendFile>) -> Result<LineWriter, FsError> {
-        let sink = self.sink(call, &file.key).inspect_err(|error| {
-            let path = call.view(&file.key).map(|view| view.partition.origin.path().to_owned());
-            let path = path.unwrap_or_else(|_| Path::new(&*file.key.topic).join(&*file.key.label));
+        let Destination { topic, partition } = &file.destination;
+        let sink =
+            partition.as_ref().map_or_else(|| self.topic_sink(call, topic), |key| self.sink(call, key));
+        let sink = sink.inspect_err(|error| {
+            let path = partition
+                .as_ref()
+                .and_then(|key| call.view(key).ok())
+                .map(|view| view.partition.origin.path().to_owned());
+            let path = path
+                .unwrap_or_else(|| Path::new(&**topic).join(partition.as_ref().map_or("", |key| &key.label)));
             file.progress.lock().is_refused = true;
             self.refusals.add(&path, &error.to_string());
         })?;
         self.written.lock().push((file.clone(), sink.path().to_owned()));
-        let schemas = call.schemas_of(&file.key.topic);
-        Ok(LineWriter::new(file.format, sink).with_encoder(Encoder::new(move || Ok(schemas.clone()))))
+        let schemas = call.schemas_of(topic);
+        let options = line_options(&call.of_topic(topic).options, &metadata::configs_of(call, topic));
+        Ok(LineWriter::new(file.format, sink)
+            .with_options(options)
+            .with_encoder(Encoder::new(move || Ok(schemas.clone()))))
+    }
+
+    /// Opens a topic for one writer.
+    fn topic_sink(&self, call: &Call<'_>, topic: &str) -> Result<Sink, FsError> {
+        if !call.is_topic_appendable(topic) {
+            return Err(FsError::ReadOnly);
+        }
+        let (config, views) = (metadata::configs_of(call, topic).log_config(), call.views_of(topic)?);
+        let first = &views.first().ok_or(FsError::NotFound)?.partition;
+        let (log, metadata) = match &self.cluster {
+            Some(cluster) => {
+                (cluster.topic(topic, config).map_err(|error| WriteError::Append(error.into()))?, None)
+            }
+            None => {
+                if let Some(warning) = replicas_warning(call.cluster, &first.name)
+                    .filter(|_| self.appenders(Some(topic)).is_empty())
+                {
+                    tracing::warn!("{warning}");
+                }
+                (TopicLog::in_directories(&self.directories, topic, config)?, Some(call.cluster.now()))
+            }
+        };
+        let path = first.origin.path().with_file_name(topic);
+        let sample = move || newest_keys(&views).map_err(|error| error.to_string());
+        Ok(topic_sink(path, log, &call.of_topic(topic).options, metadata.as_deref(), sample))
     }
 
     /// Syncs the complete lines that were written to the file's partition.
@@ -185,7 +224,12 @@ impl Writing {
         let Content::Append(file) = &handle.content else { return Ok(()) };
         let sink = match &*file.writer.lock() {
             Some(writer) => Some(writer.sink().clone()),
-            None => self.opened_appender(call, &file.key)?.map(Sink::Log),
+            None => file
+                .destination
+                .partition
+                .as_ref()
+                .map_or(Ok(None), |key| self.opened_appender(call, key))?
+                .map(Sink::Log),
         };
         Ok(sink.map_or(Ok(()), |sink| sink.flush()).map_err(WriteError::from)?)
     }

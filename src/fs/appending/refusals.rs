@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
@@ -16,6 +17,13 @@ use crate::view::lines::writer::{LineWriter, WriteError};
 /// How many refusals `.topicfs/problems` shows.
 const KEPT_REFUSALS: usize = 100;
 
+/// The topic that a file appends to, and the partition if it is only one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Destination {
+    pub(super) topic: Arc<str>,
+    pub(super) partition: Option<PartitionKey>,
+}
+
 /// The refusals of a mount.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(Mutex<RefusalList>);
@@ -25,14 +33,15 @@ struct RefusalList {
     recent: VecDeque<Problem>,
     count: u64,
     has_losses: bool,
-    /// Partitions with losses since their last sync.
-    unsynced: Vec<PartitionKey>,
+    /// Topics and partitions with losses since their last sync.
+    unsynced: Vec<Destination>,
 }
 
 impl Refusals {
     /// Reports in the mount's log and in `.topicfs/problems` why a record isn't appended.
     pub(super) fn report(&self, writer: &LineWriter, error: &WriteError) {
         let text = match writer.records() {
+            _ if matches!(error, WriteError::Partly { .. } | WriteError::Ended) => error.to_string(),
             0 => error.to_string(),
             records => format!("{error}. Of the same file, {records} records before it were appended"),
         };
@@ -61,7 +70,7 @@ impl Refusals {
     }
 
     /// Notes that a writer may take refused input for stored.
-    pub(super) fn note_loss(&self, key: &PartitionKey) {
+    pub(super) fn note_loss(&self, key: &Destination) {
         let mut list = self.0.lock();
         list.has_losses = true;
         if !list.unsynced.contains(key) {
@@ -75,7 +84,7 @@ impl Refusals {
     }
 
     /// Whether a sync of the partitions that `is_synced` accepts has to fail. Each loss makes one sync fail.
-    pub(super) fn take_unsynced(&self, is_synced: impl Fn(&PartitionKey) -> bool) -> bool {
+    pub(super) fn take_unsynced(&self, is_synced: impl Fn(&Destination) -> bool) -> bool {
         self.0.lock().unsynced.extract_if(.., |key| is_synced(key)).count() > 0
     }
 }

@@ -73,9 +73,10 @@ impl Rights {
             Node::Coordinator(_) => self.rights_of_all(call, None, &[Origin::Metadata]),
             Node::ControlFile(_) | Node::Topics(_) => self.rights_of_all(call, None, &[]),
             Node::Topic(topic) => self.rights_of_names(call, Some(topic)),
-            Node::TopicInfo(topic, _) | Node::Schemas(topic) | Node::Schema(topic, _) => {
-                self.rights_of_all(call, Some(topic), &[])
-            }
+            Node::TopicInfo(topic, _)
+            | Node::TopicAppend(topic, _)
+            | Node::Schemas(topic)
+            | Node::Schema(topic, _) => self.rights_of_all(call, Some(topic), &[]),
             Node::All(key) | Node::OfAll(key, _) => self.rights_of_all(call, Some(&key.topic), &[]),
             Node::Partition(key) => self.rights_of_partition(call, key, None),
             Node::Of(key, item) => self.rights_of_partition(call, key, Some(item)),

@@ -128,7 +128,7 @@ fn attributes_once(
 
         Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)) => {}
         // Always empty, so that programs have nothing to truncate and write at no offset.
-        Node::Of(_, Item::Append(_)) => attributes.mode = owner.append_mode,
+        Node::Of(_, Item::Append(_)) | Node::TopicAppend(..) => attributes.mode = owner.append_mode,
         // A user who may append may also create directories.
         Node::Root | Node::Topic(_) if call.is_writable => attributes.mode |= owner.append_mode,
         _ if !attributes.is_dir => {

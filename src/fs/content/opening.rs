@@ -59,8 +59,9 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
             Content::Follow(Arc::new(FollowFile::open(call, node, *follow, counts, is_over)?))
         }
         Node::Of(key, Item::Append(format)) => {
-            Content::Append(Arc::new(AppendFile::new(key.clone(), *format)))
+            Content::Append(Arc::new(AppendFile::new(&key.topic, Some(key.clone()), *format)))
         }
+        Node::TopicAppend(topic, format) => Content::Append(Arc::new(AppendFile::new(topic, None, *format))),
         Node::Of(key, Item::Suspects) => Content::Suspects(call.view(key)?),
 
         Node::Of(_, Item::Record(..)) => {

@@ -14,7 +14,8 @@ This is a Kafka data directory, shown as plain files by topicfs and mounted with
 become records. Everything else is read-only.
 
   echo hello >> notes/0/append        append one record; its value is the line
-  append.tsv  append.jsonl            lines with key and value, as log.tsv and log.jsonl have them
+  append.tsv  .jsonl  .csv            lines with key and value, as log.tsv, log.jsonl and log.csv have them
+  notes/append.tsv                    the same files in a topic put each record into the partition of its key
   append.nul  append.blob             values that end with a NUL byte; one value for a whole file: cp photo.jpg notes/0/append.blob
   mkdir notes  mkdir notes/1          create a topic with one partition; add the next partition
   cat .topicfs/problems               shows why a line was refused

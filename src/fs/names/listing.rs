@@ -104,6 +104,10 @@ fn topic_names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)
         names.push((name.into(), Node::TopicInfo(topic.clone(), form)));
     }
     names.extend(coordinators::groups_of_topic(call, topic).map(|node| (TOPIC_GROUPS.into(), node)));
+    if call.is_topic_appendable(topic) {
+        let file = |format| (grammar::append_name(format).into(), Node::TopicAppend(topic.clone(), format));
+        names.extend(LineFormat::ALL.map(file));
+    }
     Ok(names)
 }
 

@@ -205,6 +205,9 @@ fn topic_child(call: &Call<'_>, topic: &Arc<str>, name: &str) -> Result<Node, Fs
     if name == TOPIC_GROUPS {
         return coordinators::groups_of_topic(call, topic).ok_or(FsError::NotFound);
     }
+    if let Some(format) = append_format(name).filter(|_| call.is_writable) {
+        return Ok(Node::TopicAppend(topic.clone(), format));
+    }
     if name == SCHEMAS {
         return Ok(Node::Schemas(topic.clone()));
     }

@@ -60,6 +60,8 @@ pub enum Node {
     Schemas(Arc<str>),
     /// A file in `schemas`: the topic, and the file's name.
     Schema(Arc<str>, Arc<str>),
+    /// An append file of a topic.
+    TopicAppend(Arc<str>, LineFormat),
 }
 
 /// A file in `.topicfs`.
@@ -484,6 +486,7 @@ impl Node {
             | Self::ControlFile(_)
             | Self::Topics(_)
             | Self::TopicInfo(..)
+            | Self::TopicAppend(..)
             | Self::Schema(..) => false,
             Self::Coordinator(node) => node.is_dir(),
             Self::OfAll(_, item) => matches!(item, AllItem::ByTime | AllItem::ByKey | AllItem::Times { .. }),
@@ -504,6 +507,7 @@ impl Node {
         match self {
             Self::Topic(topic)
             | Self::TopicInfo(topic, _)
+            | Self::TopicAppend(topic, _)
             | Self::Schemas(topic)
             | Self::Schema(topic, _) => Some(topic),
             Self::All(key) | Self::OfAll(key, _) => Some(&key.topic),

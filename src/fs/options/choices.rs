@@ -46,6 +46,23 @@ choice! {
 }
 
 choice! {
+    /// How a record that is appended to a topic finds its partition.
+    Partitioner {
+        /// As `Murmur2`, but a record is refused if its line or the topic's records speak for another rule.
+        #[default]
+        Auto = "auto",
+        /// As Java's producer.
+        Murmur2 = "murmur2",
+        /// As librdkafka and kcat.
+        Crc32 = "crc32",
+        /// As Sarama.
+        Fnv1a = "fnv1a",
+        /// The partition that the line names.
+        Keep = "keep",
+    }
+}
+
+choice! {
     /// Where a partition starts.
     From {
         /// At the log start offset, as for a consumer.

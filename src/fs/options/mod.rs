@@ -26,7 +26,8 @@ use crate::log::upkeep::compaction;
 use crate::view::formats::format::Formats;
 pub use crate::view::snapshot::Isolation;
 pub use choices::{
-    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Passthrough, TimestampType, UpTo,
+    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough, TimestampType,
+    UpTo,
 };
 
 /// The users who may read a mount.

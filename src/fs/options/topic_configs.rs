@@ -191,6 +191,26 @@ impl TopicConfigs {
         self.id.is_some() || self.names_policy()
     }
 
+    /// The age at which records are deleted by the timestamps that their producers gave them, in milliseconds.
+    pub(crate) fn retention_of_own_times(&self) -> Option<u64> {
+        let policy = self.policy();
+        policy
+            .retention_ms
+            .filter(|_| policy.delete && self.options.timestamp_type == TimestampType::CreateTime)
+    }
+
+    /// Returns the configs for a topic in another cluster: the user's, and the topic's own that don't depend on its brokers. The
+    /// brokers' settings count too if they decide which records are kept.
+    pub(crate) fn for_new_topic(&self) -> Vec<(String, String)> {
+        const KEEPING: [&str; 4] = [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES, "max.message.bytes"];
+        let is_taken = |(name, row): &(&String, &ConfigRow)| match row.source {
+            ConfigSource::Mount | ConfigSource::Cluster(Layer::Topic) => CONFIGS.contains(&name.as_str()),
+            ConfigSource::Cluster(_) => KEEPING.contains(&name.as_str()),
+            ConfigSource::Default => false,
+        };
+        self.rows.iter().filter(is_taken).map(|(name, row)| (name.clone(), row.value.clone())).collect()
+    }
+
     /// Returns the configs for appending records.
     pub fn log_config(&self) -> LogConfig {
         let options = &self.options;

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 
 use crate::decode::AvroJson;
 use crate::fs::options::choices::{
-    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, TimestampType, UpTo,
+    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, TimestampType, UpTo,
 };
 use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::log::append::config::LogConfig;
@@ -154,6 +154,10 @@ topic_options! {
     flush_ms as "flush.ms": u64 = LOG.flush_ms,
     /// Whether records may be appended while a transaction is open.
     append_to_open_transactions: bool = false,
+    /// How records that are appended to the topic find their partitions.
+    partitioner: Partitioner = Partitioner::default(),
+    /// The number of the topic's partitions, for a directory that may hold only some; 0 if it is not given.
+    partitions: i64 = 0,
     /// What happens to old records.
     cleanup_policy as "cleanup.policy": CleanupPolicy = CleanupPolicy::default(),
     /// The maximum age of records if old ones are deleted, in milliseconds; -1 for no limit.

@@ -18,6 +18,7 @@ use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::checkpoint::{self, EpochEntry};
 use crate::format::index::relative;
 use crate::format::names::{self, FileType};
+use crate::format::new_batch::NewBatch;
 use crate::format::snapshot::{self, ProducerEntry};
 use crate::log::LogError;
 use crate::log::append::active::{ActiveSegment, WriteError};
@@ -294,15 +295,20 @@ impl Appender {
         self.sync_names().map(|()| *health = Health::Closed)
     }
 
-    /// Appends the records in the builder as one batch.
-    fn append_batch(&self, state: &mut LogState) -> Result<(), AppendError> {
+    /// Appends a complete batch, or else the records in the builder.
+    fn append_batch(&self, state: &mut LogState, complete: Option<&mut NewBatch>) -> Result<(), AppendError> {
         self.check(state)?;
         self.check_transactions(state)?;
         self.begin_epoch(state)?;
-        let epoch = state.epochs.latest().unwrap_or(LeaderEpoch(0));
-        let max_timestamp = state.builder.max_timestamp();
-        let last = state.end.plus(i64::from(state.builder.len()) - 1);
-        let finished = state.builder.finish(state.end, epoch);
+        let (epoch, append_time) =
+            (state.epochs.latest().unwrap_or(LeaderEpoch(0)), state.builder.append_time());
+        let (count, max_timestamp) = match &complete {
+            Some(batch) => (batch.count, append_time.unwrap_or(batch.max_timestamp)),
+            None => (state.builder.len(), state.builder.max_timestamp()),
+        };
+        let last = state.end.plus(i64::from(count) - 1);
+        let complete = complete.map(|batch| batch.for_log(state.end, epoch, append_time));
+        let finished = complete.as_deref().map_or_else(|| state.builder.finish(state.end, epoch), Ok);
         let len = finished.map_err(|error| disk::failed(&self.directory, "compress", error))?.len();
         if self.must_roll(state, len, last, max_timestamp) {
             self.roll(state)?;
@@ -311,7 +317,7 @@ impl Appender {
         if *reserved > 0 {
             active.reserve(reserved.saturating_add(len as u64))?;
         }
-        let batch = builder.batch();
+        let batch = complete.as_deref().unwrap_or_else(|| builder.batch());
         if let Err(WriteError { error, is_undone }) = active.append(batch, last, max_timestamp) {
             if !is_undone {
                 state.health = Health::Broken;
@@ -502,6 +508,14 @@ impl Appending<'_> {
         Err(AppendError::TooLarge { limit: self.limit })
     }
 
+    /// Appends a complete batch, whose size and keys the caller has checked.
+    pub(super) fn push_batch(&mut self, batch: &mut NewBatch) -> Result<(), AppendError> {
+        self.append()?;
+        self.appender.append_batch(&mut self.state, Some(batch))?;
+        self.appended += u64::from(batch.count.unsigned_abs());
+        Ok(())
+    }
+
     /// Releases space from [`Appender::reserve`], which these records now use.
     pub fn use_reserved(&mut self, held: u64) {
         self.state.reserved = self.state.reserved.saturating_sub(held);
@@ -534,7 +548,7 @@ impl Appending<'_> {
         if count == 0 {
             return Ok(());
         }
-        let appended = self.appender.append_batch(&mut self.state);
+        let appended = self.appender.append_batch(&mut self.state, None);
         self.state.builder.clear();
         appended?;
         self.appended += u64::try_from(count).unwrap_or(0);

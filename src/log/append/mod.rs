@@ -14,6 +14,9 @@
 //! | [`sink`] | the destination of appended records: a log, or a partition of a live cluster |
 //! | [`remote`] | a live cluster that records are appended to |
 //! | [`producer`] | appends records to one partition of a live cluster |
+//! | `topic_sink`, `routing` | append records to a topic; choose the partition of each |
+//! | `topic_log`, `load` | store batches in many partitions at once, in directories or in a cluster |
+//! | `topic_producer` | sends such batches to a live cluster |
 //! | [`config`] | topic configurations that affect writing |
 //! | [`recovery`] | finds and repairs the damage of an unclean stop |
 //! | [`topics`] | creates and removes topics |
@@ -28,6 +31,7 @@ pub(crate) mod closing;
 pub mod config;
 pub(in crate::log) mod cut_bytes;
 mod guarded;
+pub(crate) mod load;
 pub mod lock;
 pub mod owned;
 pub mod producer;
@@ -35,7 +39,11 @@ pub mod recovery;
 pub mod remote;
 pub(in crate::log) mod replay;
 mod resume;
+pub(crate) mod routing;
 pub mod sink;
+pub(crate) mod topic_log;
+pub(crate) mod topic_producer;
+pub(crate) mod topic_sink;
 pub mod topics;
 pub mod written_down;
 

@@ -34,18 +34,18 @@ const CONFIG_AGE: Duration = Duration::from_secs(10);
 const SPLIT_AGE: Duration = Duration::from_secs(60);
 
 /// Codes of Kafka's answer to a batch.
-mod code {
+pub(crate) mod code {
     use super::ErrorCode;
 
     pub(super) const CORRUPT_MESSAGE: ErrorCode = ErrorCode(2);
-    pub(super) const MESSAGE_TOO_LARGE: ErrorCode = ErrorCode(10);
+    pub(in crate::log::append) const MESSAGE_TOO_LARGE: ErrorCode = ErrorCode(10);
     pub(super) const INVALID_TOPIC: ErrorCode = ErrorCode(17);
-    pub(super) const RECORD_LIST_TOO_LARGE: ErrorCode = ErrorCode(18);
+    pub(in crate::log::append) const RECORD_LIST_TOO_LARGE: ErrorCode = ErrorCode(18);
     pub(super) const INVALID_TIMESTAMP: ErrorCode = ErrorCode(32);
     pub(super) const POLICY_VIOLATION: ErrorCode = ErrorCode(44);
     pub(super) const OUT_OF_ORDER_SEQUENCE_NUMBER: ErrorCode = ErrorCode(45);
-    pub(super) const DUPLICATE_SEQUENCE_NUMBER: ErrorCode = ErrorCode(46);
-    pub(super) const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
+    pub(in crate::log::append) const DUPLICATE_SEQUENCE_NUMBER: ErrorCode = ErrorCode(46);
+    pub(crate) const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
     pub(super) const INVALID_RECORD: ErrorCode = ErrorCode(87);
 }
 
@@ -436,7 +436,7 @@ fn next_epoch(producer: BatchProducer) -> Option<BatchProducer> {
 }
 
 /// Whether the broker expects another sequence number.
-fn is_sequence_refused(error: &ClientError) -> bool {
+pub(super) fn is_sequence_refused(error: &ClientError) -> bool {
     matches!(error.code(), Some(code::OUT_OF_ORDER_SEQUENCE_NUMBER | code::UNKNOWN_PRODUCER_ID))
 }
 

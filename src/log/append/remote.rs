@@ -12,8 +12,11 @@ use parking_lot::Mutex;
 
 use crate::client::{At, ClientError, Cluster, ErrorKind, Pauses};
 use crate::log::append::appender::AppendError;
+use crate::log::append::config::LogConfig;
 use crate::log::append::producer::{ChosenConfig, PartitionProducer};
-use crate::units::TopicPartition;
+use crate::log::append::topic_log::TopicLog;
+use crate::log::append::topic_producer::TopicProducer;
+use crate::units::{PartitionId, TopicPartition};
 
 /// How long a new topic may be unknown to the broker that is asked.
 const MAX_CREATION_WAIT: Duration = Duration::from_secs(10);
@@ -21,14 +24,15 @@ const MAX_CREATION_WAIT: Duration = Duration::from_secs(10);
 /// A cluster, and its partitions that were appended to.
 #[derive(Debug)]
 pub struct RemoteCluster {
-    cluster: Cluster,
+    pub(crate) cluster: Cluster,
     producers: Mutex<HashMap<TopicPartition, Arc<PartitionProducer>>>,
+    topics: Mutex<HashMap<String, Arc<Mutex<TopicProducer>>>>,
 }
 
 impl RemoteCluster {
     /// Appends through `cluster`. Readers that share this client see new records and topics at once.
     pub fn new(cluster: Cluster) -> Self {
-        Self { cluster, producers: Mutex::default() }
+        Self { cluster, producers: Mutex::default(), topics: Mutex::default() }
     }
 
     /// Opens a partition for appending, or returns its producer if it is open already. `path` names the partition to
@@ -52,6 +56,14 @@ impl RemoteCluster {
         Ok(self.producers.lock().entry(name.clone()).or_insert(opened).clone())
     }
 
+    /// Opens a topic for appending. All its writers share one producer id, since brokers keep each for a day.
+    pub(crate) fn topic(&self, topic: &str, config: LogConfig) -> Result<TopicLog, ClientError> {
+        self.cluster.metadata()?;
+        let new = || Arc::new(Mutex::new(TopicProducer::new(self.cluster.clone(), topic)));
+        let producer = self.topics.lock().entry(topic.to_owned()).or_insert_with(new).clone();
+        Ok(TopicLog::in_cluster(producer, self.cluster.clone(), topic, config))
+    }
+
     /// Whether the cluster has this partition.
     ///
     /// # Errors
@@ -66,15 +78,32 @@ impl RemoteCluster {
     /// # Errors
     /// If the cluster refuses the name, has such a topic already, or doesn't answer.
     pub fn create_topic(&self, topic: &str) -> Result<(), ClientError> {
-        self.cluster.create_topic(topic, None, None, &[])?;
-        let first = TopicPartition { topic: topic.to_owned(), partition: 0 };
+        self.create_topic_with(topic, None, None, &[])
+    }
+
+    /// Like [`Self::create_topic`], with choices that replace the brokers' defaults.
+    pub(crate) fn create_topic_with(
+        &self,
+        topic: &str,
+        partitions: Option<PartitionId>,
+        replicas: Option<i16>,
+        configs: &[(&str, &str)],
+    ) -> Result<(), ClientError> {
+        self.cluster.create_topic(topic, partitions, replicas, configs)?;
+        let name = |partition| TopicPartition { topic: topic.to_owned(), partition };
+        let names: Vec<_> = (0..partitions.unwrap_or(1)).map(name).collect();
         let (deadline, mut pauses) = (Instant::now() + MAX_CREATION_WAIT, Pauses::new());
         loop {
             // A broker learns of the topic a moment after the controller has created it.
-            let known = self.cluster.configs(topic).and_then(|_| self.cluster.offset(&first, At::End));
+            let ends = self.cluster.offsets(&names, At::End).into_iter().try_for_each(|end| end.map(drop));
+            let known = ends.and_then(|()| match self.cluster.configs(topic) {
+                // The right to create a topic doesn't include this one.
+                Err(error) if error.kind() != ErrorKind::NotAuthorized => Err(error),
+                _ => Ok(()),
+            });
             match known {
                 Err(error) if error.kind() == ErrorKind::Gone && pauses.sleep_before(deadline) => {}
-                known => return known.map(|_| ()),
+                known => return known,
             }
         }
     }
@@ -84,6 +113,10 @@ impl RemoteCluster {
         let producers: Vec<_> = self.producers.lock().values().cloned().collect();
         for producer in producers {
             producer.close();
+        }
+        let topics: Vec<_> = self.topics.lock().values().cloned().collect();
+        for producer in topics {
+            producer.lock().is_closed = true;
         }
     }
 }

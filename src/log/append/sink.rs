@@ -1,4 +1,4 @@
-//! The destination of appended records: a log in a data directory, or a partition of a live cluster.
+//! The destination of appended records: a log in a data directory, a partition of a live cluster, or a whole topic.
 //!
 //! Local appending stays a direct call of [`Appender`], and its guarantees are described there.
 
@@ -8,15 +8,20 @@ use std::sync::Arc;
 use crate::format::batch_builder::NewRecord;
 use crate::log::append::appender::{AppendError, Appender, Appending};
 use crate::log::append::producer::{PartitionProducer, Producing};
+use crate::log::append::routing::Origin;
+use crate::log::append::topic_sink::{TopicAppending, TopicSink};
 use crate::units::{Offset, Timestamp};
 
-/// A partition that records can be appended to.
+/// A partition or a topic that records can be appended to.
 #[derive(Debug, Clone)]
 pub enum Sink {
     /// This process writes the partition's files.
     Log(Arc<Appender>),
     /// A broker writes them.
     Cluster(Arc<PartitionProducer>),
+    /// Each record goes to the partition of its key.
+    #[doc(hidden)]
+    Topic(Arc<TopicSink>),
 }
 
 /// Appends records in batches. Other threads wait until it is finished or dropped.
@@ -26,6 +31,9 @@ pub enum SinkAppending<'a> {
     Log(Appending<'a>),
     /// Sends to a broker.
     Cluster(Producing<'a>),
+    /// Collects records for several partitions.
+    #[doc(hidden)]
+    Topic(Box<TopicAppending<'a>>),
 }
 
 impl Sink {
@@ -34,6 +42,7 @@ impl Sink {
         match self {
             Self::Log(appender) => appender.directory(),
             Self::Cluster(producer) => producer.path(),
+            Self::Topic(topic) => &topic.path,
         }
     }
 
@@ -42,6 +51,7 @@ impl Sink {
         match self {
             Self::Log(appender) => appender.config().max_batch_bytes(),
             Self::Cluster(producer) => producer.config().max_batch_bytes,
+            Self::Topic(topic) => topic.log.config.max_batch_bytes(),
         }
     }
 
@@ -51,6 +61,7 @@ impl Sink {
         match self {
             Self::Log(appender) => Some(appender.end()),
             Self::Cluster(producer) => producer.end(),
+            Self::Topic(_) => None,
         }
     }
 
@@ -59,19 +70,29 @@ impl Sink {
         match self {
             Self::Log(appender) => SinkAppending::Log(appender.begin(now)),
             Self::Cluster(producer) => SinkAppending::Cluster(producer.begin(now)),
+            Self::Topic(topic) => SinkAppending::Topic(Box::new(topic.begin())),
         }
     }
 
     /// Reserves disk space for an unfinished record, see [`Appender::reserve`]. A client can't reserve space on a broker,
-    /// so for a cluster this only checks the record.
+    /// nor before the record's partition is known. Then this only checks the record.
     ///
     /// # Errors
     /// If the record couldn't be appended now.
     pub fn reserve(&self, held: u64, wanted: u64, has_key: bool) -> Result<(), AppendError> {
         match self {
             Self::Log(appender) => appender.reserve(held, wanted, has_key),
-            Self::Cluster(producer) if producer.config().needs_keys && !has_key => Err(AppendError::NoKey),
-            Self::Cluster(_) => Ok(()),
+            _ if self.needs_keys() && !has_key => Err(AppendError::NoKey),
+            Self::Cluster(_) | Self::Topic(_) => Ok(()),
+        }
+    }
+
+    /// Whether the topic is compacted.
+    pub(crate) fn needs_keys(&self) -> bool {
+        match self {
+            Self::Log(appender) => appender.config().needs_keys,
+            Self::Cluster(producer) => producer.config().needs_keys,
+            Self::Topic(topic) => topic.log.config.needs_keys,
         }
     }
 
@@ -89,6 +110,7 @@ impl Sink {
     pub fn flush(&self) -> Result<(), AppendError> {
         match self {
             Self::Log(appender) => appender.flush(),
+            Self::Topic(topic) => topic.log.flush(),
             Self::Cluster(_) => Ok(()),
         }
     }
@@ -113,9 +135,20 @@ impl SinkAppending<'_> {
     /// # Errors
     /// If the record can't be added, or if the records before it can't be appended.
     pub fn push(&mut self, record: &NewRecord<'_>) -> Result<(), AppendError> {
+        self.push_from(record, Origin::default())
+    }
+
+    /// Like [`Self::push`], for a record whose line names a topic or a partition.
+    #[inline]
+    pub(crate) fn push_from(
+        &mut self,
+        record: &NewRecord<'_>,
+        origin: Origin<'_>,
+    ) -> Result<(), AppendError> {
         match self {
             Self::Log(appending) => appending.push(record),
             Self::Cluster(producing) => producing.push(record),
+            Self::Topic(appending) => appending.push(record, origin),
         }
     }
 
@@ -131,6 +164,7 @@ impl SinkAppending<'_> {
         match self {
             Self::Log(appending) => appending.appended(),
             Self::Cluster(producing) => producing.appended(),
+            Self::Topic(_) => 0,
         }
     }
 
@@ -139,6 +173,7 @@ impl SinkAppending<'_> {
         match self {
             Self::Log(appending) => appending.finish(),
             Self::Cluster(producing) => producing.finish(),
+            Self::Topic(appending) => appending.finish(),
         }
     }
 }

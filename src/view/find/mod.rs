@@ -3,7 +3,8 @@
 //! | module | content |
 //! |---|---|
 //! | `by_offset`, `counting`, `shown` | one record; the n-th record from any offset; the number of records of a segment |
-//! | `walk` | all records in a range of offsets |
+//! | `walk`, `cursor` | all records in a range of offsets; the same in steps, while the log changes |
+//! | `newest` | a sample of the keys that a topic got last |
 //! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
 //! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
@@ -13,6 +14,7 @@
 
 mod by_offset;
 mod counting;
+pub(crate) mod cursor;
 mod epochs;
 pub mod filtered;
 mod follower;
@@ -21,6 +23,7 @@ pub mod key_history;
 pub mod key_list;
 pub mod keys;
 pub mod merged;
+pub(crate) mod newest;
 pub mod passing;
 mod period_end;
 mod shown;

@@ -85,7 +85,7 @@ fn marks(encoding: Encoding, bytes: &[u8], formulas_as_text: bool) -> (bool, boo
 }
 
 /// Whether a spreadsheet would evaluate a field as a formula. A number with a sign is no formula.
-fn is_formula(bytes: &[u8]) -> bool {
+pub(in crate::view) fn is_formula(bytes: &[u8]) -> bool {
     let is_number = || std::str::from_utf8(bytes).is_ok_and(|text| text.parse::<f64>().is_ok());
     match bytes.first() {
         Some(b'=' | b'@' | b'\t' | b'\r') => true,

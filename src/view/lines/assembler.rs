@@ -22,10 +22,10 @@
 //! ```
 
 use std::fmt;
-
-use memchr::Memchr;
+use std::ops::Range;
 
 use crate::view::lines::LineFormat;
+use crate::view::lines::ends::{Ends, toggles_quote};
 use crate::view::lines::error::LineError;
 
 /// The largest buffer, in bytes, that is kept for later lines after a line is complete.
@@ -41,6 +41,8 @@ pub struct LineAssembler {
     rest: Vec<u8>,
     /// The number of accepted bytes in `rest`.
     kept: usize,
+    /// Whether the accepted bytes end within a quoted cell of `.csv`.
+    is_quoted: bool,
 }
 
 impl fmt::Debug for LineAssembler {
@@ -54,7 +56,7 @@ impl LineAssembler {
     /// Creates an assembler without content. An unfinished line of more than `max_bytes` is an error. If the
     /// format has escapes, `max_bytes` must be larger than the largest record.
     pub const fn new(format: LineFormat, max_bytes: usize) -> Self {
-        Self { format, max_bytes, rest: Vec::new(), kept: 0 }
+        Self { format, max_bytes, rest: Vec::new(), kept: 0, is_quoted: false }
     }
 
     /// The format of the lines.
@@ -65,7 +67,7 @@ impl LineAssembler {
     /// Splits a write into lines. No byte is accepted before [`PendingWrite::commit`].
     pub fn begin<'a>(&'a mut self, bytes: &'a [u8]) -> PendingWrite<'a> {
         self.rest.truncate(self.kept);
-        let end = self.format.terminator().and_then(|terminator| memchr::memchr(terminator, bytes));
+        let end = Ends::new(self.format, bytes, self.is_quoted).next();
         if let Some(beginning) = end.and_then(|end| bytes.get(..end)).filter(|_| self.kept > 0) {
             self.rest.extend_from_slice(beginning);
         }
@@ -86,13 +88,13 @@ impl LineAssembler {
     /// Removes the unfinished line, and returns it.
     pub fn take_rest(&mut self) -> Vec<u8> {
         self.rest.truncate(self.kept);
-        self.kept = 0;
+        (self.kept, self.is_quoted) = (0, false);
         std::mem::take(&mut self.rest)
     }
 
     /// Removes the unfinished line, after its end was written. Frees the buffer if it is large.
     fn clear_rest(&mut self) {
-        self.kept = 0;
+        (self.kept, self.is_quoted) = (0, false);
         if self.rest.capacity() > MAX_IDLE_BYTES {
             self.rest = Vec::new();
         }
@@ -106,7 +108,7 @@ impl LineAssembler {
         }
         self.rest.truncate(self.kept);
         self.rest.extend_from_slice(bytes);
-        self.kept = len;
+        (self.kept, self.is_quoted) = (len, self.is_quoted ^ toggles_quote(self.format, bytes));
         Ok(())
     }
 }
@@ -147,11 +149,11 @@ impl<'a> PendingWrite<'a> {
 
     /// Returns the complete lines, in order.
     pub fn lines(&self) -> Lines<'_> {
-        let LineAssembler { format, rest, kept, .. } = &*self.assembler;
+        let LineAssembler { format, rest, kept, is_quoted, .. } = &*self.assembler;
         Lines {
             joined: Some(rest.as_slice()).filter(|_| *kept > 0),
             bytes: self.bytes,
-            ends: format.terminator().map(|terminator| memchr::memchr_iter(terminator, self.bytes)),
+            ends: Ends::new(*format, self.bytes, *is_quoted),
             start: 0,
         }
     }
@@ -161,12 +163,24 @@ impl<'a> PendingWrite<'a> {
         self.first_end != LineEnd::NONE
     }
 
+    fn has_line_after(&self, done: LineEnd) -> bool {
+        let is_quoted = done == LineEnd::NONE && self.assembler.is_quoted;
+        Ends::new(self.assembler.format, self.after(done), is_quoted).next().is_some()
+    }
+
+    /// Counts the lines between two ends as an editor does, also those within a row of `.csv`.
+    pub(super) fn count_lines(&self, ends: Range<LineEnd>) -> u64 {
+        let begun = if ends.start == LineEnd::NONE && !ends.is_empty() { self.assembler.rest() } else { &[] };
+        let parts = [begun, self.bytes.get(ends.start.0..ends.end.0).unwrap_or_default()];
+        let count = |end| parts.iter().map(|part| memchr::memchr_iter(end, part).count() as u64).sum();
+        self.assembler.format.terminator().map_or(0, count)
+    }
+
     /// Returns the length that the unfinished line will have after [`Self::commit`] of `done`. Returns 0 if a
     /// complete line follows `done`.
     pub fn rest_after(&self, done: LineEnd) -> usize {
         let behind = self.after(done);
-        let terminator = self.assembler.format.terminator();
-        if terminator.is_some_and(|terminator| memchr::memchr(terminator, behind).is_some()) {
+        if self.has_line_after(done) {
             return 0;
         }
         let begun = if done == LineEnd::NONE { self.assembler.kept } else { 0 };
@@ -202,9 +216,7 @@ impl<'a> PendingWrite<'a> {
             };
         }
         self.assembler.clear_rest();
-        let terminator = self.assembler.format.terminator();
-        let is_last = terminator.is_none_or(|terminator| memchr::memchr(terminator, behind).is_none());
-        if is_last && self.assembler.keep(behind).is_ok() {
+        if !self.has_line_after(LineEnd(done)) && self.assembler.keep(behind).is_ok() {
             return Ok(self.bytes.len());
         }
         Ok(done.min(self.bytes.len()))
@@ -217,7 +229,7 @@ pub struct Lines<'a> {
     /// The first line, if an earlier write began it.
     joined: Option<&'a [u8]>,
     bytes: &'a [u8],
-    ends: Option<Memchr<'a>>,
+    ends: Ends<'a>,
     /// The position of the next line.
     start: usize,
 }
@@ -227,7 +239,7 @@ impl<'a> Iterator for Lines<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Line<'a>> {
-        let end = self.ends.as_mut()?.next()?;
+        let end = self.ends.next()?;
         let own = self.bytes.get(self.start..end).unwrap_or_default();
         self.start = end + 1;
         Some(Line { bytes: self.joined.take().unwrap_or(own), end: LineEnd(self.start) })
@@ -363,6 +375,16 @@ mod tests {
             rest = &rest[written.unwrap()..];
         }
         (done, assembler.take_rest())
+    }
+
+    #[test]
+    fn a_quoted_newline_ends_no_row_however_it_is_written() {
+        let rows = ["a,\"b\n\"\"c\"\"\n\"", "", "\"\",d"];
+        let bytes = format!("{}\ne,\"f\n", rows.join("\n"));
+        for size in 1..bytes.len() {
+            let expected = (rows.map(|row| row.as_bytes().to_vec()).to_vec(), b"e,\"f\n".to_vec());
+            assert_eq!(write_all(LineFormat::Csv, bytes.as_bytes(), &[size], 2), expected, "{size}");
+        }
     }
 
     proptest! {

@@ -101,6 +101,15 @@ pub enum LineError {
         /// Names the member, and the place in it.
         cause: String,
     },
+    /// A row of `.csv` is invalid or ambiguous.
+    #[error("{cause}")]
+    Table {
+        /// Says what is wrong, and what would settle it.
+        cause: String,
+    },
+    /// The user has given a key for all lines, and this line has another.
+    #[error("the line has a key of its own, and --key names another")]
+    OtherKey,
     /// The timestamp in `.jsonl` is neither a whole number nor null.
     #[error("timestamp: `{got}` is no whole number of milliseconds, and not null")]
     Timestamp {

@@ -1,7 +1,7 @@
 //! Handles text as editors and spreadsheets save it: with a byte-order mark, CRLF, blank lines, or in another
 //! encoding.
 //!
-//! In `.tsv` and `.jsonl`, a byte-order mark at the start of a line, a carriage return at its end, and blank
+//! In `.tsv`, `.csv` and `.jsonl`, a byte-order mark at the start of a line, a carriage return at its end, and blank
 //! lines are ignored. If a key in `.tsv` really begins with a byte-order mark, or a value ends with a
 //! carriage return, they have to be written as `\xef\xbb\xbf` and `\r`. (`.tsv` files show a carriage return
 //! like this.) Other formats keep all bytes.
@@ -17,7 +17,7 @@ use crate::view::lines::error::LineError;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Removes a byte-order mark and a carriage return from a line of `.tsv` or `.jsonl`.
+/// Removes a byte-order mark and a carriage return from a line.
 pub(super) fn bare(line: &[u8]) -> &[u8] {
     let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
     line.strip_suffix(b"\r").unwrap_or(line)
@@ -29,7 +29,7 @@ pub(super) fn is_blank(format: LineFormat, line: &[u8]) -> bool {
     match format {
         // A record with an empty key and an empty value still has a tab.
         LineFormat::Tsv => bare(line).iter().all(|byte| *byte == b' '),
-        LineFormat::Jsonl => bare(line).trim_ascii().is_empty(),
+        LineFormat::Jsonl | LineFormat::Csv => bare(line).trim_ascii().is_empty(),
         LineFormat::Text | LineFormat::Nul | LineFormat::Blob => false,
     }
 }
@@ -37,12 +37,9 @@ pub(super) fn is_blank(format: LineFormat, line: &[u8]) -> bool {
 /// Checks the encoding of the first line of a file.
 ///
 /// # Errors
-/// [`LineError::Utf16`] if the format is `.tsv` or `.jsonl` and the line is UTF-16.
+/// [`LineError::Utf16`] if the line is UTF-16 and should have more than a value.
 pub(super) fn check_first(format: LineFormat, line: &[u8]) -> Result<(), LineError> {
-    match format {
-        LineFormat::Tsv | LineFormat::Jsonl if is_utf16(line) => Err(LineError::Utf16),
-        _ => Ok(()),
-    }
+    if format.has_keys() && is_utf16(line) { Err(LineError::Utf16) } else { Ok(()) }
 }
 
 /// Whether a line is UTF-16. Either it has the byte-order mark of UTF-16 and a NUL (tabs, braces and newlines
@@ -65,6 +62,15 @@ pub enum LineWarning {
     Seconds(Timestamp),
     /// A line has bytes and their JSON, but the bytes can't be decoded here. So an edit of the JSON would go unnoticed.
     Unchecked,
+    /// The first line of plain text is a record as `.jsonl` shows it.
+    LooksLikeJsonl,
+    /// Lines of several partitions go into one.
+    SeveralPartitions,
+    /// A timestamp is older than the topic keeps records.
+    Expired {
+        /// The topic's `retention.ms`.
+        retention_ms: u64,
+    },
 }
 
 impl fmt::Display for LineWarning {
@@ -76,6 +82,17 @@ impl fmt::Display for LineWarning {
             Self::Unchecked => f.write_str(
                 "`key` and `value` are appended as they are. Their schema is unknown here or doesn't fit, so an edit of `key_json` or \
                  `value_json` has no effect",
+            ),
+            Self::LooksLikeJsonl => f.write_str(
+                "the lines look like .jsonl, but each becomes a value as it is; append.jsonl takes key, value and headers from them",
+            ),
+            Self::SeveralPartitions => f.write_str(
+                "lines of several partitions go into this one; TOPIC/append.jsonl puts each key into its own partition",
+            ),
+            Self::Expired { retention_ms } => write!(
+                f,
+                "records are older than retention.ms={retention_ms}, so retention may delete them at once; raise it, or give them \
+                 new times (topicfs append --timestamp now)"
             ),
             Self::Seconds(Timestamp(time)) => {
                 write!(f, "the timestamp {time} looks like seconds; it is taken as milliseconds, a day in January 1970 or soon after")

@@ -2,7 +2,7 @@
 //!
 //! | member | is |
 //! |---|---|
-//! | `topic`, `partition`, `offset` | any JSON, not used: so a line of another partition can be appended as it is |
+//! | `topic`, `partition`, `offset` | any JSON. They are not stored, so a line of another partition can be appended as it is |
 //! | `timestamp` | a whole number of milliseconds; null, -1 or a missing member means the time of appending |
 //! | `key`, `value` | bytes; null or none of it is null |
 //! | `key_json`, `value_json` | any JSON, in place of `key` or `value`: the bytes are that JSON as it stands in the line |
@@ -70,8 +70,8 @@ pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Resul
         return Err(fault);
     }
     let [
-        _,
-        _,
+        topic,
+        partition,
         _,
         timestamp,
         key,
@@ -91,6 +91,8 @@ pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Resul
         key: payload(RecordPart::Key, key, key_json.filter(|_| of_key.is_none()))?,
         value: payload(RecordPart::Value, value, value_json.filter(|_| of_value.is_none()))?,
         headers: headers.map_or(Ok(Vec::new()), self::headers)?,
+        topic: topic.map(|raw| Cow::Borrowed(raw.get().trim_matches('"').as_bytes())),
+        partition: partition.and_then(|raw| raw.get().trim_matches('"').parse().ok()),
     };
     for (described, bytes) in [(of_key, key), (of_value, value)] {
         let apply = |described| schemas.apply(described, bytes.is_some(), &mut record);
@@ -332,7 +334,7 @@ fn decoded(part: RecordPart, raw: &str) -> Result<Vec<u8>, LineError> {
     bytes.ok_or_else(|| LineError::Encoded { part, encoding: encoding.name(), got: got() })
 }
 
-fn from_hex(digits: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn from_hex(digits: &[u8]) -> Option<Vec<u8>> {
     let (pairs, []) = digits.as_chunks::<2>() else { return None };
     let nibble = |digit: u8| char::from(digit).to_digit(16).and_then(|nibble| u8::try_from(nibble).ok());
     pairs.iter().map(|[high, low]| Some(nibble(*high)? << 4 | nibble(*low)?)).collect()

@@ -7,6 +7,7 @@
 //! | `append.blob` | closing the file, or fsync | its value: the bytes as they are |
 //! | `append.tsv` | newline | a line of `.tsv`: key and value, or all four columns (see [`tsv`]) |
 //! | `append.jsonl` | newline | a line of `.jsonl` (see [`jsonl`]) |
+//! | `append.csv` | newline outside quotes | a row of a table with the columns `key` and `value` |
 //!
 //! A line that [`crate::view::formats::tsv`] or [`crate::view::formats::jsonl`] has rendered is read as the same record, with
 //! two exceptions:
@@ -20,10 +21,14 @@
 #![cfg_attr(not(test), deny(clippy::indexing_slicing))]
 
 pub mod assembler;
+pub(crate) mod csv;
+mod ends;
 pub mod error;
 pub mod input;
 pub mod jsonl;
+pub(crate) mod reader;
 mod record;
+mod refusal;
 pub mod tsv;
 pub mod writer;
 
@@ -48,11 +53,13 @@ pub enum LineFormat {
     /// `append.blob`: all bytes that are written through one file handle are one value, unless an fsync ends
     /// it earlier.
     Blob,
+    /// `append.csv`: each row below a header is a record.
+    Csv,
 }
 
 impl LineFormat {
     /// All formats.
-    pub const ALL: [Self; 5] = [Self::Text, Self::Jsonl, Self::Tsv, Self::Nul, Self::Blob];
+    pub const ALL: [Self; 6] = [Self::Text, Self::Jsonl, Self::Tsv, Self::Nul, Self::Blob, Self::Csv];
 
     /// The extension of the append file, without a dot. `None` for `append`.
     pub const fn extension(self) -> Option<&'static str> {
@@ -62,6 +69,7 @@ impl LineFormat {
             Self::Jsonl => Some("jsonl"),
             Self::Nul => Some("nul"),
             Self::Blob => Some("blob"),
+            Self::Csv => Some("csv"),
         }
     }
 
@@ -70,10 +78,15 @@ impl LineFormat {
         Self::ALL.into_iter().find(|format| format.extension() == Some(extension))
     }
 
+    /// Whether a line has more than a value.
+    const fn has_keys(self) -> bool {
+        matches!(self, Self::Tsv | Self::Jsonl | Self::Csv)
+    }
+
     /// The byte that ends a record. `None` if only closing the file or an fsync does.
     pub const fn terminator(self) -> Option<u8> {
         match self {
-            Self::Text | Self::Tsv | Self::Jsonl => Some(b'\n'),
+            Self::Text | Self::Tsv | Self::Jsonl | Self::Csv => Some(b'\n'),
             Self::Nul => Some(0),
             Self::Blob => None,
         }
@@ -81,7 +94,7 @@ impl LineFormat {
 }
 
 /// Reads one line, which must not include its terminator. Formats in which a line is only a value need no
-/// copy and no allocation.
+/// copy and no allocation. A row of `.csv` must have the columns that a mount writes.
 ///
 /// # Errors
 /// If the line isn't a valid record. Never fails for [`LineFormat::Text`], [`LineFormat::Nul`] and
@@ -101,6 +114,7 @@ fn parse_with<'a>(
         LineFormat::Text | LineFormat::Nul | LineFormat::Blob => {
             Ok(LineRecord { value: Some(Cow::Borrowed(line)), ..LineRecord::default() })
         }
+        LineFormat::Csv => csv::parse(line),
         LineFormat::Tsv => tsv::parse(input::bare(line)),
         LineFormat::Jsonl => jsonl::parse_with(input::bare(line), schemas),
     }

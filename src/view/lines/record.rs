@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::format::batch_builder::NewRecord;
 use crate::format::record::Header;
-use crate::units::Timestamp;
+use crate::units::{PartitionId, Timestamp};
 
 /// A header's name and value.
 pub type LineHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);
@@ -20,6 +20,10 @@ pub struct LineRecord<'a> {
     pub value: Option<Cow<'a, [u8]>>,
     /// The headers, in order.
     pub headers: Vec<LineHeader<'a>>,
+    /// The topic that the line names.
+    pub topic: Option<Cow<'a, [u8]>>,
+    /// The partition that the line names.
+    pub partition: Option<PartitionId>,
 }
 
 impl LineRecord<'_> {

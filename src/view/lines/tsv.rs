@@ -49,7 +49,7 @@ pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
                 timestamp: timestamp.number(column(2, "timestamp"))?.and_then(some_time),
                 key: key.bytes(column(3, "key"))?,
                 value: value.bytes(column(4, "value"))?,
-                headers: Vec::new(),
+                ..LineRecord::default()
             })
         }
         _ => {
@@ -182,7 +182,7 @@ mod tests {
     type Pair = (Option<Vec<u8>>, Option<Vec<u8>>);
 
     fn pair(line: &[u8]) -> Result<Pair, LineError> {
-        let LineRecord { timestamp, key, value, headers } = parse(line)?;
+        let LineRecord { timestamp, key, value, headers, .. } = parse(line)?;
         assert!(timestamp.is_none() && headers.is_empty());
         Ok((key.map(Cow::into_owned), value.map(Cow::into_owned)))
     }

@@ -1,4 +1,4 @@
-//! Appends written lines to a partition. When a write returns, its complete lines are records in the log.
+//! Appends written lines to a partition or a topic. When a write returns, its complete lines are records in the log.
 //!
 //! An unfinished line is kept in memory. [`LineWriter::end_record`] appends it at the last close or at an
 //! fsync. The program may not see an error at a close. So while the line is written, [`Sink::reserve`] already
@@ -6,21 +6,22 @@
 //!
 //! A record is appended completely or not at all, even if its beginning was accepted by an earlier write.
 
-use std::mem::discriminant;
+pub use crate::view::lines::refusal::WriteError;
 
 use crate::decode::Encoder;
 use crate::format::batch_builder::BatchBuilder;
 use crate::log::append::appender::AppendError;
+use crate::log::append::routing::Origin;
 use crate::log::append::sink::{Sink, SinkAppending};
 use crate::units::Timestamp;
+use crate::view::lines::LineFormat;
 use crate::view::lines::assembler::{LineAssembler, LineEnd, PendingWrite};
+use crate::view::lines::csv::Table;
 use crate::view::lines::error::LineError;
 use crate::view::lines::input::{self, LineWarning};
-use crate::view::lines::jsonl::LineSchemas;
-use crate::view::lines::record::LineRecord;
-use crate::view::lines::{LineFormat, parse_with};
+use crate::view::lines::reader::{LineOptions, LineReader};
 
-/// A line of `.tsv` or `.jsonl` may be this many times as long as the largest batch, because an escape can
+/// A line of `.tsv`, `.csv` or `.jsonl` may be this many times as long as the largest batch, because an escape can
 /// have six bytes for one.
 const LINE_FACTOR: usize = 8;
 /// An upper limit of the bytes that a batch with one record needs in addition to its line.
@@ -41,11 +42,11 @@ pub struct LineWriter {
 struct Target {
     sink: Sink,
     records: u64,
-    /// Whether the encoding was checked in the first line.
-    is_encoding_checked: bool,
-    /// At most one warning of each kind, and how many of them [`LineWriter::take_warnings`] has returned.
-    warnings: (Vec<LineWarning>, usize),
-    schemas: LineSchemas,
+    /// The number of lines that were accepted, with or without a record.
+    lines: u64,
+    reader: LineReader,
+    /// How many warnings [`LineWriter::take_warnings`] has returned.
+    taken_warnings: usize,
 }
 
 /// The state of the unfinished record.
@@ -58,6 +59,8 @@ enum Unfinished {
     Refused,
     /// The record is too long. Since its end is unknown, the next record can't be found, and all further writes fail.
     TooLong(LineError),
+    /// Records were stored behind a missing one. All further writes fail.
+    Ended,
 }
 
 /// The result of a write.
@@ -69,47 +72,38 @@ pub struct Written {
     pub refused: Option<WriteError>,
 }
 
-/// The reason why a line wasn't appended.
-#[derive(Debug, thiserror::Error)]
-pub enum WriteError {
-    /// The line isn't a valid record.
-    #[error("{}: {error}", shown(line))]
-    Line {
-        /// The beginning of the line.
-        line: Vec<u8>,
-        /// Why the line is refused.
-        error: LineError,
-    },
-    /// The record can't be appended to the log.
-    #[error(transparent)]
-    Append(#[from] AppendError),
-}
-
 impl LineWriter {
     /// Creates a writer for lines of this format.
     pub fn new(format: LineFormat, sink: impl Into<Sink>) -> Self {
         let sink = sink.into();
         let most = sink.max_batch_bytes();
         let most = match format {
-            LineFormat::Tsv | LineFormat::Jsonl => most.saturating_mul(LINE_FACTOR),
+            LineFormat::Tsv | LineFormat::Csv | LineFormat::Jsonl => most.saturating_mul(LINE_FACTOR),
             // The unfinished value must fit into a batch when the file is closed.
             LineFormat::Text | LineFormat::Nul | LineFormat::Blob => BatchBuilder::longest_value(most),
         };
-        let to = Target {
-            sink,
-            records: 0,
-            is_encoding_checked: false,
-            warnings: (Vec::new(), 0),
-            schemas: LineSchemas::default(),
-        };
+        let mut reader = LineReader::new(format, !matches!(sink, Sink::Topic(_)));
+        reader.table.is_compacted = sink.needs_keys();
+        let to = Target { sink, records: 0, lines: 0, reader, taken_warnings: 0 };
         Self { assembler: LineAssembler::new(format, most), to, reserved: 0, unfinished: Unfinished::Good }
     }
 
     /// Encodes `key_json` and `value_json` with the schemas that lines name.
     #[must_use]
     pub(crate) fn with_encoder(mut self, encoder: Encoder) -> Self {
-        self.to.schemas = encoder.into();
+        self.to.reader.schemas = encoder.into();
         self
+    }
+
+    #[must_use]
+    pub(crate) fn with_options(mut self, options: LineOptions) -> Self {
+        (self.to.reader.table.options, self.to.reader.options) = (options.csv.clone(), options);
+        self
+    }
+
+    /// The number of the next line, from 1.
+    pub(crate) const fn next_line(&self) -> u64 {
+        self.to.lines + 1
     }
 
     /// The partition that the records are appended to.
@@ -122,14 +116,14 @@ impl LineWriter {
         self.to.records
     }
 
-    /// Whether there is an unfinished record.
+    /// Whether there is an unfinished record, or a table whose header is still missing.
     pub fn has_unfinished(&self) -> bool {
-        !self.assembler.rest().is_empty()
+        !self.assembler.rest().is_empty() || self.to.reader.table.check_end().is_err()
     }
 
     /// Returns warnings about the lines since the last call. Each kind of warning is only returned once.
     pub fn take_warnings(&mut self) -> Vec<LineWarning> {
-        let (warnings, taken) = &mut self.to.warnings;
+        let (warnings, taken) = (&self.to.reader.warnings, &mut self.to.taken_warnings);
         let new = warnings.get(*taken..).unwrap_or_default().to_vec();
         *taken = warnings.len();
         new
@@ -138,19 +132,23 @@ impl LineWriter {
     /// Appends the complete lines of a write, and keeps the unfinished line after them. If a line is refused,
     /// the lines before it are in the log, and the next write has to begin with it.
     pub fn write(&mut self, bytes: &[u8], now: Timestamp) -> Written {
-        if let Unfinished::TooLong(error) = &self.unfinished {
-            return Written { bytes: 0, refused: Some(WriteError::of_line(bytes, error.clone())) };
+        match &self.unfinished {
+            Unfinished::TooLong(error) => {
+                return Written { bytes: 0, refused: Some(WriteError::of_line(bytes, error.clone())) };
+            }
+            Unfinished::Ended => return Written { bytes: 0, refused: Some(WriteError::Ended) },
+            Unfinished::Good | Unfinished::Refused => {}
         }
-        let is_continued = self.has_unfinished();
+        let is_continued = !self.assembler.rest().is_empty();
         let (format, max_bytes) = (self.assembler.format(), self.assembler.max_bytes());
         let pending = self.assembler.begin(bytes);
         let (done, mut refused) = match pending.has_line() {
-            true => self.to.append_lines(format, &pending, &mut self.reserved, now),
+            true => self.to.append_lines(&pending, &mut self.reserved, now),
             false => (LineEnd::NONE, None),
         };
         let rest = pending.rest_after(done);
         if refused.is_none() && (1..=max_bytes).contains(&rest) {
-            refused = self.to.reserve(format, rest, &mut self.reserved).err();
+            refused = self.to.reserve(rest, &mut self.reserved).err();
         }
         if refused.is_none() && rest > max_bytes {
             let line = pending.after(done);
@@ -163,6 +161,7 @@ impl LineWriter {
         });
         match &refused {
             None => self.unfinished = Unfinished::Good,
+            Some(WriteError::Partly { .. }) => self.unfinished = Unfinished::Ended,
             Some(error) if taken == 0 => self.refuse(error, is_continued || format == LineFormat::Blob),
             Some(_) => {}
         }
@@ -186,27 +185,34 @@ impl LineWriter {
     /// # Errors
     /// If the record is invalid or can't be appended. It is kept, so that a later write can complete it.
     pub fn end_record(&mut self, now: Timestamp) -> Result<(), WriteError> {
-        let format = self.assembler.format();
-        let rest = self.assembler.rest();
-        if self.unfinished != Unfinished::Good || rest.is_empty() {
+        if self.unfinished != Unfinished::Good {
             return Ok(());
         }
-        if !input::is_blank(format, rest) {
-            self.to.append_one(format, rest, &mut self.reserved, now)?;
+        let rest = self.assembler.rest();
+        if !rest.is_empty() {
+            let table = self.to.reader.table.clone();
+            let appended = self.to.append_one(rest, &mut self.reserved, now);
+            match &appended {
+                Ok(()) => self.drop_unfinished(),
+                Err(WriteError::Partly { .. }) => self.unfinished = Unfinished::Ended,
+                Err(_) => self.to.reader.table = table,
+            }
+            appended?;
         }
-        self.drop_unfinished();
-        Ok(())
+        self.to.reader.table.check_end().map_err(|error| WriteError::of_line(b"", error))
     }
 
     /// Checks whether [`Self::end_record`] would refuse the unfinished record, as far as that is known without appending it.
     pub(crate) fn check_unfinished(&mut self) -> Result<(), WriteError> {
-        let (format, rest) = (self.assembler.format(), self.assembler.rest());
+        let (reader, rest) = (&mut self.to.reader, self.assembler.rest());
         // Other formats are checked while they are written.
-        if !matches!(format, LineFormat::Tsv | LineFormat::Jsonl) || input::is_blank(format, rest) {
+        if !reader.format.has_keys() {
             return Ok(());
         }
-        let record = parse_with(format, rest, &mut self.to.schemas)
-            .map_err(|error| WriteError::of_line(rest, error))?;
+        let table = reader.table.clone();
+        let record = reader.read(rest).and_then(|record| reader.table.check_end().map(|()| record));
+        reader.table = table;
+        let Some(record) = record.map_err(|error| WriteError::of_line(rest, error))? else { return Ok(()) };
         let len: usize = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len()).sum();
         let limit = self.to.sink.max_batch_bytes();
         if len > BatchBuilder::longest_value(limit) {
@@ -227,152 +233,100 @@ impl Target {
     /// the next one isn't.
     fn append_lines(
         &mut self,
-        format: LineFormat,
         pending: &PendingWrite<'_>,
         reserved: &mut u64,
         now: Timestamp,
     ) -> (LineEnd, Option<WriteError>) {
-        let sink = self.sink.clone();
+        let (sink, table) = (self.sink.clone(), self.reader.table.clone());
         let mut appending = sink.begin(now);
         appending.use_reserved(std::mem::take(reserved));
-        let (mut last_pushed, mut refused) = (LineEnd::NONE, None);
-        let mut pushed = 0;
+        let (mut done, mut pushed, mut refused) = (LineEnd::NONE, 0, None);
         for line in pending.lines() {
-            match self.push(format, line.bytes, &mut appending, now) {
+            match self.push(line.bytes, &mut appending, now) {
                 Ok(records) => pushed += records,
                 Err(error) => {
                     refused = Some(error);
                     break;
                 }
             }
-            last_pushed = line.end;
+            done = line.end;
         }
-        let (in_log, finished) = appending.finish();
-        // A batch that can't be appended is dropped, also when a line is added. Then finishing succeeds without it.
-        let done = if in_log == pushed { last_pushed } else { end_of_records(format, pending, in_log) };
+        let (in_log, mut finished) = appending.finish();
         self.records += in_log;
-        (done, finished.err().map(WriteError::from).or(refused))
+        // A batch that can't be appended is dropped, also when a line is added. Then finishing succeeds without it.
+        if in_log == pushed {
+            self.lines += pending.count_lines(LineEnd::NONE..done);
+            return (done, finished.err().map(WriteError::from).or(refused));
+        }
+        let (numbers, ends) = self.records_in(pending, table.clone(), pushed + 1);
+        if let (Some(WriteError::Append(AppendError::NoPartition { doubt })), Some(number)) =
+            (&refused, numbers.last())
+        {
+            finished = Err(AppendError::NoPartition {
+                doubt: format!("not appended because of line {number}: {doubt}"),
+            });
+        }
+        done = usize::try_from(in_log)
+            .ok()
+            .filter(|count| *count > 0)
+            .and_then(|count| ends.get(count))
+            .copied()
+            .unwrap_or(LineEnd::NONE);
+        if done == LineEnd::NONE {
+            self.reader.table = table;
+        }
+        self.lines += pending.count_lines(LineEnd::NONE..done);
+        let sent = numbers.get(..usize::try_from(pushed).unwrap_or(0)).unwrap_or_default();
+        (done, finished.err().map(|error| WriteError::of_records(error, sent)).or(refused))
     }
 
-    /// Appends a single record.
-    fn append_one(
-        &mut self,
-        format: LineFormat,
-        line: &[u8],
-        reserved: &mut u64,
-        now: Timestamp,
-    ) -> Result<(), WriteError> {
+    /// Returns the line numbers of the first `count` records of a write, and the end of the line before each.
+    fn records_in(
+        &self,
+        pending: &PendingWrite<'_>,
+        mut table: Table,
+        count: u64,
+    ) -> (Vec<u64>, Vec<LineEnd>) {
+        let (mut number, mut before) = (self.lines + 1, LineEnd::NONE);
+        let records = pending.lines().filter_map(|line| {
+            let is_record = match self.reader.format {
+                LineFormat::Csv => !matches!(table.read(line.bytes), Ok(None)),
+                format => !input::is_blank(format, line.bytes),
+            };
+            let record = is_record.then_some((number, before));
+            (number, before) = (number + pending.count_lines(before..line.end), line.end);
+            record
+        });
+        records.take(usize::try_from(count).unwrap_or(usize::MAX)).unzip()
+    }
+
+    /// Appends a single line.
+    fn append_one(&mut self, line: &[u8], reserved: &mut u64, now: Timestamp) -> Result<(), WriteError> {
         let sink = self.sink.clone();
         let mut appending = sink.begin(now);
-        self.push(format, line, &mut appending, now)?;
+        self.push(line, &mut appending, now)?;
         appending.use_reserved(std::mem::take(reserved));
         let (in_log, finished) = appending.finish();
         self.records += in_log;
-        Ok(finished?)
+        finished.map_err(|error| WriteError::of_records(error, &[self.lines + 1]))
     }
 
     /// Reads a line, and adds its record to the batch. Returns the number of records, which is 0 for a blank line.
-    fn push(
-        &mut self,
-        format: LineFormat,
-        line: &[u8],
-        to: &mut SinkAppending<'_>,
-        now: Timestamp,
-    ) -> Result<u64, WriteError> {
-        let of_line = |error| WriteError::of_line(line, error);
-        if !self.is_encoding_checked {
-            input::check_first(format, line).map_err(of_line)?;
-        }
-        if input::is_blank(format, line) {
-            return Ok(0);
-        }
-        let record = parse_with(format, line, &mut self.schemas).map_err(of_line)?;
-        to.push(&record.as_new(&record.headers(), now))?;
-        self.is_encoding_checked = true;
-        self.check_for_mistakes(format, &record);
+    fn push(&mut self, line: &[u8], to: &mut SinkAppending<'_>, now: Timestamp) -> Result<u64, WriteError> {
+        let record = self.reader.read(line).map_err(|error| WriteError::of_line(line, error))?;
+        let Some(record) = &record else { return Ok(0) };
+        let origin = Origin { topic: record.topic.as_deref(), partition: record.partition };
+        to.push_from(&record.as_new(&record.headers(), now), origin)?;
+        self.reader.note_taken(record, now);
         Ok(1)
     }
 
-    /// Adds warnings about probable mistakes in a record.
-    fn check_for_mistakes(&mut self, format: LineFormat, record: &LineRecord<'_>) {
-        let ends_with_return = record.value.as_ref().is_some_and(|value| value.ends_with(b"\r"));
-        if format == LineFormat::Text && ends_with_return {
-            self.warn(LineWarning::CarriageReturns);
-        }
-        if let Some(time) = record.timestamp.filter(|time| input::looks_like_seconds(*time)) {
-            self.warn(LineWarning::Seconds(time));
-        }
-        if self.schemas.is_unchecked {
-            self.warn(LineWarning::Unchecked);
-        }
-    }
-
-    fn warn(&mut self, warning: LineWarning) {
-        let (warnings, _) = &mut self.warnings;
-        if !warnings.iter().any(|known| discriminant(known) == discriminant(&warning)) {
-            warnings.push(warning);
-        }
-    }
-
     /// Reserves disk space for an unfinished record of this length, and checks that the log will accept it.
-    fn reserve(&self, format: LineFormat, len: usize, reserved: &mut u64) -> Result<(), WriteError> {
-        let has_key = matches!(format, LineFormat::Tsv | LineFormat::Jsonl);
+    fn reserve(&self, len: usize, reserved: &mut u64) -> Result<(), WriteError> {
+        let has_key = self.reader.format.has_keys() || self.reader.options.key.is_some();
         let wanted = (len + len / 64 + BATCH_OVERHEAD) as u64;
         self.sink.reserve(*reserved, wanted, has_key)?;
         *reserved = wanted;
         Ok(())
     }
-}
-
-impl WriteError {
-    /// Adds the beginning of the line to the error, so that users can find it.
-    fn of_line(line: &[u8], error: LineError) -> Self {
-        /// The number of bytes that are shown.
-        const SHOWN: usize = 40;
-        Self::Line { line: line.get(..SHOWN).unwrap_or(line).to_vec(), error }
-    }
-
-    /// Whether an unfinished line with this error stays invalid, whatever is written after it.
-    pub(crate) fn is_final(&self, format: LineFormat) -> bool {
-        /// The length of `\377`.
-        const LONGEST_ESCAPE: usize = 4;
-        match self {
-            Self::Line { error: LineError::ColumnCount { got, .. }, .. } => *got > 4,
-            Self::Line { error: LineError::UnknownEscape { got, .. }, .. } => got.len() >= LONGEST_ESCAPE,
-            Self::Line {
-                error: LineError::Syntax { .. } | LineError::NotUtf8 { .. } | LineError::CutEscape { .. },
-                ..
-            } => false,
-            // Two more columns would make another one the key.
-            Self::Append(AppendError::NoKey) => format == LineFormat::Jsonl,
-            Self::Line { .. } | Self::Append(AppendError::TooLarge { .. }) => true,
-            Self::Append(_) => false,
-        }
-    }
-
-    /// Returns the error if the record is too long.
-    fn too_long(&self) -> Option<LineError> {
-        match self {
-            Self::Line { error: error @ LineError::TooLong { .. }, .. } => Some(error.clone()),
-            Self::Append(AppendError::TooLarge { limit }) => {
-                Some(LineError::TooLong { len: limit.saturating_add(1), most: *limit })
-            }
-            _ => None,
-        }
-    }
-}
-
-/// Returns the end of the first `count` records of a write, with the blank lines after them.
-fn end_of_records(format: LineFormat, pending: &PendingWrite<'_>, count: u64) -> LineEnd {
-    let mut records = 0;
-    let lines = pending.lines().take_while(|line| {
-        records += u64::from(!input::is_blank(format, line.bytes));
-        count > 0 && records <= count
-    });
-    lines.last().map_or(LineEnd::NONE, |line| line.end)
-}
-
-/// Formats the beginning of a line as text in quotes.
-fn shown(line: &[u8]) -> String {
-    format!("\"{}\"", String::from_utf8_lossy(line).escape_debug())
 }

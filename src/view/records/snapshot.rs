@@ -80,6 +80,11 @@ impl Snapshot {
         Ok(Self { transactions, ..self.clone() })
     }
 
+    /// Returns a snapshot that lists the segments again, but keeps what this one knows of transactions.
+    pub(crate) fn listed_anew(&self) -> Self {
+        Self { segments: OnceCell::new(), ..self.clone() }
+    }
+
     /// Says whether no user waits for the result. Then `max_read_rate` limits reading.
     #[must_use]
     pub fn in_background(self, is_background: bool) -> Self {

@@ -232,6 +232,12 @@ impl<'a> BatchReader<'a> {
 }
 
 impl Visible<'_> {
+    /// Reads the remaining records. Returns whether none of them is damaged.
+    pub(crate) fn is_readable_to_end(&mut self) -> bool {
+        self.for_each(drop);
+        self.error.is_none()
+    }
+
     /// The size of the batch without compression. Only valid before the first record is read.
     pub(crate) fn uncompressed_len(&self) -> usize {
         self.records.uncompressed_len()

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::client::ClientError;
 use crate::log::LogError;
-use crate::units::{Offset, ProducerId};
+use crate::units::{Offset, PartitionId, ProducerId};
 
 /// Why a record can't be appended.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +64,40 @@ pub enum AppendError {
     Unconfirmed {
         /// The last answer, or why there is none.
         error: ClientError,
+    },
+    /// The record's partition is in doubt.
+    #[error("{doubt}")]
+    NoPartition {
+        /// Says why, and which option settles it.
+        doubt: String,
+    },
+    /// A partition of a topic can't be opened for appending.
+    #[error("{cause}")]
+    Unopened {
+        /// Names the partition and the cause.
+        cause: String,
+    },
+    /// A partition of a topic has failed, and records behind its first one may be stored in others.
+    #[error("{cause}")]
+    Partly {
+        /// The first error.
+        cause: Box<Self>,
+        /// The indexes of the records that are not stored.
+        missing: Vec<u64>,
+        /// The indexes of the records that were sent without a clear answer.
+        in_doubt: Vec<u64>,
+    },
+    /// A partition of a live cluster has lost records that it had confirmed.
+    #[error(
+        "partition {partition} has lost records: it ended at offset {expected}, and now goes on at {got}"
+    )]
+    Truncated {
+        /// The partition's number.
+        partition: PartitionId,
+        /// The offset after the confirmed records.
+        expected: Offset,
+        /// The offset of the next batch.
+        got: Offset,
     },
     /// A file can't be read or written.
     #[error(transparent)]

@@ -1,0 +1,91 @@
+//! The arguments of the commands that write records.
+
+use clap::Args;
+
+use super::examples::{APPEND_EXAMPLES, COPY_EXAMPLES};
+use super::shared::OptionArgs;
+
+/// `topicfs append`
+#[derive(Debug, Clone, Args)]
+#[command(after_help = APPEND_EXAMPLES)]
+pub struct AppendArgs {
+    /// A live cluster, as for `mount`. Or a data directory, several separated by commas, or a server.properties; its broker must be stopped
+    pub source: String,
+    /// TOPIC: each line is a value. TOPIC/append.jsonl, .tsv and .csv take lines with keys. TOPIC/0 and TOPIC/0.jsonl name one partition
+    #[arg(value_name = "TOPIC[/FILE]")]
+    pub partition: String,
+    /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
+    #[command(flatten)]
+    pub options: OptionArgs,
+    /// Create the topic or partition if it does not exist
+    #[arg(long)]
+    pub create: bool,
+    /// The arguments `--partitions` and `--replicas`.
+    #[command(flatten)]
+    pub(crate) layout: LayoutArgs,
+    /// The key of all records
+    #[arg(long, short = 'k', allow_hyphen_values = true)]
+    pub(crate) key: Option<String>,
+    /// Add this header to all records; may be repeated
+    #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = header)]
+    pub(crate) headers: Vec<(String, String)>,
+    /// Give the records the current time in place of their own
+    #[arg(long, value_name = "now", value_parser = ["now"], hide_possible_values = true)]
+    pub(crate) timestamp: Option<String>,
+}
+
+/// `topicfs copy`
+#[derive(Debug, Clone, Args)]
+#[command(after_help = COPY_EXAMPLES)]
+pub struct CopyArgs {
+    /// As for `mount`; nothing in it is changed
+    pub(crate) source: String,
+    /// The topic to copy, or one of its partitions
+    #[arg(value_name = "TOPIC[/PARTITION]")]
+    pub(crate) topic: String,
+    /// A live cluster, or a data directory whose broker is stopped
+    pub(crate) destination: String,
+    /// The topic in DESTINATION, if it has another name
+    #[arg(value_name = "TOPIC")]
+    pub(crate) new_topic: Option<String>,
+    /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest
+    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
+    pub(crate) from: Option<String>,
+    /// End before this offset or time
+    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
+    pub(crate) to: Option<String>,
+    /// Go on with new records until ^C
+    #[arg(long, short = 'f', conflicts_with = "to")]
+    pub(crate) follow: bool,
+    /// Create the topic if it does not exist, with the source's partitions and configuration
+    #[arg(long)]
+    pub(crate) create: bool,
+    /// The arguments `--partitions` and `--replicas`.
+    #[command(flatten)]
+    pub(crate) layout: LayoutArgs,
+    /// Write behind the records that the topic has already
+    #[arg(long)]
+    pub(crate) append: bool,
+    /// Go on where an earlier copy has ended
+    #[arg(long)]
+    pub(crate) resume: bool,
+    /// The arguments `-o` and `--config`, which apply to both sides.
+    #[command(flatten)]
+    pub(crate) options: OptionArgs,
+}
+
+/// The size of a new topic.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct LayoutArgs {
+    /// With --create: the number of partitions
+    #[arg(long, value_name = "N", requires = "create", value_parser = clap::value_parser!(i32).range(1..=100_000))]
+    pub(crate) partitions: Option<i32>,
+    /// With --create: the number of replicas in a cluster; by default the brokers choose
+    #[arg(long, value_name = "N", requires = "create", value_parser = clap::value_parser!(i16).range(1..))]
+    pub(crate) replicas: Option<i16>,
+}
+
+fn header(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}

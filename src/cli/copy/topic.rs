@@ -1,0 +1,111 @@
+//! Checks the topic that a copy writes to, or creates it.
+
+use anyhow::bail;
+
+use super::source::Source;
+use crate::cli::args::CopyArgs;
+use crate::cli::destination::{Destination, NewTopic};
+use crate::cli::messages::counted;
+use crate::fs::options::topic_configs::TopicConfigs;
+use crate::log::metadata::Layer;
+use crate::log::source::data_directories;
+use crate::units::PartitionId;
+use crate::view::reports::configs::ConfigSource;
+
+/// Makes sure that the topic has the source's partitions. Returns its configuration.
+pub(super) fn prepare(
+    source: &Source,
+    destination: &Destination<'_>,
+    topic: &str,
+    args: &CopyArgs,
+) -> anyhow::Result<TopicConfigs> {
+    if is_source(source, destination, topic)? {
+        bail!("{topic}: source and destination are the same topic");
+    }
+    let (count, mut present) = (source.partition_count()?, destination.partitions(topic)?);
+    let wanted = args.layout.partitions.unwrap_or(count);
+    if wanted < count {
+        bail!("--partitions {wanted}: a copy keeps partitions, and the source has {count}");
+    }
+    // A copy that was killed may have left a directory with only the first partitions.
+    let is_unfinished = args.resume && destination.cluster.is_none() && size(&present) < wanted;
+    if args.create && (present.is_empty() || is_unfinished) {
+        let configs =
+            if destination.cluster.is_some() { configs(source, destination, topic) } else { Vec::new() };
+        destination.create(&NewTopic {
+            name: topic,
+            partitions: Some(wanted),
+            replicas: args.layout.replicas,
+            configs,
+        })?;
+        present = destination.partitions(topic)?;
+    }
+    if present.is_empty() {
+        bail!("{topic}: the destination has no such topic; --create makes it");
+    }
+    let needed = source.views()?.into_iter().map(|view| view.partition.name.partition);
+    if let Some(missing) = { needed }.find(|partition| present.binary_search(partition).is_err()) {
+        bail!(
+            "{topic}: the destination has no partition {missing}; a copy keeps partitions, and `topicfs append` places records by key"
+        );
+    }
+    if size(&present) > count && source.partition.is_none() {
+        let has = counted(size(&present), "partition");
+        eprintln!(
+            "topicfs: {topic} has {has}, and the source {count}: producers will put a key elsewhere than the copy does"
+        );
+    }
+    destination.warn_about_replicas(topic, present.first().copied().unwrap_or(0));
+    Ok(destination.configs(topic))
+}
+
+fn size(partitions: &[PartitionId]) -> PartitionId {
+    partitions.last().map_or(0, |last| last + 1)
+}
+
+fn is_source(source: &Source, destination: &Destination<'_>, topic: &str) -> anyhow::Result<bool> {
+    if topic != source.topic {
+        return Ok(false);
+    }
+    if let (Some(from), Some(to)) = (source.fs.source.services().appends, &destination.cluster) {
+        let (from, to) = (from.metadata()?, to.cluster.metadata()?);
+        let same_id = from.topic(topic).zip(to.topic(topic)).is_some_and(|(from, to)| from.id == to.id);
+        return Ok(same_id && from.cluster_id == to.cluster_id);
+    }
+    let directories =
+        if destination.cluster.is_none() { data_directories(destination.spec)? } else { Vec::new() };
+    let directories: Vec<_> = directories.iter().filter_map(|path| path.canonicalize().ok()).collect();
+    let mut paths =
+        source.views()?.into_iter().filter_map(|view| view.partition.origin.local()?.canonicalize().ok());
+    Ok(paths.any(|path| directories.iter().any(|directory| path.starts_with(directory))))
+}
+
+/// Returns the configuration of a new topic in a cluster, and says which parts of the source's it lacks.
+fn configs(source: &Source, destination: &Destination<'_>, topic: &str) -> Vec<(String, String)> {
+    let mut known = source.fs.cluster.of_topic(&source.topic);
+    if known.id.is_none() || source.is_live() && known.configs.is_empty() {
+        eprintln!(
+            "topicfs: the configuration of {} is not known; the copy gets the brokers' defaults, unless -o sets it",
+            source.topic
+        );
+    }
+    // The brokers would replace the timestamps of the records.
+    let has_append_time =
+        known.configs.remove("message.timestamp.type").is_some_and(|(value, _)| value == "LogAppendTime");
+    let all = TopicConfigs::of(&destination.config.options.chosen_for(topic), known);
+    let configs = all.for_new_topic();
+    let own = all
+        .rows()
+        .iter()
+        .filter(|(_, row)| row.source == ConfigSource::Cluster(Layer::Topic))
+        .map(|(name, _)| name.as_str());
+    let own = own.chain(has_append_time.then_some("message.timestamp.type"));
+    let lacking: Vec<_> = own.filter(|name| configs.iter().all(|(taken, _)| taken != name)).collect();
+    if !lacking.is_empty() {
+        eprintln!(
+            "topicfs: {topic} doesn't get the source's {}; kafka-configs sets them after the copy",
+            lacking.join(", ")
+        );
+    }
+    configs
+}

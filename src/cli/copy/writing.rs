@@ -1,0 +1,335 @@
+//! Stores the loads of a copy, saves its state, and begins again after a failure that may pass.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use anyhow::bail;
+
+use super::reading::{BatchCost, Ended, Lane, Piece, Reading};
+use super::source::Source;
+use super::state::{Place, State, StateFile};
+use super::{resume, topic};
+use crate::cli::args::CopyArgs;
+use crate::cli::destination::Destination;
+use crate::cli::messages::with_causes;
+use crate::cli::{mount, progress};
+use crate::client::Pauses;
+use crate::fs::options::topic_configs::TopicConfigs;
+use crate::log::append::appender::AppendError;
+use crate::log::append::config::LogConfig;
+use crate::log::append::now;
+use crate::log::append::producer::code;
+use crate::log::append::topic_log::TopicLog;
+use crate::log::append::topic_producer::TopicProducer;
+use crate::units::{Offset, ProducerId};
+use crate::view::records::snapshot::Snapshot;
+use crate::view::reports::configs::ConfigSource;
+use crate::view::scope::Isolation;
+
+/// The shortest time between two saves of the state.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A copy whose topics exist.
+pub(super) struct Copy<'a> {
+    pub(super) args: &'a CopyArgs,
+    pub(super) source: &'a Source,
+    pub(super) destination: &'a Destination<'a>,
+    pub(super) topic: &'a str,
+    /// Those of the destination's topic.
+    pub(super) configs: TopicConfigs,
+    pub(super) file: StateFile,
+    pub(super) is_stopped: &'a (dyn Fn() -> bool + Sync),
+}
+
+impl Copy<'_> {
+    pub(super) fn run(self) -> anyhow::Result<State> {
+        let plain = self.destination.log(self.topic, self.log_config())?;
+        let mut state = self.first_state(&plain)?;
+        if self.configs.log_config().append_time {
+            eprintln!(
+                "topicfs: {} has message.timestamp.type=LogAppendTime, so the records lose their timestamps",
+                self.topic
+            );
+        }
+        let timeout = self
+            .destination
+            .cluster
+            .as_ref()
+            .map_or(Duration::ZERO, |remote| remote.cluster.settings().timeout);
+        let (mut deadline, mut pauses, mut retention_ms) =
+            (None, Pauses::new(), self.configs.retention_of_own_times());
+        let mut before = state.records();
+        loop {
+            let error = match self.attempt(&mut state, &mut retention_ms) {
+                Ok(Ended::Done) => return Ok(state),
+                Ok(Ended::NewPartitions) => {
+                    topic::prepare(self.source, self.destination, self.topic, self.args)?;
+                    self.add_partitions(
+                        &mut state,
+                        Some(&self.destination.log(self.topic, self.log_config())?),
+                    )?;
+                    continue;
+                }
+                Err(error) => error,
+            };
+            if std::mem::replace(&mut before, state.records()) < state.records() {
+                (deadline, pauses) = (None, Pauses::new());
+            }
+            let failure = match error.downcast_ref() {
+                Some(AppendError::Unconfirmed { error }) => Some(error.clone()),
+                _ => None,
+            };
+            if failure.is_none()
+                || (self.is_stopped)()
+                || !pauses.sleep_before(*deadline.get_or_insert(Instant::now() + timeout))
+            {
+                let cause = failure.map_or_else(|| with_causes(&error), |failure| failure.to_string());
+                bail!(
+                    "{cause}. At least {} records are copied; the same command with --resume goes on",
+                    state.records()
+                );
+            }
+            // Brokers before 2.5 refuse a producer that they have forgotten.
+            state
+                .producer
+                .take_if(|_| failure.and_then(|failure| failure.code()) == Some(code::UNKNOWN_PRODUCER_ID));
+            resume::catch_up(self.source, self.destination, &plain, &mut state)?;
+        }
+    }
+
+    fn log_config(&self) -> LogConfig {
+        // A directory has no limit of its own, so it takes each record that the source has.
+        let has_limit = self.destination.cluster.is_some()
+            || self.configs.id.is_some()
+            || self.configs.is_chosen("max.message.bytes");
+        let config = self.configs.log_config();
+        if has_limit { config } else { LogConfig { max_message_bytes: usize::MAX, ..config } }
+    }
+
+    /// Returns the state of a new copy, or of the earlier one as the destination shows it.
+    fn first_state(&self, log: &TopicLog) -> anyhow::Result<State> {
+        let (topic, isolation) = (self.topic, self.source.isolation.name().to_owned());
+        let new = State {
+            source_id: self.source.topic_id()?,
+            destination_id: self.destination.topic_id(topic)?,
+            from: self.args.from.clone(),
+            isolation,
+            ..State::default()
+        };
+        if !self.args.resume {
+            let mut state = new;
+            self.add_partitions(&mut state, Some(log))?;
+            if !self.args.append
+                && state.partitions.values().any(|place| place.end > 0)
+                && self.has_records(&state)?
+            {
+                bail!(
+                    "{topic}: the destination has records; --resume goes on with an earlier copy, and --append writes behind them"
+                );
+            }
+            return Ok(state);
+        }
+        let mut state = match self.file.read()?.filter(|saved| saved.destination_id == new.destination_id) {
+            Some(saved) if saved.source_id != new.source_id => {
+                bail!("{}: the source is another topic of this name now", self.source.topic)
+            }
+            Some(saved)
+                if saved.isolation != new.isolation || new.from.is_some() && saved.from != new.from =>
+            {
+                bail!(
+                    "the earlier copy had isolation={} and --from {}",
+                    saved.isolation,
+                    saved.from.as_deref().unwrap_or("earliest")
+                )
+            }
+            Some(saved) => saved,
+            None => new,
+        };
+        self.add_partitions(&mut state, None)?;
+        resume::catch_up(self.source, self.destination, log, &mut state)?;
+        Ok(state)
+    }
+
+    /// Adds the source's partitions that the state lacks. They begin at the end of `behind`, or else at offset 0 of the copy.
+    fn add_partitions(&self, state: &mut State, behind: Option<&TopicLog>) -> anyhow::Result<()> {
+        let mut views = self.source.views()?;
+        // A partition that is added to the source later has only new records.
+        let from = self.source.from.filter(|_| state.partitions.is_empty());
+        views.retain(|view| !state.partitions.contains_key(&view.partition.name.partition));
+        let (snapshots, ids) = (
+            self.source.snapshots(&views)?,
+            views.iter().map(|view| view.partition.name.partition).collect::<Vec<_>>(),
+        );
+        let zeros = || Ok(vec![Offset(0); ids.len()]);
+        let firsts = from.map_or_else(zeros, |from| from.offsets(&snapshots))?;
+        let starts = behind.map_or_else(zeros, |log| Ok(log.ends(&ids)?))?;
+        for (((id, snapshot), first), Offset(start)) in ids.iter().zip(&snapshots).zip(firsts).zip(starts) {
+            let Offset(first) = first.max(snapshot.start()?);
+            state.partitions.insert(*id, Place { first, next: first, start, end: start, ..Place::default() });
+        }
+        Ok(())
+    }
+
+    /// Whether retention has left any record in the partitions that the copy writes to.
+    fn has_records(&self, state: &State) -> anyhow::Result<bool> {
+        let fs = mount::open(self.destination.spec, self.destination.config)?;
+        for view in fs.views_of(self.topic)? {
+            let end = state.partitions.get(&view.partition.name.partition).map_or(0, |place| place.end);
+            if end > 0 && view.partition.log_start()?.0 < end {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Copies from the state on. `retention_ms` is taken when the user is warned of it.
+    fn attempt(&self, state: &mut State, retention_ms: &mut Option<u64>) -> anyhow::Result<Ended> {
+        let log = self.open_log(state)?;
+        let (lanes, offsets) = self.lanes(state)?;
+        self.file.write(state)?;
+        let reading = Reading {
+            source: self.source,
+            config: log.config,
+            keeps_codec: self.configs.source("compression.type") == ConfigSource::Default
+                || self.configs.rows().get("compression.type").is_some_and(|row| row.value == "producer"),
+            cost: match (&self.destination.cluster, state.producer) {
+                (None, _) => BatchCost::Nothing,
+                (Some(_), Some(_)) => BatchCost::Request,
+                (Some(_), None) => BatchCost::RoundTrip,
+            },
+            is_interrupted: self.is_stopped,
+            has_failed: AtomicBool::new(false),
+        };
+        let (bar, mut save_at) = (progress::counter(offsets), Instant::now() + SAVE_INTERVAL);
+        let ended = reading.run(lanes, |piece| {
+            let is_expired =
+                |ms: &mut u64| piece.oldest.is_some_and(|time| time.0 < now().0.saturating_sub_unsigned(*ms));
+            if let Some(ms) = retention_ms.take_if(is_expired) {
+                let warning = format!("records are older than retention.ms={ms} of {}", self.topic);
+                bar.suspend(|| eprintln!("topicfs: {warning}, so retention may delete them at once"));
+            }
+            bar.inc(store(&log, piece, state)?);
+            let begun = Instant::now();
+            if begun >= save_at {
+                self.save(&log, state)?;
+                // Syncing a thousand logs takes long.
+                save_at = Instant::now() + SAVE_INTERVAL.max(10 * begun.elapsed());
+            }
+            Ok(())
+        });
+        bar.finish_and_clear();
+        let saved = self.save(&log, state);
+        ended.and_then(|ended| saved.map(|()| ended))
+    }
+
+    /// Opens the topic. In a cluster, the copy goes on as the producer that the state names.
+    fn open_log(&self, state: &mut State) -> anyhow::Result<TopicLog> {
+        let Some(remote) = &self.destination.cluster else {
+            return self.destination.log(self.topic, self.log_config());
+        };
+        let cluster = &remote.cluster;
+        state.producer.take_if(|_| !cluster.settings().is_idempotent);
+        if state.producer.is_none() && cluster.settings().is_idempotent {
+            let (ProducerId(id), epoch) = cluster.init_producer_id()?;
+            state.producer = Some((id, epoch));
+            state.partitions.values_mut().for_each(|place| place.of_earlier_producers = place.records);
+        }
+        let identity = state.producer.map(|(id, epoch)| (ProducerId(id), epoch));
+        let written = state.partitions.iter().map(|(id, place)| {
+            (*id, place.records.saturating_sub(place.of_earlier_producers), Offset(place.end))
+        });
+        let producer = TopicProducer::new(cluster.clone(), self.topic).continuing(identity, written);
+        Ok(TopicLog::in_cluster(Arc::new(producer.into()), cluster.clone(), self.topic, self.log_config()))
+    }
+
+    /// Returns the partitions to read, and the number of their offsets. Notes the records that the copy will lack.
+    fn lanes(&self, state: &mut State) -> anyhow::Result<(Vec<Lane>, u64)> {
+        let (source, topic) = (self.source, &self.source.topic);
+        let mut views = source.views()?;
+        views.retain(|view| state.partitions.contains_key(&view.partition.name.partition));
+        let count = if source.partition.is_some() { 0 } else { source.partition_count()? };
+        let is_missing =
+            |id: &_| views.binary_search_by_key(id, |view| view.partition.name.partition).is_err();
+        state.unavailable.extend(
+            (0..count).filter(is_missing).map(|id| format!("{topic}/{id}, which the source doesn't hold")),
+        );
+        let snapshots = source.snapshots(&views)?;
+        let mut limits =
+            source.to.map(|to| to.offsets(&snapshots)).transpose()?.unwrap_or_default().into_iter();
+        let (mut lanes, mut offsets) = (Vec::new(), 0);
+        for snapshot in snapshots {
+            let id = snapshot.partition.name.partition;
+            let (start, visible_end, limit) =
+                (snapshot.start()?, snapshot.end()?, limits.next().unwrap_or(Offset(i64::MAX)));
+            let place = state.partitions.entry(id).or_default();
+            if place.records > 0 && Offset(place.next) > snapshot.partition.log_end()? {
+                bail!(
+                    "{topic}/{id}: the source has lost records that are copied, up to offset {}",
+                    place.next
+                );
+            }
+            if place.next < start.min(limit).0 {
+                state.left_out.insert(format!(
+                    "{topic}/{id}: retention has deleted the offsets {}..{start} first",
+                    place.next
+                ));
+                place.next = start.0;
+            }
+            let (next, end) = (Offset(place.next), visible_end.min(limit).max(Offset(place.next)));
+            self.note_open_transaction(&snapshot, limit, state)?;
+            offsets += end.0.abs_diff(next.0);
+            lanes.push(Lane::new(source, snapshot, next, (!self.args.follow).then_some(end)));
+        }
+        Ok((lanes, offsets))
+    }
+
+    fn note_open_transaction(
+        &self,
+        snapshot: &Snapshot,
+        limit: Offset,
+        state: &mut State,
+    ) -> anyhow::Result<()> {
+        if self.args.follow || self.source.isolation == Isolation::ReadUncommitted {
+            return Ok(());
+        }
+        let (stable, end) =
+            (snapshot.end()?, snapshot.with_isolation(Isolation::ReadUncommitted)?.end()?.min(limit));
+        // In a live cluster, the end may also have moved since the snapshot.
+        if stable < end && (!self.source.is_live() || snapshot.partition.known_last_stable()? == Some(stable))
+        {
+            let name = &snapshot.partition.name;
+            let note = format!(
+                "{}/{}: the offsets {stable}..{end} lie behind an open transaction",
+                name.topic, name.partition
+            );
+            if self.source.is_live() {
+                eprintln!("topicfs: {note}; --resume copies them after it has ended");
+            } else {
+                state.unavailable.insert(format!("{note}; -o isolation=read_uncommitted copies all records"));
+            }
+        }
+        Ok(())
+    }
+
+    fn save(&self, log: &TopicLog, state: &mut State) -> anyhow::Result<()> {
+        log.flush()?;
+        state.left_out.extend(self.source.damage(&self.source.views()?));
+        self.file.write(state)
+    }
+}
+
+/// Stores a piece, and moves the state behind it. Returns by how many offsets of the source.
+fn store(log: &TopicLog, Piece { load, next, .. }: Piece, state: &mut State) -> Result<u64, AppendError> {
+    let stored = log.store(load);
+    stored.error.map_or(Ok(()), Err)?;
+    for (id, part) in stored.partitions {
+        let place = state.partitions.entry(id).or_default();
+        place.records += part.records;
+        place.end = part.end.map_or(place.end.saturating_add_unsigned(part.records), |end| end.0);
+    }
+    let advance = |(id, Offset(next)): (_, Offset)| {
+        next.abs_diff(std::mem::replace(&mut state.partitions.entry(id).or_default().next, next))
+    };
+    Ok(next.into_iter().map(advance).sum())
+}

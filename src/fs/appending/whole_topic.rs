@@ -1,0 +1,59 @@
+//! Turns a topic's options into the settings for appending to it. Mounts and commands share them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::format::key_hash::KeyHash;
+use crate::fs::options::Partitioner;
+use crate::fs::options::topic_configs::TopicConfigs;
+use crate::fs::options::topic_options::TopicOptions;
+use crate::log::append::routing::{KeySample, PartitionCount, Router, Rule};
+use crate::log::append::sink::Sink;
+use crate::log::append::topic_log::TopicLog;
+use crate::log::append::topic_sink::TopicSink;
+use crate::log::metadata::ClusterConfigs;
+use crate::units::PartitionId;
+use crate::view::formats::encoding::Encodings;
+use crate::view::lines::csv::CsvOptions;
+use crate::view::lines::reader::LineOptions;
+
+/// Makes the sink of one writer. `metadata` is that of the data directories, and `None` for a live cluster.
+pub(crate) fn topic_sink(
+    path: PathBuf,
+    log: TopicLog,
+    options: &TopicOptions,
+    metadata: Option<&ClusterConfigs>,
+    sample: impl FnOnce() -> Result<KeySample, String> + Send + 'static,
+) -> Sink {
+    let rule = match options.partitioner {
+        Partitioner::Auto => Rule::Careful,
+        Partitioner::Murmur2 => Rule::Hash(KeyHash::Murmur2),
+        Partitioner::Crc32 => Rule::Hash(KeyHash::Crc32),
+        Partitioner::Fnv1a => Rule::Hash(KeyHash::Fnv1a),
+        Partitioner::Keep => Rule::Keep,
+    };
+    let chosen = PartitionId::try_from(options.partitions).ok().filter(|count| *count > 0);
+    let count = match chosen.or_else(|| metadata?.partitions(&log.topic)) {
+        Some(count) => PartitionCount::Stated(count),
+        None if metadata.is_some_and(|metadata| metadata.is_cluster) => PartitionCount::Unknown,
+        None => PartitionCount::Present,
+    };
+    // A user may write to a topic without the right to read it.
+    let unchecked = |error| {
+        tracing::warn!(
+            "keys go where Java's producer puts them; the rule of other producers can't be checked: {error}"
+        );
+        KeySample::new()
+    };
+    let router = Router::new(rule, count, Box::new(move || sample().unwrap_or_else(unchecked)));
+    Sink::Topic(Arc::new(TopicSink::new(path, log, router)))
+}
+
+pub(crate) fn line_options(options: &TopicOptions, configs: &TopicConfigs) -> LineOptions {
+    let csv = CsvOptions {
+        timezone: options.timezone.clone(),
+        encodings: Encodings { key: options.key, value: options.value },
+        formulas_as_text: options.csv_formulas_as_text,
+    };
+    LineOptions { csv, retention_ms: configs.retention_of_own_times(), ..LineOptions::default() }
+}

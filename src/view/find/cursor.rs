@@ -1,0 +1,245 @@
+//! A position in a partition from which each batch is read exactly once.
+//!
+//! A cursor never goes back, and needs no measuring. When the log changes, it continues in the next segment after a roll,
+//! and in the new file after a compaction. If the last batch that it read is no longer in the log, or if the next one was
+//! deleted, it fails. So it never skips records silently, and never mixes old and new ones.
+
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use crate::format::batch::{Batch, Header};
+use crate::log::LogError;
+use crate::log::batches::scan::{Start, Tail};
+use crate::log::partition::{Continuity, LocatedBatch, Partition};
+use crate::log::segment::Segment;
+use crate::units::{LeaderEpoch, Offset, Position};
+use crate::view::error::{ViewError, damaged};
+use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::scan::{Found, Scan};
+use crate::view::records::snapshot::Snapshot;
+use crate::view::records::visible::{BatchDamage, BatchReader, Visible};
+
+/// How many bytes of the source are read before other threads get a turn.
+const STEP_BYTES: u64 = 4 * 1024 * 1024;
+
+/// The position of a reader in a partition.
+#[derive(Debug)]
+pub(crate) struct Cursor {
+    pub(crate) view: Arc<PartitionView>,
+    /// The next offset to read.
+    pub(crate) next: Offset,
+    /// A live cluster is fetched ahead up to here.
+    pub(crate) end: Offset,
+    at: Option<NextBatch>,
+    last: Option<LastBatch>,
+    continuity: Continuity,
+}
+
+/// The position at which the next batch begins.
+#[derive(Debug)]
+struct NextBatch {
+    segment: Arc<Segment>,
+    start: Start,
+}
+
+/// The last batch that was read. If its segment is replaced, the batch must still be in the log.
+#[derive(Debug, Clone, Copy)]
+struct LastBatch {
+    offset: Offset,
+    epoch: Option<LeaderEpoch>,
+    crc: u32,
+    /// Whether a broker could still remove the batch by truncating the log.
+    was_active: bool,
+}
+
+/// Why reading stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// Enough was read for one call.
+    Enough,
+    /// The end of the log was reached.
+    End,
+    /// The next batch isn't visible yet: its transaction is open, or it isn't replicated.
+    Limit,
+    /// The segment has ended, and another one follows.
+    NextSegment,
+}
+
+/// The result of working with a batch.
+pub(super) struct Taken {
+    pub(super) damage: Option<BatchDamage>,
+    /// Whether the cursor stops behind the batch.
+    pub(super) is_enough: bool,
+}
+
+/// Works with the next batch.
+type Take<'a> = dyn FnMut(&BatchReader<'_>, &Batch<'_>, Position) -> Result<Taken, LogError> + 'a;
+
+impl Cursor {
+    pub(crate) fn new(view: Arc<PartitionView>, offsets: Range<Offset>) -> Self {
+        let continuity = Continuity::new(&view.partition);
+        Self { view, next: offsets.start, end: offsets.end, at: None, last: None, continuity }
+    }
+
+    /// Continues in the current segment, and calls `visit` with each batch that shows records, until it breaks. The records
+    /// include those behind [`Self::end`]. Damage is added to the partition's problems.
+    pub(crate) fn read_records(
+        &mut self,
+        snapshot: &Snapshot,
+        mut visit: impl FnMut(&Batch<'_>, Visible<'_>) -> ControlFlow<()>,
+    ) -> Result<Stop, ViewError> {
+        let end = self.end;
+        self.read_segment(snapshot, None, &mut |reader, batch, _| {
+            let mut flow = ControlFlow::Continue(());
+            let visited = snapshot.shared.with_workspace(|workspace| {
+                reader.visit(batch, &mut workspace.decoder, |records| {
+                    // A batch shows no record unless all of its records can be read.
+                    let all = records.clone();
+                    if records.is_readable_to_end() {
+                        flow = visit(batch, all);
+                    }
+                })
+            })?;
+            Ok(Taken {
+                damage: visited.damage,
+                is_enough: flow.is_break() || batch.header.last_offset.next() >= end,
+            })
+        })
+    }
+
+    /// Continues in the current segment. `take` renders in `format`.
+    pub(super) fn read_segment(
+        &mut self,
+        snapshot: &Snapshot,
+        format: Option<Format>,
+        take: &mut Take<'_>,
+    ) -> Result<Stop, ViewError> {
+        // The segments are listed before reading, so that a segment which is sealed by then is read to its end.
+        let Some(segment) = self.place(snapshot.segments()?)? else { return Ok(Stop::End) };
+        // Checked before reading, since the segment may get more records and be sealed meanwhile.
+        let was_sealed = !segment.is_active();
+        match self.read(snapshot, &segment, format, take)? {
+            Stop::End if was_sealed => {
+                self.next = self.next.max(segment.next_segment_offset());
+                self.at = None;
+                Ok(Stop::NextSegment)
+            }
+            // This fails if the cluster refuses to send new records.
+            Stop::End if self.view.partition.makes_segments() => {
+                self.view.partition.fetch_segment(self.next..self.end)?;
+                Ok(Stop::End)
+            }
+            reached => Ok(reached),
+        }
+    }
+
+    /// Returns the segment in which to continue; `None` if there is none yet.
+    fn place(&mut self, segments: &[Arc<Segment>]) -> Result<Option<Arc<Segment>>, ViewError> {
+        let known = self.at.as_ref().map(|place| &place.segment);
+        let is_listed = known.is_some_and(|segment| {
+            let found = segments.binary_search_by_key(&segment.base, |listed| listed.base);
+            found.is_ok_and(|at| segments.get(at).is_some_and(|listed| listed.uid == segment.uid))
+        });
+        if !is_listed {
+            let was_replaced = known.is_some();
+            self.at = self.find(segments, was_replaced)?;
+        }
+        self.continuity.check(&self.view.partition, self.next)?;
+        Ok(self.at.as_ref().map(|place| place.segment.clone()))
+    }
+
+    /// Finds the position of the next offset.
+    fn find(&self, segments: &[Arc<Segment>], was_replaced: bool) -> Result<Option<NextBatch>, ViewError> {
+        let Some(first) = segments.first() else { return Ok(None) };
+        let segment = match self.view.partition.makes_segments() {
+            // A cluster reports its truncations, so the last batch needn't be compared.
+            true => self.view.partition.fetch_segment(self.next..self.end)?,
+            false if first.min_offset() > self.next || was_replaced && !self.goes_on()? => {
+                return Err(LogError::Stale { path: first.path.clone() }.into());
+            }
+            false => segments.get(Partition::holder(segments, self.next)?).cloned(),
+        };
+        let Some(segment) = segment else { return Ok(None) };
+        Ok(Some(NextBatch { start: segment.start_near(self.next)?, segment }))
+    }
+
+    /// Whether the log still continues from the last record that was returned.
+    fn goes_on(&self) -> Result<bool, LogError> {
+        if self.view.partition.log_end()? < self.next {
+            return Ok(false);
+        }
+        let Some(last) = self.last else { return Ok(true) };
+        let found = self.view.partition.find(last.offset)?;
+        let Some(LocatedBatch { header, .. }) =
+            found.filter(|found| found.header.first_known() <= last.offset)
+        else {
+            // Compaction removes whole batches, but only from sealed segments. Retention deletes from the front, and
+            // rolls the active segment before it deletes that.
+            return Ok(!last.was_active || self.view.partition.first_on_disk()? > last.offset);
+        };
+        Ok(header.leader_epoch == last.epoch && (header.crc == last.crc || !last.was_active))
+    }
+
+    /// Reads a segment from the current position on.
+    fn read(
+        &mut self,
+        snapshot: &Snapshot,
+        segment: &Arc<Segment>,
+        format: Option<Format>,
+        take: &mut Take<'_>,
+    ) -> Result<Stop, ViewError> {
+        let Some(place) = &self.at else { return Ok(Stop::End) };
+        // Checked before the length, for the same reason.
+        let start = Start { next_segment_offset: segment.next_segment_offset(), ..place.start };
+        let (file, len) = segment.open()?;
+        if start.position.0 >= len {
+            return Ok(Stop::End);
+        }
+        let limit = snapshot.bound().min(snapshot.limit());
+        let reader = snapshot.reader(segment, format)?.within(self.next..limit);
+        let mut scan = Scan::new(&reader, segment.scanner(file, len, start));
+        loop {
+            let step = scan.step(|batch, position| self.take(&reader, batch, position, take))?;
+            let fails = self.view.scope.fail_on_damage;
+            let is_enough = match step.found {
+                Found::Batch(taken) => taken?,
+                Found::Damage(damage) if fails => return Err(damaged(segment, damage.expected)),
+                Found::Damage(_) => false,
+                Found::Limit => return Ok(Stop::Limit),
+                Found::End(Tail::Torn(_) | Tail::Bad(_)) if fails && start.is_sealed() => {
+                    return Err(damaged(segment, segment.next_segment_offset()));
+                }
+                Found::End(_) => return Ok(Stop::End),
+            };
+            self.at = Some(NextBatch { segment: segment.clone(), start: step.after });
+            if is_enough || step.after.position.since(start.position) >= STEP_BYTES {
+                return Ok(Stop::Enough);
+            }
+        }
+    }
+
+    fn take(
+        &mut self,
+        reader: &BatchReader<'_>,
+        batch: &Batch<'_>,
+        position: Position,
+        take: &mut Take<'_>,
+    ) -> Result<bool, ViewError> {
+        let Header { last_offset: offset, leader_epoch: epoch, crc, .. } = batch.header;
+        self.last = Some(LastBatch { offset, epoch, crc, was_active: reader.segment.is_active() });
+        if offset < self.next {
+            return Ok(false);
+        }
+        let Taken { damage, is_enough } = take(reader, batch, position)?;
+        if let Some(damage) = damage {
+            let first = batch.header.first_known();
+            reader.note(damage, (position, position.plus(batch.bytes.len() as u64)), first);
+            if self.view.scope.fail_on_damage {
+                return Err(damaged(reader.segment, first));
+            }
+        }
+        self.next = offset.next();
+        Ok(is_enough)
+    }
+}

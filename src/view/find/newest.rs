@@ -1,0 +1,36 @@
+//! Samples the keys of a topic's newest records. They show by which rule its producers choose partitions.
+
+use std::sync::Arc;
+
+use crate::log::LogError;
+use crate::log::append::routing::KeySample;
+use crate::log::partition::{announce, look_at_all};
+use crate::log::source::on_demand::Detail;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+
+/// A live cluster sends a whole batch of each partition, so only a few are read.
+const PARTITIONS: usize = 8;
+const OFFSETS: i64 = 32;
+
+/// Reads the last keys of some partitions, in two round trips.
+pub(crate) fn newest_keys(views: &[Arc<PartitionView>]) -> Result<KeySample, LogError> {
+    look_at_all(views.iter().map(|view| &*view.partition), Detail::Offsets);
+    let mut filled = Vec::new();
+    for view in views {
+        let snapshot = Snapshot::new(view.clone());
+        let (start, end) = (snapshot.start()?, snapshot.end()?);
+        filled.extend((start < end).then(|| (snapshot, end.plus(-OFFSETS).max(start)..end)));
+    }
+    let chosen: Vec<_> = filled.iter().step_by(filled.len().div_ceil(PARTITIONS).max(1)).collect();
+    announce(chosen.iter().map(|(snapshot, offsets)| (&*snapshot.partition, offsets.clone())));
+    let mut sample = KeySample::new();
+    for (snapshot, offsets) in chosen {
+        let partition = snapshot.partition.name.partition;
+        // librdkafka puts an empty key anywhere.
+        snapshot.for_each_record(offsets.clone(), |record| {
+            sample.extend(record.key.filter(|key| !key.is_empty()).map(|key| (partition, key.to_vec())));
+        })?;
+    }
+    Ok(sample)
+}

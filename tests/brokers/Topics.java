@@ -1,0 +1,63 @@
+// The commands of Driver.java that write and read all partitions of a topic.
+
+import java.time.Duration;
+import java.util.*;
+import java.util.stream.*;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.*;
+
+class Topics {
+    /** Sends records with random keys, headers, tombstones and old timestamps. With transactions, the second of four is aborted. */
+    static String scatter(String boot, String topic, int count, long seed, String codec, boolean inTransactions) {
+        var config = new HashMap<String, Object>(Map.of("bootstrap.servers", boot, "compression.type", codec));
+        if (inTransactions) config.put("transactional.id", "scatter-" + topic);
+        var random = new Random(seed);
+        try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
+            if (inTransactions) producer.initTransactions();
+            for (int part = 0; part < 4; part++) {
+                if (inTransactions) producer.beginTransaction();
+                for (int i = 0; i < count / 4; i++) {
+                    byte[] value = random.nextInt(20) == 0 ? null : bytes(random, 100);
+                    var record = new ProducerRecord<>(topic, null, 1_700_000_000_000L + random.nextInt(1_000_000), bytes(random, 24), value);
+                    for (int header = random.nextInt(3); header > 0; header--) record.headers().add("h", header == 2 ? null : bytes(random, 8));
+                    producer.send(record);
+                }
+                producer.flush();
+                if (inTransactions && part == 1) producer.abortTransaction();
+                else if (inTransactions) producer.commitTransaction();
+            }
+        }
+        return "{}";
+    }
+
+    static byte[] bytes(Random random, int most) {
+        var bytes = new byte[random.nextInt(most + 1)];
+        random.nextBytes(bytes);
+        return bytes;
+    }
+
+    /** Returns the committed records of each partition: [key, value, timestamp, [[name, value], ..]]. */
+    static String consume(String boot, String topic) {
+        Map<String, Object> config = Map.of("bootstrap.servers", boot, "isolation.level", "read_committed", "max.poll.records", 100_000);
+        try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            var partitions = IntStream.range(0, consumer.partitionsFor(topic).size()).mapToObj(n -> new TopicPartition(topic, n)).toList();
+            var got = partitions.stream().map(partition -> new StringJoiner(",", "[", "]")).toList();
+            consumer.assign(partitions);
+            consumer.seekToBeginning(partitions);
+            var ends = consumer.endOffsets(partitions);
+            long until = System.currentTimeMillis() + Driver.PATIENCE_MS;
+            while (partitions.stream().anyMatch(partition -> consumer.position(partition) < ends.get(partition))) {
+                if (System.currentTimeMillis() > until) throw new IllegalStateException("the consumer doesn't reach " + ends);
+                for (var record : consumer.poll(Duration.ofMillis(100))) got.get(record.partition()).add(shown(record));
+            }
+            return got.toString();
+        }
+    }
+
+    static String shown(ConsumerRecord<byte[], byte[]> record) {
+        var headers = Arrays.stream(record.headers().toArray()).map(header -> "[" + Driver.q(header.key()) + "," + Driver.base64(header.value()) + "]");
+        return "[" + Driver.base64(record.key()) + "," + Driver.base64(record.value()) + "," + record.timestamp() + "," + headers.toList() + "]";
+    }
+}
