@@ -145,11 +145,7 @@ impl<'a> Destination<'a> {
         let others = self.paths(new.name)?;
         let id = others.iter().find_map(|path| topics::topic_id(path)).unwrap_or_else(topics::new_topic_id);
         let next = self.partitions(new.name)?.last().map_or(0, |last| last + 1);
-        for partition in next..new.partitions.unwrap_or(1) {
-            let name = TopicPartition { topic: new.name.to_owned(), partition };
-            directory.create_partition_beside(&name, id, None, &others)?;
-        }
-        Ok(())
+        Ok(directory.create_partitions(new.name, next..new.partitions.unwrap_or(1), id, &others)?)
     }
 
     /// Returns the directories of a topic's partitions.

@@ -5,9 +5,11 @@
 //! | `source` | the partitions to copy, and the offsets that `--from` and `--to` mean |
 //! | `topic` | checks or creates the topic in the destination |
 //! | `state` | how far a copy is, and its file |
+//! | `plan` | where each partition begins and ends |
 //! | `resume` | finds out which records behind the saved state are stored already |
 //! | `reading`, `writing` | make loads of the source's records; store them |
 
+mod plan;
 mod reading;
 mod resume;
 mod source;
@@ -33,7 +35,7 @@ use crate::log::source::data_directories;
 use crate::mount::sys::{self, SignalSet};
 use source::Source;
 use state::{Place, State, StateFile};
-use writing::Copy;
+use writing::Transfer;
 
 /// How long a copy may take to end in order after a signal. It can be resumed in any case.
 const STOPPING_TIME: Duration = Duration::from_secs(2);
@@ -61,7 +63,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         let file = StateFile::lock([&source_spec, &args.topic, &spec, topic])?;
         let configs = topic::prepare(&source, destination, topic, args)?;
         let is_stopped = || signal.load(Ordering::Relaxed) != 0;
-        Copy { args, source: &source, destination, topic, configs, file, is_stopped: &is_stopped }.run()
+        Transfer { args, source: &source, destination, topic, configs, file, is_stopped: &is_stopped }.run()
     })?;
     report(&state, begun.elapsed());
     let is_exact = state.left_out.is_empty()

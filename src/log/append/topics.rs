@@ -2,6 +2,7 @@
 
 use std::fs::Permissions;
 use std::hash::{BuildHasher, RandomState};
+use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -16,7 +17,7 @@ use crate::log::files;
 use crate::log::files::access::{self, Access};
 use crate::log::files::disk::{self, Disk};
 use crate::log::files::neighbours::newest_log;
-use crate::units::{Offset, TopicPartition};
+use crate::units::{Offset, PartitionId, TopicPartition};
 
 /// The largest `partition.metadata` that is read.
 const MAX_METADATA_BYTES: u64 = 64 * 1024;
@@ -118,9 +119,38 @@ impl OwnedDirectory {
         mode: Option<u32>,
         siblings: &[PathBuf],
     ) -> Result<PathBuf, LogError> {
-        let (disk, parent) = (self.disk(), self.path());
         let _one_at_a_time = self.lock_creation();
-        self.remove_unfinished(name)?;
+        self.remove_unfinished(|other| other == name)?;
+        self.create_like(name, topic_id, mode, &self.models(name, siblings)?)
+    }
+
+    /// Like [`Self::create_partition_beside`] for each of these numbers, but in linear time.
+    pub(crate) fn create_partitions(
+        &self,
+        topic: &str,
+        numbers: Range<PartitionId>,
+        topic_id: Uuid,
+        siblings: &[PathBuf],
+    ) -> Result<(), LogError> {
+        let _one_at_a_time = self.lock_creation();
+        self.remove_unfinished(|other| other.topic == topic && numbers.contains(&other.partition))?;
+        let name = |partition| TopicPartition { topic: topic.to_owned(), partition };
+        let mut models = self.models(&name(numbers.start), siblings)?;
+        for partition in numbers {
+            // The new partition is no more open than any of its models, so it stands for them all.
+            models = vec![self.create_like(&name(partition), topic_id, None, &models)?];
+        }
+        Ok(())
+    }
+
+    fn create_like(
+        &self,
+        name: &TopicPartition,
+        topic_id: Uuid,
+        mode: Option<u32>,
+        models: &[PathBuf],
+    ) -> Result<PathBuf, LogError> {
+        let (disk, parent) = (self.disk(), self.path());
         let to = parent.join(name.to_string());
         // rename(2) would replace an empty directory.
         if to.symlink_metadata().is_ok() {
@@ -128,7 +158,7 @@ impl OwnedDirectory {
         }
         let made = parent.join(deleted_dir(name).to_string());
         disk.create_directory(&made).map_err(|error| disk::failed(&made, "create", error))?;
-        fill(disk, &made, topic_id, mode, &self.models(name, siblings)?)?;
+        fill(disk, &made, topic_id, mode, models)?;
         disk::sync_directory(disk, &made)?;
         // Checkpoints may still have offsets of a deleted partition with this name. A broker would empty a log that ends before its
         // start offset.
@@ -155,14 +185,14 @@ impl OwnedDirectory {
         Ok(models)
     }
 
-    /// Removes `-delete` directories of this partition that have no records. An interrupted [`Self::create_partition`] or
+    /// Removes `-delete` directories of these partitions that have no records. An interrupted [`Self::create_partition`] or
     /// [`Self::delete_partition`] leaves them.
-    fn remove_unfinished(&self, name: &TopicPartition) -> Result<(), LogError> {
+    fn remove_unfinished(&self, is_meant: impl Fn(&TopicPartition) -> bool) -> Result<(), LogError> {
         let parent = self.path();
         for entry in files::list(parent)? {
             let parsed = entry.file_name().to_str().and_then(PartitionDir::parse);
             let is_unfinished = parsed.is_some_and(|directory| {
-                directory.partition == *name && matches!(directory.kind, Kind::Delete { .. })
+                is_meant(&directory.partition) && matches!(directory.kind, Kind::Delete { .. })
             });
             if is_unfinished && is_empty(&entry.path()) {
                 remove_all(self.disk(), &entry.path())?;

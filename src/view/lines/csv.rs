@@ -103,7 +103,16 @@ impl Table {
                 "byte {at} is not UTF-8; save the table as \"CSV UTF-8\", or convert it with iconv"
             )));
         }
-        let cells = header.splitter.cells(row)?;
+        let mut cells = header.splitter.cells(row)?;
+        if header.line.starts_with(b"\"") && header.drop_quoted_blanks(&mut cells) {
+            return Ok(None);
+        }
+        let is_spaced = |row: &[u8]| row.windows(2).any(|pair| pair == [header.splitter.separator, b' ']);
+        if is_spaced(&header.line) && cells.iter().skip(1).flatten().any(|text| text.starts_with(b" ")) {
+            return Err(refused(
+                "a space follows the separator, here and in the header; remove it, or it would become part of the text",
+            ));
+        }
         let (named, is_export) = (header.by_name(cells)?, header.is_export);
         self.record(named, is_export).map(Some)
     }
@@ -119,7 +128,7 @@ impl Table {
         if row.iter().all(|byte| SEPARATORS.contains(byte) || *byte == b' ') {
             return Ok(());
         }
-        if row.contains(&b'\r') && !row.contains(&b'\n') {
+        if memchr::memchr(b'\r', row).is_some_and(|at| row.get(at + 1) != Some(&b'\n')) {
             return Err(refused("rows end with a carriage return alone; `tr '\\r' '\\n'` makes them lines"));
         }
         let mut has_data = self.has_data_above;
@@ -225,6 +234,17 @@ impl Table {
 }
 
 impl Header {
+    /// For a program that quotes all cells, `""` is an empty cell. Only a value stays an empty text, so that it deletes nothing.
+    /// Returns whether the whole row is empty.
+    fn drop_quoted_blanks(&self, cells: &mut [Cell<'_>]) -> bool {
+        for (cell, column) in cells.iter_mut().zip(&self.columns) {
+            cell.take_if(|text| {
+                text.is_empty() && column.and_then(|index| COLUMNS.get(index)) != Some(&"value")
+            });
+        }
+        cells.iter().flatten().all(|text| text.is_empty())
+    }
+
     /// Orders the cells of a row like [`COLUMNS`].
     fn by_name<'a>(&self, cells: Vec<Cell<'a>>) -> Result<[Cell<'a>; COLUMNS.len()], LineError> {
         let (got, needed) =
@@ -345,6 +365,7 @@ mod tests {
             "key,value|a,\"x;\"\"y\"\"\"|,b|c,\"\"",
             "\u{feff}Value;KEY\r|\"x;\"\"y\"\"\";a\r|;\r|b;\r|\"\";c\r",
             "Orders, December;;|;;|; key ;value|;a;\"x;\"\"y\"\"\"||;;b|;c;\"\"",
+            "\"key\",\"value\"|\"a\",\"x;\"\"y\"\"\"|\"\",\"\"|\"\",\"b\"|\"c\",\"\"",
             "sep=\t|\"key\"\t\"value\"\t|a\tx;\"y\"|\tb\t|c\t\"\"",
         ] {
             assert_eq!(read(text).unwrap(), ["a=x;\"y\"", "-=b", "c="], "{text}");
@@ -363,6 +384,8 @@ mod tests {
             ("key,value|a,\"b\"c", "cell 2: a quote"),
             ("key,value|a,\"b", "cell 2: a quote"),
             ("key,value|a,5\" disk\nb,3\" disk", "cell 2: a quote"),
+            ("key, value|a, b", "a space follows"),
+            ("key,value\ra,\"b\nc\"\r", "carriage return alone"),
             ("key,value|key,value", "repeats the header"),
             ("key,value\ra,b\r", "carriage return alone"),
             ("timestamp,key,value|28.11.2026 23:37,a,b", "neither like"),

@@ -190,10 +190,12 @@ impl Shared {
     fn read_on_in_step(self: &Arc<Self>, first: &ClusterPartition) {
         let has_new_want = |partition: &Arc<ClusterPartition>| {
             let mut state = partition.state.lock();
+            // A reader that hasn't begun its first run has no second one yet, and stays in step.
             let in_step = state
                 .readers
                 .0
                 .iter_mut()
+                .filter(|reader| !reader.run.is_empty())
                 .filter_map(|reader| std::mem::take(&mut reader.is_in_step).then(|| reader.want()));
             in_step.collect::<Vec<_>>().into_iter().fold(false, |has_new, want| state.want(want) | has_new)
         };
