@@ -69,7 +69,7 @@ pub(super) struct Reading<'a> {
 /// The price of each batch in the destination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BatchCost {
-    Nothing,
+    Write,
     Request,
     /// Without idempotence, a batch is sent when the one before it is confirmed.
     RoundTrip,
@@ -277,12 +277,12 @@ impl Reading<'_> {
     }
 }
 
-/// Returns the size from which a batch is worth a request of its own. The more partitions share a load, the smaller their turns
+/// Returns the size from which a batch is worth a write or a request of its own. The more partitions share a load, the smaller their turns
 /// are, and the more batches share each request.
 fn least_unchanged(cost: BatchCost, codec: Codec, turn_bytes: usize) -> usize {
     const SMALL: usize = 4 << 10;
     match (cost, codec) {
-        (BatchCost::Nothing, _) => 0,
+        (BatchCost::Write, _) => SMALL,
         // Merging costs little without a codec, and much with gzip.
         (BatchCost::RoundTrip, _) | (_, Codec::None) => 64 * SMALL,
         (_, Codec::Gzip) => SMALL,

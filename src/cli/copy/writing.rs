@@ -113,7 +113,7 @@ impl Transfer<'_> {
             keeps_codec: self.configs.source("compression.type") == ConfigSource::Default
                 || self.configs.rows().get("compression.type").is_some_and(|row| row.value == "producer"),
             cost: match (&self.destination.cluster, state.producer) {
-                (None, _) => BatchCost::Nothing,
+                (None, _) => BatchCost::Write,
                 (Some(_), Some(_)) => BatchCost::Request,
                 (Some(_), None) => BatchCost::RoundTrip,
             },
