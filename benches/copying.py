@@ -5,6 +5,7 @@
 
 The first run creates the broker's data in DIR. Each topic has two million records of 200 bytes, and is named CODEC-PARTITIONS. The two programs copy it in
 turns, with an empty cache. At 40 ms both clusters are that far away, and the source's user has only the right READ. Patterns such as 'lz4-*' choose topics.
+Each round adds 6 GB to DIR.
 
 TOPICFS is the program (default `topicfs` in PATH). The ports are those of far.py.
 """

@@ -134,7 +134,7 @@ fn create_if_missing(
                 "{topic}/{partition}: there is no such partition; --create makes the next one, which is {next}"
             )
         }
-        _ if !args.create => bail!("{topic}: {}", missing_topic(topic, is_live)),
+        _ if !args.create => bail!("{}", missing_topic(target, is_live)),
         (Some(count), Some(partition)) if partition >= count => {
             bail!("{topic}/{partition}: the partitions would be 0 to {}", count - 1)
         }
@@ -154,20 +154,24 @@ fn create_if_missing(
         }
         (None, _) => (!is_live).then_some(next + 1),
     };
-    let configs =
-        TopicConfigs::of(&destination.config.options.chosen_for(topic), Default::default()).for_new_topic();
+    // Without `--partitions`, the brokers choose everything.
+    let chosen = TopicConfigs::of(&destination.config.options.chosen_for(topic), Default::default());
+    let configs = args.layout.partitions.map(|_| chosen.for_new_topic()).unwrap_or_default();
     destination.create(&NewTopic { name: topic, partitions, replicas: args.layout.replicas, configs })
 }
 
-fn missing_topic(topic: &str, is_live: bool) -> String {
+fn missing_topic(&Target { topic, partition, .. }: &Target<'_>, is_live: bool) -> String {
+    let missing = match partition {
+        Some(partition) => format!("{topic}/{partition}: there is no such partition, and no such topic"),
+        None => format!("{topic}: there is no such topic"),
+    };
     let hidden = if is_live { ", or you may not see it" } else { "" };
-    match topic.rsplit_once('.').filter(|(_, extension)| LineFormat::from_extension(extension).is_some()) {
-        Some((name, extension)) => {
-            format!("there is no such topic{hidden}; did you mean {name}/append.{extension}?")
-        }
-        None if is_live => format!("there is no such topic{hidden}; --create --partitions N makes it"),
-        None => "there is no such topic; --create makes it with one partition, and --create --partitions N with more".to_owned(),
-    }
+    let advice = match topic.rsplit_once('.').filter(|(_, end)| LineFormat::from_extension(end).is_some()) {
+        Some((name, extension)) => format!("did you mean {name}/append.{extension}?"),
+        None if is_live => "--create --partitions N makes it".to_owned(),
+        None => "--create makes it with one partition, and --create --partitions N with more".to_owned(),
+    };
+    format!("{missing}{hidden}; {advice}")
 }
 
 fn open(
