@@ -29,7 +29,7 @@ use crate::view::lines::writer::{LineWriter, WriteError};
 
 /// How many bytes of standard input are appended to a partition at once. It is about the size of a batch.
 const PIECE: usize = 1024 * 1024;
-/// The same for a topic, which takes several batches in one round trip.
+/// A topic gets larger pieces, since it takes several batches in one round trip.
 const TOPIC_PIECE: usize = 8 * 1024 * 1024;
 /// A pipe gives 64 KiB at a time, and each write to a cluster takes a round trip. So input is collected while more follows
 /// within this time, but no longer than [`MAX_COLLECTING`].

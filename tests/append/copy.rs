@@ -166,6 +166,24 @@ fn resume_compares_the_records_behind_its_state() {
 }
 
 #[test]
+fn resume_does_not_take_damage_in_the_copy_for_compaction() {
+    let data = sample::data();
+    // The copy gets a second batch, so that the damaged one is not its last.
+    run(
+        &data,
+        0,
+        "topicfs copy --create --to 500 data orders c; topicfs copy --resume data orders c; rm -r state",
+    );
+    run(
+        &data,
+        0,
+        "printf X | dd of=c/orders-0/00000000000000000000.log bs=1 seek=1000 conv=notrunc status=none",
+    );
+    let said = run(&data, 2, "topicfs copy --resume data orders c");
+    assert!(said.contains("orders/0: the record at offset 0 is missing"), "{said}");
+}
+
+#[test]
 fn a_copy_follows_new_records_and_partitions_and_survives_signals() {
     let scratch = tempfile::tempdir().unwrap();
     run(&scratch, 0, "mkdir a; topicfs append --create --partitions 2 a t < /dev/null");

@@ -13,6 +13,7 @@ use super::state::{Place, State};
 use crate::cli::destination::Destination;
 use crate::cli::mount;
 use crate::format::record::Record;
+use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::partition::{announce, look_at_all};
 use crate::log::source::on_demand::Detail;
@@ -57,8 +58,8 @@ pub(super) fn catch_up(
             .and_then(|at| originals.get(at));
         let (copy, original) = copy.zip(original).with_context(|| format!("partition {id} is gone"))?;
         let copy = Snapshot::new(copy.clone());
-        // An error of the listing comes again when the records are read.
-        let _ = copy.segments();
+        // Fetching ahead needs the partition's offsets, and this waits for them.
+        copy.start()?;
         pairs.push((id, original, copy, place, end));
     }
     announce(pairs.iter().map(|(_, _, copy, place, end)| (&*copy.partition, Offset(place.end)..*end)));
@@ -68,37 +69,41 @@ pub(super) fn catch_up(
             .map(|(_, original, _, place, _)| (&*original.partition, Offset(place.next)..Offset(i64::MAX))),
     );
     for (id, original, copy, place, end) in pairs {
-        let compared = compare(original, &copy, place, end);
+        let compared = compare(original, &copy, &log.config, place, end);
         if let Some(offset) =
             compared.with_context(|| format!("comparing the last records of {topic}/{id} with the source"))?
         {
             bail!(
-                "{topic}/{id}: the record at offset {offset} is not the next one of the source, so the copy can't go on. Others have \
-                 written to the destination, or the source has changed"
+                "{topic}/{id}: the record at offset {offset} is missing or not the next one of the source, so the copy can't go on. \
+                 Others have written to the destination, it is damaged, or the source has changed"
             );
         }
     }
     Ok(())
 }
 
-/// Moves `place` to `end`. Returns the offset of the first record of the copy that differs from the source.
+/// Moves `place` to `end`. Returns the offset of the first record of the copy that is missing or differs from the source.
 fn compare(
     original: &Snapshot,
     copy: &Snapshot,
+    config: &LogConfig,
     place: &mut Place,
     end: Offset,
 ) -> anyhow::Result<Option<i64>> {
     while place.end < end.0 {
         let offsets = Offset(place.end)..end.min(Offset(place.end).plus(WINDOW));
-        // Compaction and retention may have removed records of the copy. The last one has to be there, and shows that the count is right.
         let mut hashes = vec![None; usize::try_from(offsets.end.0 - place.end)?];
         copy.listed_anew().for_each_record(offsets.clone(), |record| {
             let slot =
                 usize::try_from(record.offset.0 - place.end).ok().and_then(|index| hashes.get_mut(index));
             slot.into_iter().for_each(|slot| *slot = Some(hash(record)));
         })?;
-        if offsets.end == end && hashes.last() == Some(&None) {
-            return Ok(Some(end.0 - 1));
+        // Only retention and compaction may have removed records. The last record has to be there, and shows that the count is right.
+        let needed_from = if config.needs_keys { end.0 - 1 } else { copy.start()?.0.min(end.0 - 1) };
+        if let Some((offset, _)) =
+            (place.end..).zip(&hashes).find(|(offset, hash)| hash.is_none() && *offset >= needed_from)
+        {
+            return Ok(Some(offset));
         }
         let (mut hashes, mut is_same) = (hashes.into_iter(), true);
         let mut cursor = Cursor::new(original.view().clone(), Offset(place.next)..Offset(i64::MAX));

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
 use std::hash::Hasher as _;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+use crate::log::files::disk::{self, SystemDisk};
 use crate::units::PartitionId;
 
 /// The state of a copy.
@@ -110,14 +111,7 @@ impl StateFile {
 
     pub(super) fn write(&self, state: &State) -> anyhow::Result<()> {
         let Some(path) = &self.path else { return Ok(()) };
-        let write = || {
-            let new = path.with_extension("new");
-            let mut file = File::create(&new)?;
-            file.write_all(&serde_json::to_vec(state)?)?;
-            file.sync_data()?;
-            fs::rename(new, path)
-        };
-        write().with_context(|| path.display().to_string())
+        Ok(disk::replace(&SystemDisk, path, &serde_json::to_vec(state)?)?)
     }
 }
 

@@ -99,6 +99,8 @@ fn configs(source: &Source, destination: &Destination<'_>, topic: &str) -> Vec<(
         .iter()
         .filter(|(_, row)| row.source == ConfigSource::Cluster(Layer::Topic))
         .map(|(name, _)| name.as_str());
+    // A value that can't be read may be the one that keeps the records.
+    let own = own.chain(all.refused.iter().map(|config| config.name.as_str()));
     let own = own.chain(has_append_time.then_some("message.timestamp.type"));
     let lacking: Vec<_> = own.filter(|name| configs.iter().all(|(taken, _)| taken != name)).collect();
     if !lacking.is_empty() {

@@ -34,7 +34,7 @@ pub(super) struct Transfer<'a> {
     pub(super) source: &'a Source,
     pub(super) destination: &'a Destination<'a>,
     pub(super) topic: &'a str,
-    /// Those of the destination's topic.
+    /// The configuration of the destination's topic.
     pub(super) configs: TopicConfigs,
     pub(super) file: StateFile,
     pub(super) is_stopped: &'a (dyn Fn() -> bool + Sync),
