@@ -23,6 +23,7 @@ mod metadata;
 mod mount;
 mod repair;
 mod schemas;
+mod search;
 mod security;
 mod selections;
 mod simulated;

@@ -13,8 +13,9 @@ const LAYERS: [&str; 12] =
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
 
 /// The parts of `view`. Each may only import from itself and the ones before it.
-const VIEW: [&str; 11] = [
-    "formats", "error", "scope", "lines", "caches", "dump", "records", "files", "find", "reports", "released",
+const VIEW: [&str; 12] = [
+    "formats", "error", "scope", "lines", "caches", "dump", "records", "files", "find", "search", "reports",
+    "released",
 ];
 
 /// The most files that may import each other in one circle, and in all circles together.

@@ -1,6 +1,7 @@
 //! Defines the commands and options of the command line. The doc comments of arguments are the help texts.
 
 mod examples;
+mod grep;
 mod replicas;
 mod shared;
 pub mod upkeep;
@@ -16,6 +17,8 @@ use examples::{
     CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, GROUPS_EXAMPLES,
     MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
 };
+pub use grep::GrepArgs;
+pub(crate) use grep::RecordPart;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 pub use shared::{OptionArgs, ReportFormat};
 pub use writing::{AppendArgs, CopyArgs};
@@ -51,6 +54,8 @@ pub enum Command {
     Cat(CatArgs),
     /// Print the last lines of files without mounting
     Tail(TailArgs),
+    /// Search the keys, values and headers of all topics
+    Grep(Box<GrepArgs>),
     /// Show how far consumer groups are, as kafka-consumer-groups --describe does
     Groups(GroupsArgs),
     /// Measure all partitions now, so that mounts know the sizes of large files at once

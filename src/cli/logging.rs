@@ -49,8 +49,19 @@ pub enum LogDestination {
 /// # Errors
 /// If RUST_LOG is not a log filter.
 pub fn start(to: LogDestination, level: Option<Level>, usual: Level) -> anyhow::Result<()> {
+    start_filtered(to, level, directives(usual))
+}
+
+/// Starts logging for a command that names damage and undecoded records itself.
+pub(super) fn start_without_misses(level: Option<Level>) -> anyhow::Result<()> {
+    let usual =
+        directives(Level::Warn) + ",topicfs::view::records::damage=error,topicfs::decode::notes=error";
+    start_filtered(LogDestination::Stderr, level, usual)
+}
+
+fn start_filtered(to: LogDestination, level: Option<Level>, usual: String) -> anyhow::Result<()> {
     let from_env = std::env::var("RUST_LOG").ok().filter(|text| level.is_none() && !text.is_empty());
-    let text = from_env.clone().unwrap_or_else(|| directives(level.unwrap_or(usual)));
+    let text = from_env.or(level.map(directives)).unwrap_or(usual);
     let filter = EnvFilter::try_new(&text).with_context(|| format!("RUST_LOG={text} is not a log filter"))?;
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_target(false).with_ansi(false);
     // A second start (in tests) keeps the first destination.

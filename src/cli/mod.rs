@@ -9,6 +9,7 @@
 //! | [`mount`] | `mount`, `umount`, and `mount.topicfs`, which mount(8) calls |
 //! | [`demo`] | `demo` |
 //! | [`ls`], [`cat`], [`tail`], [`index`] | work on the same files without a mount |
+//! | `grep` | searches the records of all topics |
 //! | [`groups`] | shows how far consumer groups are |
 //! | [`manifest`] | describes each file of a source |
 //! | [`salvage`] | copies undamaged data to clean data directories |
@@ -19,7 +20,7 @@
 //! | [`diff`] | compares two copies of partitions |
 //! | [`truncate`] | truncates a log at an offset |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
-//! | `own`, `named` | lock data directories for writing; select partitions by name |
+//! | `own`, `named`, `bounds` | lock data directories for writing; select partitions by name, and records by offset or time |
 //! | [`dump`] | prints single files like kafka-dump-log |
 //! | [`verify`] | checks all files |
 //! | [`config`] | checks a configuration file |
@@ -47,6 +48,7 @@ macro_rules! eprintln {
 
 pub mod append;
 pub mod args;
+mod bounds;
 pub mod cat;
 pub mod clean;
 mod closed;
@@ -57,6 +59,7 @@ mod destination;
 pub mod diff;
 pub mod documents;
 pub mod dump;
+mod grep;
 pub mod groups;
 pub mod index;
 pub mod logging;
@@ -126,6 +129,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Ls(args) => prepare_reading(level).and_then(|()| ls::run(args)),
         Command::Cat(args) => prepare_reading(level).and_then(|()| cat::run(args)),
         Command::Tail(args) => prepare_reading(level).and_then(|()| tail::run(args)),
+        Command::Grep(args) => grep::run(args, level),
         Command::Groups(args) => prepare_reading(level).and_then(|()| groups::run(args)),
         Command::Index(args) => prepare_reading(level).and_then(|()| index::run(args)),
         Command::Manifest(args) => prepare_reading(level).and_then(|()| manifest::run(args)),

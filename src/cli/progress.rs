@@ -14,6 +14,11 @@ pub fn bar(bytes: u64) -> ProgressBar {
     styled(bytes, "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}  {msg}")
 }
 
+/// A progress bar that shows a share. Hidden if stderr is no terminal.
+pub(super) fn percentage() -> ProgressBar {
+    styled(0, "{bar:40} {percent} % {eta}  {msg}")
+}
+
 fn styled(len: u64, template: &str) -> ProgressBar {
     if !io::stderr().is_terminal() {
         return ProgressBar::hidden();

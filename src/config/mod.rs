@@ -33,6 +33,7 @@ use crate::fs::names::suggest::near;
 use crate::fs::options::{Access, Options};
 
 pub use keys::help;
+pub(crate) use text::read as read_text;
 pub use words::Caller;
 
 /// All settings that the user can choose.

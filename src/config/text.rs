@@ -17,7 +17,7 @@ const BROKER_KEYS: [&str; 7] =
 ///
 /// # Errors
 /// If the file can't be read, is larger than 16 MiB, or isn't UTF-8.
-pub(super) fn read(path: &Path) -> io::Result<String> {
+pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > MAX_BYTES {

@@ -185,7 +185,9 @@ impl SchemaDecoder {
             }
             Failure::Answer(Some(Answer::Outage(cause))) => {
                 note(Event::NoSchema(id), &|| {
-                    format!("some records lack {part}_json in this mount, but @decoded asks again: {cause}")
+                    format!(
+                        "{part}s with the schema {name} are shown as stored and lack {part}_json, but @decoded asks again: {cause}"
+                    )
                 });
             }
             Failure::Answer(Some(Answer::Skipped)) => note(Event::NoSchema(id.skipped()), &|| {
@@ -222,7 +224,7 @@ impl TopicSchemas {
     }
 
     /// Returns why keys or values of a partition were not decoded, each with the first such record.
-    pub(crate) fn notes_of(&self, partition: PartitionId) -> Vec<(Option<Offset>, String)> {
-        self.notes.of(partition)
+    pub(crate) fn notes_of(&self, partition: PartitionId, parts: &[Part]) -> Vec<(Option<Offset>, String)> {
+        self.notes.of(partition, parts)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::RwLock;
 
 use crate::decode::fault::Fault;
-use crate::decode::ids::SchemaId;
+use crate::decode::ids::{Part, SchemaId};
 use crate::units::printable::Printable;
 use crate::units::{Offset, PartitionId};
 
@@ -43,6 +43,8 @@ struct Noted {
 struct Cause {
     /// The first record that was met in each partition.
     records: BTreeMap<PartitionId, Option<Offset>>,
+    /// Whether it concerns keys, values or both.
+    parts: BTreeSet<Part>,
     is_logged: bool,
 }
 
@@ -65,6 +67,9 @@ impl Notes {
         let text =
             if causes.len() < MAX_CAUSES || causes.contains_key(&text) { text } else { MORE.to_owned() };
         let cause = causes.entry(text.clone()).or_default();
+        let (Event::NoSchema(id) | Event::Outage(id) | Event::Fault(id, _) | Event::UnknownFields(id)) =
+            event;
+        cause.parts.insert(id.part);
         cause.records.entry(partition).or_insert(offset);
         if volume == Volume::Warning && !std::mem::replace(&mut cause.is_logged, true) {
             let at = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
@@ -72,10 +77,11 @@ impl Notes {
         }
     }
 
-    pub(super) fn of(&self, partition: PartitionId) -> Vec<(Option<Offset>, String)> {
+    pub(super) fn of(&self, partition: PartitionId, parts: &[Part]) -> Vec<(Option<Offset>, String)> {
         let causes = &self.0.read().causes;
         causes
             .iter()
+            .filter(|(_, cause)| parts.iter().any(|part| cause.parts.contains(part)))
             .filter_map(|(text, cause)| Some((*cause.records.get(&partition)?, text.clone())))
             .collect()
     }

@@ -224,9 +224,9 @@ impl<'s> Messages<'s> {
         Ok(Self { rest, wrapper: Some(wrapper), ..single })
     }
 
-    /// Size of the messages that are not read yet, in bytes.
-    pub(super) const fn uncompressed_len(&self) -> usize {
-        self.rest.len()
+    /// The messages that are not read yet.
+    pub(super) const fn rest(&self) -> &'s [u8] {
+        self.rest
     }
 
     pub(super) const fn last_message(&self) -> Option<MessageInfo> {

@@ -63,7 +63,15 @@ impl<'s> Records<'s> {
     pub fn uncompressed_len(&self) -> usize {
         match &self.0 {
             Kind::Batch(records) => HEADER_V2_LEN.saturating_add(records.rest.rest().len()),
-            Kind::Set(messages) => messages.uncompressed_len(),
+            Kind::Set(messages) => messages.rest().len(),
+        }
+    }
+
+    /// The records that are not read yet, as they are stored but without compression.
+    pub(crate) fn stored(&self) -> &'s [u8] {
+        match &self.0 {
+            Kind::Batch(records) => records.rest.rest(),
+            Kind::Set(messages) => messages.rest(),
         }
     }
 

@@ -32,6 +32,7 @@ use crate::log::catalog::Catalog;
 use crate::log::coordinators::Coordinators;
 use crate::log::files::page_cache::PageCache;
 use crate::log::metadata::Cluster;
+use crate::log::partition::Partition;
 use crate::log::sidecar::Sidecars;
 use crate::log::signal::Signal;
 use crate::log::watch::Watch;
@@ -175,6 +176,15 @@ impl Fs {
     /// See [`Call::views_of`].
     pub(crate) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
         self.call().views_of(topic)
+    }
+
+    /// Returns the lasting states of any partitions.
+    pub(crate) fn views_of_all<'a>(
+        &self,
+        partitions: impl Iterator<Item = &'a Partition>,
+    ) -> Result<Vec<Arc<PartitionView>>, FsError> {
+        let call = self.call();
+        partitions.map(|partition| call.view_of(partition)).collect()
     }
 
     /// Counts the changes of a partition while the result is kept, and raises [`Self::signal`] at each.

@@ -18,7 +18,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
@@ -35,6 +35,10 @@ use crate::log::files::read_full;
 const MAX_OPEN: usize = 256;
 /// The limit for entries without a name. The directory for temporary files may be in memory.
 const MAX_NAMELESS_BYTES: u64 = 512 << 20;
+/// A process that reads everything once may fill this part of the cache.
+const SCAN_SHARE: u64 = 4;
+/// An entry counts as at least this many bytes towards that share, since the number of files is limited too.
+const MIN_SHARE_BYTES: u64 = 64 << 10;
 /// Positions in a temporary file are never used twice, so a new one begins after this many bytes.
 const SPOOL_BYTES: u64 = 16 << 30;
 /// Disk space is freed in whole blocks.
@@ -51,6 +55,8 @@ pub(in crate::log) struct DiskCache {
     capacity: AtomicU64,
     /// The bytes that may be added before the next check of the size. It begins at 0, since most runs are short.
     unchecked: AtomicU64,
+    /// The bytes of the named entries that this process has saved or loaded, if it may use only a share of the cache.
+    used_share: OnceLock<AtomicU64>,
     open: Mutex<Places>,
     nameless: Mutex<Places>,
     /// The temporary file, and its first unused position.
@@ -101,6 +107,18 @@ impl DiskCache {
         self.capacity.load(Ordering::Relaxed)
     }
 
+    /// Gives no more entries a name once this process has used its share. So a long scan evicts few entries of others, and its
+    /// repetition finds the first ones. Loaded entries count too, or each repetition would add a share.
+    pub(in crate::log) fn limit_to_share(&self) {
+        self.used_share.get_or_init(AtomicU64::default);
+    }
+
+    /// Counts an entry towards the share. Returns whether there was room for it.
+    fn take_share(&self, len: u64) -> bool {
+        let add = |used: &AtomicU64| used.fetch_add(len.max(MIN_SHARE_BYTES), Ordering::Relaxed) + len;
+        self.used_share.get().is_none_or(|used| add(used) <= self.capacity() / SCAN_SHARE)
+    }
+
     /// Returns the directory of named entries. The one for temporary files is shared with other users, so it has none.
     fn root(&self) -> Option<PathBuf> {
         let first = self.room.lock().directories.first().cloned();
@@ -135,6 +153,7 @@ impl DiskCache {
         buffer.resize(buffer.len().max(used), 0);
         file.read_exact_at(&mut buffer[..used], 0).ok()?;
         let bytes = share_buffer(buffer, used);
+        self.take_share(len);
         let place = self.keep_open(file, len);
         Some((Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) }, bytes))
     }
@@ -149,7 +168,9 @@ impl DiskCache {
     /// # Errors
     /// If no directory can take the bytes.
     pub(in crate::log) fn save(&self, folder: &Path, name: &str, bytes: &[u8]) -> io::Result<Entry> {
-        let Some(path) = self.path(folder, name) else { return self.set_aside(bytes, 0) };
+        let Some(path) = self.path(folder, name).filter(|_| self.take_share(bytes.len() as u64)) else {
+            return self.set_aside(bytes, 0);
+        };
         let written = write_file(&path, bytes).or_else(|error| {
             if error.kind() != io::ErrorKind::StorageFull {
                 return Err(error);

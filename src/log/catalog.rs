@@ -315,6 +315,11 @@ impl Catalog {
         self.sources.iter().find_map(|shared| shared.source.on_demand())
     }
 
+    /// See [`OnDemand::begin_scan`].
+    pub(crate) fn begin_scan(&self) {
+        self.on_demand().inspect(|source| source.begin_scan());
+    }
+
     /// How much memory one batch may cost.
     pub const fn limits(&self) -> Limits {
         self.limits

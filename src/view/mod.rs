@@ -12,6 +12,7 @@
 //! | [`records`] | a partition as one request sees it, and the visible records of its batches |
 //! | [`files`] | a range of records as the bytes of a file |
 //! | [`find`] | records by offset, time and key; merged partitions; following |
+//! | `search` | records that match a pattern |
 //! | [`reports`] | `info`, overviews, groups, problems and manifests |
 //! | `released` | the paths that earlier releases had |
 
@@ -26,6 +27,7 @@ pub mod records;
 mod released;
 pub mod reports;
 pub mod scope;
+pub(crate) mod search;
 
 #[doc(hidden)]
 pub use released::*;

@@ -1,6 +1,7 @@
 //! Says which records a reader sees, and how much it may read to find them.
 
 use crate::log::partition::Partition;
+use crate::log::source::on_demand::Detail;
 use crate::units::Offset;
 
 /// Reading this many bytes of a segment is cheap, so that even a `stat` may do it.
@@ -50,6 +51,14 @@ impl Isolation {
         match self {
             Self::ReadUncommitted => "read_uncommitted",
             Self::ReadCommitted => "read_committed",
+        }
+    }
+
+    /// Returns the offsets that a snapshot needs of a live cluster.
+    pub(crate) const fn detail(self) -> Detail {
+        match self {
+            Self::ReadUncommitted => Detail::Offsets,
+            Self::ReadCommitted => Detail::Stable,
         }
     }
 

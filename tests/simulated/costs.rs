@@ -28,12 +28,12 @@ fn wide_cluster() -> SimulatedCluster {
     cluster
 }
 
-fn size(cluster: &SimulatedCluster) -> usize {
+pub(super) fn size(cluster: &SimulatedCluster) -> usize {
     cluster.with(|state| state.logs.iter().map(Log::size).sum())
 }
 
 /// Runs a script, and checks that it takes few requests. Returns its output and its traffic.
-fn run_cheaply(cluster: &SimulatedCluster, directory: &Path, script: &str) -> (String, Traffic) {
+pub(super) fn run_cheaply(cluster: &SimulatedCluster, directory: &Path, script: &str) -> (String, Traffic) {
     cluster.take_traffic();
     let begun = Instant::now();
     let (code, output, errors) = bash(directory, script);

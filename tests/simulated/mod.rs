@@ -5,6 +5,7 @@ mod faults;
 mod history;
 mod model;
 mod reader;
+mod search;
 mod second_mount;
 
 use std::path::Path;

@@ -10,6 +10,16 @@ Examples:
 Without --quarantine only an incomplete last batch, or zeros at the end, are cut off. The exit status is 1 if more
 has to be cut.";
 
+pub(super) const GREP_EXAMPLES: &str = "\
+Examples:
+  topicfs grep order-4711 kafka://localhost:9092
+  topicfs grep -i --from last-1h timeout data 'app-*'
+  topicfs grep --newest-first -m 1 --in headers source=carrier data orders
+  topicfs grep --key order-4711 '' data orders           all records of a key
+  topicfs grep -F -f ids.txt --format jsonl data | jq .value
+
+The exit status is 0 if a record matches, 1 if none does, and 2 if the search is incomplete.";
+
 pub(super) const COPY_EXAMPLES: &str = "\
 Examples:
   topicfs copy --create kafka://localhost:9092 orders backup

@@ -2,7 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `source` | the partitions to copy, and the offsets that `--from` and `--to` mean |
+//! | `source` | the partitions to copy |
 //! | `topic` | checks or creates the topic in the destination |
 //! | `state` | how far a copy is, and its file |
 //! | `plan` | where each partition begins and ends |

@@ -68,7 +68,7 @@ impl Transfer<'_> {
             views.iter().map(|view| view.partition.name.partition).collect::<Vec<_>>(),
         );
         let zeros = || Ok(vec![Offset(0); ids.len()]);
-        let firsts = from.map_or_else(zeros, |from| from.offsets(&snapshots))?;
+        let firsts = from.map_or_else(zeros, |from| anyhow::Ok(from.offsets(&snapshots)?))?;
         let starts = behind.map_or_else(zeros, |log| Ok(log.ends(&ids)?))?;
         for (((id, snapshot), first), Offset(start)) in ids.iter().zip(&snapshots).zip(firsts).zip(starts) {
             let Offset(first) = first.max(snapshot.start()?);

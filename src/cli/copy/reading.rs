@@ -20,7 +20,6 @@ use crate::log::append::config::LogConfig;
 use crate::log::append::load::{Load, Packer};
 use crate::log::partition::{announce, look_at_all};
 use crate::log::side_by_side::Crew;
-use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::find::cursor::{Cursor, Stop};
 use crate::view::records::snapshot::Snapshot;
@@ -213,6 +212,8 @@ impl Reading<'_> {
             }
         }
         packer.end_batch(id);
+        lane.snapshot.partition.release(Offset(0)..lane.cursor.next);
+        self.source.fs.source.take_gone();
         Ok(())
     }
 
@@ -266,7 +267,7 @@ impl Reading<'_> {
                 signal.wait_beyond(seen, Some(IDLE_CHECK));
                 continue;
             }
-            look_at_all(changed.iter().map(|lane| &*lane.snapshot.partition), Detail::Offsets);
+            look_at_all(changed.iter().map(|lane| &*lane.snapshot.partition), self.source.isolation.detail());
             for lane in &mut changed {
                 lane.snapshot = lane.snapshot.view().snapshot(self.source.isolation)?;
             }

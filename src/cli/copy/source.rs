@@ -1,19 +1,19 @@
-//! The topic that is copied: its partitions, and the offsets that `--from` and `--to` mean in each.
+//! The topic that is copied, and its partitions.
 
 use std::sync::Arc;
 
-use anyhow::{anyhow, bail};
+use anyhow::bail;
 
 use crate::cli::args::CopyArgs;
+use crate::cli::bounds::Bound;
 use crate::cli::{mount, named};
 use crate::config::Config;
 use crate::fs::mounted::Fs;
-use crate::fs::names::time_names::{Clock, instant};
+use crate::fs::names::time_names::Clock;
 use crate::log::append::topics;
 use crate::log::partition::look_at_all;
 use crate::log::problem::{Problem, Severity};
-use crate::log::source::on_demand::Detail;
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::PartitionId;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -29,36 +29,16 @@ pub(super) struct Source {
     pub(super) to: Option<Bound>,
 }
 
-/// An end of the range to copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Bound {
-    Offset(Offset),
-    Time(Timestamp),
-    Latest,
-}
-
 impl Source {
     pub(super) fn open(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<Self> {
         let name = args.topic.contains('/').then(|| named::parse(&args.topic)).transpose()?;
         let (topic, partition) =
             name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
         let clock = Clock::now(config.options.of_topic(&topic).timezone);
-        let [from, to] = [("--from", &args.from), ("--to", &args.to)].map(|(flag, text)| {
-            let expected = |text| anyhow!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, last-1h or @1795391861");
-            text.as_deref().map(|text| Bound::parse(text, &clock).ok_or_else(|| expected(text))).transpose()
-        });
-        let (from, to) = (from?, to?);
-        match (from, to) {
-            (Some(Bound::Offset(Offset(from))), Some(Bound::Offset(Offset(to))))
-            | (Some(Bound::Time(Timestamp(from))), Some(Bound::Time(Timestamp(to))))
-                if from > to =>
-            {
-                bail!("--from lies behind --to")
-            }
-            _ => {}
-        }
+        let [from, to] = Bound::parse_range([args.from.as_deref(), args.to.as_deref()], &clock)?;
         let isolation = config.options.chosen_for(&topic).isolation.unwrap_or(Isolation::ReadCommitted);
         let source = Self { fs: mount::open(spec, config)?, topic, partition, isolation, from, to };
+        source.fs.source.begin_scan();
         if source.views()?.is_empty() {
             let near = source.fs.suggest(&args.topic).map(|near| format!("; {near}")).unwrap_or_default();
             bail!("{}: the source has no such topic or partition{near}", args.topic);
@@ -75,7 +55,7 @@ impl Source {
 
     /// Returns the partitions as they are now.
     pub(super) fn snapshots(&self, views: &[Arc<PartitionView>]) -> anyhow::Result<Vec<Snapshot>> {
-        look_at_all(views.iter().map(|view| &*view.partition), Detail::Offsets);
+        look_at_all(views.iter().map(|view| &*view.partition), self.isolation.detail());
         views.iter().map(|view| Ok(view.snapshot(self.isolation)?)).collect()
     }
 
@@ -108,31 +88,5 @@ impl Source {
             format!("{}, {len} bytes at position {position}: {}: {cause}", file.display(), kind.name())
         };
         all.filter(|problem| problem.kind.severity() == Severity::Problem).map(shown).collect()
-    }
-}
-
-impl Bound {
-    fn parse(text: &str, clock: &Clock) -> Option<Self> {
-        match text {
-            "earliest" => Some(Self::Offset(Offset(0))),
-            "latest" => Some(Self::Latest),
-            _ if text.bytes().all(|byte| byte.is_ascii_digit()) => {
-                text.parse().ok().map(Offset).map(Self::Offset)
-            }
-            _ => instant(text.strip_prefix('@').unwrap_or(text), clock).map(Self::Time),
-        }
-    }
-
-    /// Returns the offset in each partition. A time means the first record at or after it, as for a consumer.
-    pub(super) fn offsets(self, snapshots: &[Snapshot]) -> anyhow::Result<Vec<Offset>> {
-        if let Self::Time(time) = self {
-            look_at_all(snapshots.iter().map(|snapshot| &*snapshot.partition), Detail::Time(time));
-        }
-        let offset = |snapshot: &Snapshot| match self {
-            Self::Offset(offset) => Ok(offset),
-            Self::Time(time) => snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok),
-            Self::Latest => snapshot.end(),
-        };
-        Ok(snapshots.iter().map(offset).collect::<Result<_, _>>()?)
     }
 }

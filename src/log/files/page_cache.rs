@@ -39,6 +39,8 @@ const STEP: u64 = 1024 * 1024;
 /// Reads that begin at most this far from the end of the last one count as sequential, since several threads
 /// may read parts of one file.
 const NEAR: u64 = 2 * 1024 * 1024;
+/// This many readers at different places of a file each get their read-ahead.
+const SEQUENCES: usize = 8;
 /// Adjacent ranges are joined up to this size, and dropped together.
 const LARGEST: u64 = 4 * 1024 * 1024;
 
@@ -175,7 +177,8 @@ impl FileOnDisk {
 #[derive(Debug)]
 pub(in crate::log) struct ReadTracker {
     on_disk: Arc<FileOnDisk>,
-    sequence: Mutex<ReadSequence>,
+    /// The one that was continued last is first.
+    sequences: Mutex<VecDeque<ReadSequence>>,
 }
 
 #[derive(Debug)]
@@ -197,13 +200,23 @@ impl ReadTracker {
             return None;
         }
         let on_disk = Arc::new(FileOnDisk { path: path.to_owned(), id: FileId::of(metadata) });
-        Some(Self { on_disk, sequence: Mutex::new(ReadSequence::new()) })
+        Some(Self { on_disk, sequences: Mutex::default() })
+    }
+
+    fn range_to_check(&self, span: Range<u64>) -> Option<Range<u64>> {
+        let mut sequences = self.sequences.lock();
+        let index = sequences.iter().position(|sequence| sequence.goes_on_at(span.start));
+        let mut sequence = index.and_then(|index| sequences.remove(index)).unwrap_or(ReadSequence::new());
+        let range = sequence.range_to_check(span);
+        sequences.truncate(SEQUENCES - 1);
+        sequences.push_front(sequence);
+        range
     }
 
     /// Must be called before each read of `file`.
     pub(in crate::log) fn will_read(&self, file: &File, position: u64, len: usize) {
         let end = position.saturating_add(len as u64);
-        let Some(wanted) = self.sequence.lock().range_to_check(position..end) else { return };
+        let Some(wanted) = self.range_to_check(position..end) else { return };
         let Ok(metadata) = file.metadata() else { return };
         let wanted = wanted.start..wanted.end.min(metadata.len());
         if wanted.is_empty() {
@@ -225,10 +238,14 @@ impl ReadSequence {
         Self { begin: u64::MAX, at: 0, checked_to: 0 }
     }
 
+    const fn goes_on_at(&self, position: u64) -> bool {
+        position >= self.begin && position.abs_diff(self.at) <= NEAR
+    }
+
     /// Returns the range to check before `span` is read, including the read-ahead, in whole pieces. `None` if
     /// it was checked before.
     fn range_to_check(&mut self, span: Range<u64>) -> Option<Range<u64>> {
-        if span.start < self.begin || span.start.abs_diff(self.at) > NEAR {
+        if !self.goes_on_at(span.start) {
             *self = Self { begin: span.start, at: span.start, checked_to: span.start };
         }
         self.at = span.end;

@@ -92,6 +92,11 @@ impl Partition {
         self.on_demand().inspect(|source| source.read_on(&self.info, offsets));
     }
 
+    /// See [`OnDemand::release`].
+    pub(crate) fn release(&self, offsets: Range<Offset>) {
+        self.on_demand().inspect(|source| source.release(&self.info, offsets));
+    }
+
     /// Returns the segments that may have these offsets, up to the current end of the log. `listed` is the caller's listing. The
     /// segments of a live cluster are fetched one after the other.
     pub(crate) fn segments_in(

@@ -42,6 +42,13 @@ pub trait OnDemand {
     /// Drops fetched records that a compaction may have removed, or that were damaged. No reader may have the partition open.
     fn forget_outdated(&self, partition: &PartitionInfo);
 
+    /// Says that the process will read much, and each record once. Its readers get a share of the cache, and go on with the offsets that
+    /// are known.
+    fn begin_scan(&self) {}
+
+    /// Forgets the fetched segments within these offsets, since their reader has passed them. The cache keeps their files.
+    fn release(&self, _partition: &PartitionInfo, _offsets: Range<Offset>) {}
+
     /// Returns the probable length of a segment, without fetching it.
     fn estimated_len(&self, segment: &SegmentInfo) -> u64;
 
@@ -58,6 +65,8 @@ pub enum Detail {
     Summary,
     /// Also the first record at or after this time.
     Time(Timestamp),
+    /// Also the last stable offset.
+    Stable,
 }
 
 /// A step of a program through the tree. The numbers tell directories apart.

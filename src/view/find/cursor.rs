@@ -67,10 +67,10 @@ pub(crate) enum Stop {
 }
 
 /// The result of working with a batch.
-pub(super) struct Taken {
-    pub(super) damage: Option<BatchDamage>,
+pub(in crate::view) struct Taken {
+    pub(in crate::view) damage: Option<BatchDamage>,
     /// Whether the cursor stops behind the batch.
-    pub(super) is_enough: bool,
+    pub(in crate::view) is_enough: bool,
 }
 
 /// Works with the next batch.
@@ -109,7 +109,7 @@ impl Cursor {
     }
 
     /// Continues in the current segment. `take` renders in `format`.
-    pub(super) fn read_segment(
+    pub(in crate::view) fn read_segment(
         &mut self,
         snapshot: &Snapshot,
         format: Option<Format>,

@@ -86,6 +86,23 @@ impl Renderer {
         }
     }
 
+    /// Returns a key or value as one text: decoded if that is possible, and else in its encoding. Needs the schemas of `.jsonl`.
+    pub(in crate::view) fn text_of<'a>(
+        &self,
+        record: &Record<'a>,
+        part: Part,
+        scratch: &'a mut Vec<u8>,
+    ) -> Option<&'a [u8]> {
+        let (bytes, encoding) = (part.of(record)?, part.choose([self.encodings.key, self.encodings.value]));
+        scratch.clear();
+        if encoding.is_plain() {
+            encoding.push(bytes, scratch);
+        } else if !self.push_decoded(Format::Jsonl, record, part, scratch) {
+            return Some(bytes);
+        }
+        Some(scratch)
+    }
+
     /// Appends the text that stands in place of a part's bytes. Returns false if there is none.
     fn push_decoded(&self, format: Format, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> bool {
         let Some(bytes) = self.decoder_for(format, part).and(part.of(record)) else { return false };

@@ -231,7 +231,12 @@ impl<'a> BatchReader<'a> {
     }
 }
 
-impl Visible<'_> {
+impl<'a> Visible<'a> {
+    /// The bytes of the remaining records, without compression. They include records that are not visible.
+    pub(crate) fn stored(&self) -> &'a [u8] {
+        self.records.stored()
+    }
+
     /// Reads the remaining records. Returns whether none of them is damaged.
     pub(crate) fn is_readable_to_end(&mut self) -> bool {
         self.for_each(drop);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::decode::Part;
 use crate::log::problem::{Kind, Problem};
 use crate::log::{LogError, verify};
 use crate::view::records::partition_view::PartitionView;
@@ -18,8 +19,11 @@ pub fn known(view: &PartitionView) -> Vec<Problem> {
     }
     known.extend(view.partition.notes());
     known.extend(view.problems.unsearched.lock().iter().cloned());
-    for (offset, cause) in
-        view.renderer.schemas.iter().flat_map(|schemas| schemas.notes_of(view.partition.name.partition))
+    for (offset, cause) in view
+        .renderer
+        .schemas
+        .iter()
+        .flat_map(|schemas| schemas.notes_of(view.partition.name.partition, &Part::BOTH))
     {
         known.push(Problem {
             offset,

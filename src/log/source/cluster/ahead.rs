@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
@@ -34,7 +35,7 @@ const HEAD_START_BYTES: u64 = 256 << 10;
 
 impl State {
     /// Moves a reader into the run at `offsets.start`. Returns the bytes of that run, and whether the partition has to be queued.
-    fn enter(&mut self, offsets: &Range<Offset>) -> Option<(u64, bool)> {
+    fn enter(&mut self, offsets: &Range<Offset>, shared: &Shared) -> Option<(u64, bool)> {
         let run = self.runs.holding(offsets.start)?;
         let (from, extent) = (run.from, run.extent());
         let reader = self.readers.at(offsets.start).filter(|reader| reader.run.end == offsets.start)?;
@@ -43,7 +44,13 @@ impl State {
         reader.read_bytes += extent.len;
         // A run is also short where a broker's segment ends, so a long read doesn't begin small again.
         let doubled = (2 * extent.len).max(reader.read_bytes / 2);
-        reader.fetch_bytes = doubled.clamp(MIN_FETCH_BYTES, reader.max_fetch_bytes);
+        // When other partitions have ended, fewer runs lie between two of this reader, and it gets their share.
+        let entered = shared.entered_runs.fetch_add(1, Ordering::Relaxed);
+        let side_by_side = entered - std::mem::replace(&mut reader.entered, entered);
+        let share = shared.max_fetch_bytes(usize::try_from(side_by_side).unwrap_or(usize::MAX));
+        let most =
+            reader.max_fetch_bytes.max(if has_read_on { share.min(2 * reader.fetch_bytes) } else { 0 });
+        reader.fetch_bytes = doubled.clamp(MIN_FETCH_BYTES, most);
         let ahead = has_read_on.then(|| reader.want());
         Some((extent.len, ahead.is_some_and(|want| self.want(want))))
     }
@@ -155,7 +162,7 @@ impl Shared {
     }
 
     fn enter_run(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) {
-        let Some((bytes, has_new_want)) = partition.state.lock().enter(offsets) else { return };
+        let Some((bytes, has_new_want)) = partition.state.lock().enter(offsets, self) else { return };
         partition.topic.sweep.lock().count(bytes);
         if has_new_want {
             self.queue(Work::Records, [partition.clone()]);

@@ -341,6 +341,17 @@ impl OnDemand for ClusterSource {
         self.shared.partition(info).forget_outdated(&self.shared.cluster);
     }
 
+    fn begin_scan(&self) {
+        self.shared.is_scan.store(true, Ordering::Relaxed);
+        self.shared.cache.limit_to_share();
+    }
+
+    fn release(&self, info: &PartitionInfo, offsets: Range<Offset>) {
+        let partition = self.shared.partition(info);
+        let mut state = partition.state.lock();
+        state.version += u64::from(state.runs.release(&offsets));
+    }
+
     fn estimated_len(&self, segment: &SegmentInfo) -> u64 {
         self.part(segment).map_or(0, |(partition, part)| match part {
             Part::Run(run) => run.extent().len,

@@ -4,6 +4,7 @@
 //! for one broker take one round trip.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
@@ -90,6 +91,10 @@ impl Shared {
             let state = partition.state.lock();
             state.bounds.is_some() && !state.is_suspect
         };
+        // A scan comes back to each partition after a pause, and would lose a round trip each time.
+        if is_known && self.is_scan.load(Ordering::Relaxed) {
+            return self.term_of(partition).map(drop).ok_or_else(Failure::gone);
+        }
         match self.ask(partition, Question::Bounds, if is_known { Patience::Short } else { patience }) {
             Err(failure) if is_known && failure.kind == std::io::ErrorKind::TimedOut => Ok(()),
             answer => answer.map(drop),
@@ -157,6 +162,7 @@ impl Shared {
             let mut questions = vec![Question::Bounds];
             questions
                 .extend((detail == Detail::Summary || needs_file_time(state)).then_some(Question::Largest));
+            questions.extend((detail == Detail::Stable).then_some(Question::Stable));
             if let Detail::Time(time) = detail {
                 questions.push(Question::Time(time.max(Timestamp(0))));
             }

@@ -22,6 +22,8 @@ pub(super) struct Reader {
     pub(super) read_bytes: u64,
     pub(super) fetch_bytes: u64,
     pub(super) max_fetch_bytes: u64,
+    /// The value of [`Shared::entered_runs`](super::shared::Shared::entered_runs) when it came to its run.
+    pub(super) entered: u64,
     /// Whether it reads other partitions side by side, and none of them has needed a second run yet.
     pub(super) is_in_step: bool,
 }
@@ -45,7 +47,15 @@ impl Readers {
 impl Reader {
     pub(super) fn new(offsets: &Range<Offset>, first_bytes: u64, max_fetch_bytes: u64) -> Self {
         let (run, fetch_bytes) = (offsets.start..offsets.start, first_bytes.min(max_fetch_bytes));
-        Self { run, until: offsets.end, read_bytes: 0, fetch_bytes, max_fetch_bytes, is_in_step: false }
+        Self {
+            run,
+            until: offsets.end,
+            read_bytes: 0,
+            fetch_bytes,
+            max_fetch_bytes,
+            entered: 0,
+            is_in_step: false,
+        }
     }
 
     /// Returns the want for the records after the reader's run.

@@ -199,6 +199,17 @@ impl Runs {
         self.0.len() < before
     }
 
+    /// Drops the runs within these offsets, but not their files. Returns whether there were any. The last one with batches stays, since a
+    /// new leader's log is compared with it.
+    pub(super) fn release(&mut self, offsets: &Range<Offset>) -> bool {
+        let within = self.0.range(offsets.start..).take_while(|(_, run)| run.extent().next <= offsets.end);
+        let mut passed: Vec<_> =
+            within.filter(|(_, run)| run.extent().last.is_some()).map(|(from, _)| *from).collect();
+        passed.pop();
+        passed.iter().for_each(|from| drop(self.0.remove(from)));
+        !passed.is_empty()
+    }
+
     /// Estimates the bytes of a range from the nearest run before it, or else the first one.
     pub(super) fn estimate(&self, offsets: &Range<Offset>) -> u64 {
         let count = offsets.end.0.saturating_sub(offsets.start.0).max(0).unsigned_abs();

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::{Condvar, Mutex, RwLock};
 
@@ -36,6 +36,10 @@ pub(super) struct Shared {
     pub(super) sizes: Arc<Sizes>,
     /// Set when the source is dropped, so that nothing more is fetched ahead.
     pub(super) is_closed: AtomicBool,
+    /// See [`OnDemand::begin_scan`](crate::log::source::on_demand::OnDemand::begin_scan).
+    pub(super) is_scan: AtomicBool,
+    /// How often a reader has come to its next run.
+    pub(super) entered_runs: AtomicU64,
     /// Shared by the threads that write runs to the cache. A command waits for them before it ends.
     pub(super) saving: RwLock<()>,
 }
@@ -65,6 +69,8 @@ impl Shared {
             followed: Followed::default(),
             walks: Walks::default(),
             is_closed: AtomicBool::new(false),
+            is_scan: AtomicBool::new(false),
+            entered_runs: AtomicU64::new(0),
             saving: RwLock::default(),
         }
     }

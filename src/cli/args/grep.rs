@@ -1,0 +1,119 @@
+//! The arguments of `topicfs grep`. Those that ripgrep has too keep its names.
+
+use std::path::PathBuf;
+
+use clap::{Args, ColorChoice, ValueEnum, value_parser};
+
+use super::examples::GREP_EXAMPLES;
+use super::shared::OptionArgs;
+
+/// Each partition that is searched keeps this many records in memory, at most.
+const MAX_CONTEXT: i64 = 10_000;
+
+/// `topicfs grep`
+#[derive(Debug, Clone, Args)]
+#[command(
+    after_help = GREP_EXAMPLES,
+    args_override_self = true,
+    override_usage = "topicfs grep [OPTIONS] PATTERN SOURCE [TOPIC[/N]]..."
+)]
+pub struct GrepArgs {
+    /// A regular expression as for ripgrep. It is left out after -e or -f
+    #[arg(value_name = "PATTERN")]
+    pub(crate) first: Option<String>,
+    /// As for `mount`
+    #[arg(value_name = "SOURCE")]
+    pub(crate) second: Option<String>,
+    /// Topics and partitions, also patterns such as 'orders*'; by default all but Kafka's own
+    #[arg(value_name = "TOPIC[/N]")]
+    pub(crate) others: Vec<String>,
+    /// A pattern; may be repeated
+    #[arg(long = "regexp", short = 'e', value_name = "PATTERN", allow_hyphen_values = true)]
+    pub(crate) patterns: Vec<String>,
+    /// A file with one pattern on each line; - is standard input
+    #[arg(long = "file", short = 'f', value_name = "FILE")]
+    pub(crate) files: Vec<PathBuf>,
+    /// Patterns are plain text
+    #[arg(long, short = 'F')]
+    pub(crate) fixed_strings: bool,
+    /// Ignore upper and lower case
+    #[arg(long, short = 'i')]
+    pub(crate) ignore_case: bool,
+    /// Match only whole words
+    #[arg(long, short = 'w')]
+    pub(crate) word_regexp: bool,
+    /// Match only whole lines of a key, value or header
+    #[arg(long, short = 'x')]
+    pub(crate) line_regexp: bool,
+    /// Show the records in which nothing matches
+    #[arg(long, short = 'v')]
+    pub(crate) invert_match: bool,
+    /// Search only these parts of records: key, value, headers
+    #[arg(long = "in", value_name = "PART,..", value_delimiter = ',', hide_possible_values = true)]
+    pub(crate) parts: Vec<RecordPart>,
+    /// Search only records with this key, and first in the partitions that its hashes name
+    #[arg(long, short = 'k', allow_hyphen_values = true)]
+    pub(crate) key: Option<String>,
+    /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest
+    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
+    pub(crate) from: Option<String>,
+    /// End before this offset or time
+    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
+    pub(crate) to: Option<String>,
+    /// Go on with new records, partitions and topics until ^C
+    #[arg(long, conflicts_with_all = ["to", "count", "newest_first"])]
+    pub(crate) follow: bool,
+    /// Read backwards, and merge the partitions by time
+    #[arg(long, conflicts_with_all = ["count", "files_with_matches"])]
+    pub(crate) newest_first: bool,
+    /// Stop after N hits in each partition; with --newest-first, after N hits in all
+    #[arg(long, short = 'm', value_name = "N")]
+    pub(crate) max_count: Option<u64>,
+    /// Also show N records after each hit
+    #[arg(long, short = 'A', value_name = "N", value_parser = value_parser!(u16).range(..=MAX_CONTEXT))]
+    pub(crate) after_context: Option<u16>,
+    /// Also show N records before each hit
+    #[arg(long, short = 'B', value_name = "N", value_parser = value_parser!(u16).range(..=MAX_CONTEXT))]
+    pub(crate) before_context: Option<u16>,
+    /// Also show N records before and after each hit
+    #[arg(long, short = 'C', value_name = "N", value_parser = value_parser!(u16).range(..=MAX_CONTEXT))]
+    pub(crate) context: Option<u16>,
+    /// Print the number of hits of each partition that has any
+    #[arg(long, short = 'c', conflicts_with = "only_matching")]
+    pub(crate) count: bool,
+    /// Print the partitions that have hits
+    #[arg(long, short = 'l', conflicts_with = "count")]
+    pub(crate) files_with_matches: bool,
+    /// Print nothing, and stop at the first hit
+    #[arg(long, short = 'q')]
+    pub(crate) quiet: bool,
+    /// Print each match on a line, without the rest of the record
+    #[arg(long, conflicts_with = "invert_match")]
+    pub(crate) only_matching: bool,
+    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own
+    #[arg(long, conflicts_with_all = ["only_matching", "count", "files_with_matches"])]
+    pub(crate) format: Option<String>,
+    /// When to use colours: auto, always, never
+    #[arg(
+        long,
+        value_name = "WHEN",
+        default_value = "auto",
+        hide_possible_values = true,
+        hide_default_value = true
+    )]
+    pub(crate) color: ColorChoice,
+    /// The arguments `-o` and `--config`.
+    #[command(flatten)]
+    pub(crate) options: OptionArgs,
+}
+
+/// A value of `--in`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum RecordPart {
+    #[value(alias = "keys")]
+    Key,
+    #[value(alias = "values")]
+    Value,
+    #[value(alias = "header")]
+    Headers,
+}

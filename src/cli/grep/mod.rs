@@ -1,0 +1,81 @@
+//! `topicfs grep`: searches the records of many partitions.
+//!
+//! | module | content |
+//! |---|---|
+//! | `request` | the search that the arguments describe |
+//! | `selection` | the partitions that the arguments name |
+//! | `printer` | prints hits, their neighbours and counts |
+//! | `report` | how far the search is, and what it has missed |
+//! | `session` | gives each partition its turn, on several threads |
+//! | `oldest_first`, `newest_first` | the two orders of a search; the first one can follow new records |
+
+mod newest_first;
+mod oldest_first;
+mod printer;
+mod report;
+mod request;
+mod selection;
+mod session;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use parking_lot::Mutex;
+
+use super::args::GrepArgs;
+use super::status::COULD_NOT_RUN;
+use super::{logging, mount};
+use crate::mount::sys::{self, SignalSet};
+use printer::Printer;
+use report::Report;
+use request::Request;
+use selection::Selection;
+use session::Session;
+
+/// The exit code if the search is complete, and has no hit.
+const NO_HIT: u8 = 1;
+
+/// Runs `topicfs grep`.
+pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Result<ExitCode> {
+    logging::start_without_misses(level)?;
+    let request = Request::new(args)?;
+    let report = Arc::new(Mutex::new(Report::new(request.search.query.parts.clone())));
+    report_at_signal(&report)?;
+    let fs = mount::open(&request.source, &request.config)?;
+    fs.source.begin_scan();
+    let mut selection = Selection::new(&fs, &request.names)?;
+    let printer = Printer::new(args, &request.search);
+    let mut session = Session::new(&fs, &request, printer, &report);
+    let jobs = session.add_partitions(&mut selection)?;
+    match args.newest_first {
+        true => newest_first::run(&mut session, jobs)?,
+        false if args.follow => oldest_first::follow(&mut session, jobs, &mut selection)?,
+        false => oldest_first::run(&mut session, jobs)?,
+    }
+    let hits = session.finish()?;
+    // With -q, ripgrep's status says only whether there is a hit.
+    let is_answered = hits > 0 && args.quiet;
+    Ok(ExitCode::from(match report.lock().finish() {
+        is_complete if !is_complete && !is_answered => COULD_NOT_RUN,
+        _ if hits == 0 => NO_HIT,
+        _ => 0,
+    }))
+}
+
+/// Makes a signal end the process at once, after the report. Call this before the process has other threads.
+fn report_at_signal(report: &Arc<Mutex<Report>>) -> anyhow::Result<()> {
+    let signals = SignalSet::block(&sys::ending_signals()).context("blocking signals")?;
+    // The report keeps the source open, and a source writes its cache when it is closed.
+    let report = Arc::downgrade(report);
+    let catch = move || {
+        let Some(signal) = signals.wait(None) else { return };
+        let report = report.upgrade();
+        // The lock is kept, so that the report is the last output. Its holder may be stuck on a full pipe.
+        let mut locked = report.as_ref().and_then(|report| report.try_lock_for(report::LOCK_TIME));
+        locked.iter_mut().for_each(|report| report.interrupt());
+        sys::end_by(signal);
+    };
+    std::thread::Builder::new().name("signals".to_owned()).spawn(catch).context("starting a thread")?;
+    Ok(())
+}

@@ -1,0 +1,211 @@
+//! Tells the user how far a search is, and names all that it has missed: damage, unreadable partitions, and values without their schema.
+//!
+//! The thread that catches ^C reports too, so nothing here reads the source or waits for it.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fmt::Display;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+
+use crate::cli::messages::counted;
+use crate::cli::progress;
+use crate::decode::Part;
+use crate::log::partition::Partition;
+use crate::log::problem::{Problem, Severity};
+use crate::units::Offset;
+use crate::view::records::partition_view::PartitionView;
+
+/// How long a signal waits for the report.
+pub(super) const LOCK_TIME: Duration = Duration::from_millis(500);
+/// The most messages about one topic. A missing right would otherwise be named for each of a thousand partitions.
+const MAX_MESSAGES: usize = 10;
+
+/// The state of each partition, by lane.
+pub(super) struct Report {
+    /// The parts of records that are searched.
+    parts: Vec<Part>,
+    lanes: Vec<Coverage>,
+    /// The numbers of misses, by topic.
+    misses: BTreeMap<String, usize>,
+    pub(super) bar: ProgressBar,
+    all_offsets: u64,
+    read_bytes: u64,
+}
+
+struct Coverage {
+    view: Arc<PartitionView>,
+    /// The offsets that are not searched yet; `None` until they are known.
+    left: Option<Range<Offset>>,
+    /// Damage from here on lies behind `--to`, or behind the last hit that is wanted.
+    limit: Offset,
+    messages: HashSet<String>,
+}
+
+/// Returns the path of a partition in a mount.
+pub(super) fn name(partition: &Partition) -> String {
+    format!("{}/{}", partition.name.topic, partition.label)
+}
+
+impl Report {
+    pub(super) fn new(parts: Vec<Part>) -> Self {
+        let bar = progress::percentage();
+        Self { parts, lanes: Vec::new(), misses: BTreeMap::new(), bar, all_offsets: 0, read_bytes: 0 }
+    }
+
+    pub(super) fn add_lane(&mut self, view: Arc<PartitionView>) {
+        self.lanes.push(Coverage { view, left: None, limit: Offset(i64::MAX), messages: HashSet::new() });
+    }
+
+    /// Notes the offsets that a partition has for the search, and the offset of `--to`.
+    pub(super) fn plan(&mut self, lane: usize, offsets: Range<Offset>, limit: Offset) {
+        self.all_offsets = self.all_offsets.saturating_add(count(&offsets));
+        self.bar.set_length(self.all_offsets);
+        (self.lanes[lane].left, self.lanes[lane].limit) = (Some(offsets), limit);
+    }
+
+    /// Notes that only those offsets of a partition are left that lie within `rest`.
+    pub(super) fn narrow(&mut self, lane: usize, rest: Range<Offset>) {
+        if let Some(left) = &mut self.lanes[lane].left {
+            let before = count(left);
+            *left = left.start.max(rest.start)..left.end.min(rest.end);
+            self.bar.inc(before - count(left));
+        }
+    }
+
+    /// Notes that the rest of a partition is not wanted. Other threads may have read some of it.
+    pub(super) fn give_up_rest(&mut self, lane: usize) {
+        let Coverage { left, limit, .. } = &mut self.lanes[lane];
+        *limit = left.as_ref().filter(|left| !left.is_empty()).map_or(*limit, |left| left.start);
+        self.narrow(lane, Offset(i64::MAX)..Offset(i64::MAX));
+    }
+
+    pub(super) fn count_read(&mut self, bytes: u64) {
+        self.read_bytes += bytes;
+        if !self.bar.is_hidden() {
+            self.bar.set_message(format!("{} searched", indicatif::HumanBytes(self.read_bytes)));
+        }
+    }
+
+    /// Names something that the search of a partition has missed, once.
+    pub(super) fn miss(&mut self, lane: usize, cause: impl Display) {
+        let Coverage { view, messages, .. } = &mut self.lanes[lane];
+        let (topic, message) =
+            (view.partition.name.topic.clone(), format!("{}: {cause}", name(&view.partition)));
+        if messages.insert(message.clone()) {
+            self.say(topic, &message);
+        }
+    }
+
+    /// Names a directory or topic whose partitions are not known.
+    pub(super) fn miss_unlisted(&mut self, Problem { file, cause, .. }: &Problem) {
+        self.say(file.display().to_string(), &format!("{}: {cause}", file.display()));
+    }
+
+    fn say(&mut self, subject: String, message: &str) {
+        let misses = self.misses.entry(subject).or_default();
+        *misses += 1;
+        if *misses <= MAX_MESSAGES {
+            self.bar.suspend(|| eprintln!("topicfs: {message}"));
+        }
+    }
+
+    pub(super) fn miss_damage(
+        &mut self,
+        lane: usize,
+        Problem { file, position, len, kind, cause, .. }: &Problem,
+    ) {
+        if kind.severity() == Severity::Problem {
+            self.miss(
+                lane,
+                format!("{}, {len} bytes at position {position}: {}: {cause}", file.display(), kind.name()),
+            );
+        }
+    }
+
+    /// Names the damage and the undecoded values that reading a partition has met so far.
+    pub(super) fn check(&mut self, lane: usize) {
+        let Coverage { view, limit, .. } = &self.lanes[lane];
+        let mut damage = view.problems.met();
+        damage.retain(|problem| problem.offset.is_none_or(|offset| offset < *limit));
+        let schemas = view.renderer.schemas.iter();
+        let undecoded: Vec<_> =
+            schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &self.parts)).collect();
+        damage.iter().for_each(|problem| self.miss_damage(lane, problem));
+        for (offset, cause) in undecoded {
+            self.miss(
+                lane,
+                offset.map_or_else(|| cause.clone(), |offset| format!("offset {offset}: {cause}")),
+            );
+        }
+    }
+
+    /// Names the partitions with misses. Returns whether the search is complete.
+    pub(super) fn finish(&mut self) -> bool {
+        self.bar.finish_and_clear();
+        (0..self.lanes.len()).for_each(|lane| self.check(lane));
+        for (topic, misses) in self.misses.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
+            eprintln!("topicfs: {topic}: {} not shown", counted(misses - MAX_MESSAGES, "more message"));
+        }
+        let flawed = self.lanes.iter().filter(|lane| !lane.messages.is_empty());
+        match list(flawed.map(|lane| &*lane.view.partition)) {
+            _ if self.misses.is_empty() => {}
+            names if names.is_empty() => eprintln!("topicfs: the search is incomplete"),
+            names => eprintln!("topicfs: the search is incomplete in {names}"),
+        }
+        self.misses.is_empty()
+    }
+
+    /// Says how far the search has come.
+    pub(super) fn interrupt(&mut self) {
+        let left: u128 =
+            self.lanes.iter().flat_map(|lane| &lane.left).map(|left| u128::from(count(left))).sum();
+        let done =
+            u128::from(self.all_offsets).saturating_sub(left) * 100 / u128::from(self.all_offsets.max(1));
+        self.finish();
+        let open: Vec<_> =
+            self.lanes.iter().filter(|lane| lane.left.as_ref().is_none_or(|left| !left.is_empty())).collect();
+        let partitions = counted(self.lanes.len(), "partition");
+        match open.len() {
+            _ if self.lanes.is_empty() => eprintln!("topicfs: interrupted before the search began"),
+            0 => eprintln!("topicfs: interrupted; the search had reached the end of {partitions}"),
+            count => eprintln!(
+                "topicfs: interrupted after {done} % of the offsets; {count} of {partitions} are not finished"
+            ),
+        }
+        for Coverage { view, left, .. } in open.iter().take(MAX_MESSAGES) {
+            let offsets = left.as_ref().map(|left| format!(", offsets {}..{}", left.start, left.end));
+            eprintln!("topicfs: not searched: {}{}", name(&view.partition), offsets.unwrap_or_default());
+        }
+        if open.len() > MAX_MESSAGES {
+            let others = open.iter().skip(MAX_MESSAGES).map(|lane| &*lane.view.partition);
+            eprintln!("topicfs: not finished: {}", list(others));
+        }
+    }
+}
+
+fn count(offsets: &Range<Offset>) -> u64 {
+    offsets.end.0.saturating_sub(offsets.start.0).max(0).unsigned_abs()
+}
+
+/// Names partitions briefly, as in `orders/0-3, orders/7, payments/0`.
+fn list<'a>(partitions: impl Iterator<Item = &'a Partition>) -> String {
+    let mut runs: Vec<(&Partition, &Partition)> = Vec::new();
+    for partition in partitions {
+        let is_next = |last: &Partition| {
+            last.name.topic == partition.name.topic
+                && last.label.parse().is_ok_and(|id: i64| (id + 1).to_string() == partition.label)
+        };
+        match runs.last_mut() {
+            Some((_, last)) if is_next(last) => *last = partition,
+            _ => runs.push((partition, partition)),
+        }
+    }
+    let text = |(first, last): &(&Partition, &Partition)| match first.label == last.label {
+        true => name(first),
+        false => format!("{}-{}", name(first), last.label),
+    };
+    runs.iter().map(text).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,124 @@
+//! Turns the arguments of `topicfs grep` into a search. The source is not opened yet, so mistakes are reported at once.
+
+use std::io::{self, IsTerminal};
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use clap::ColorChoice;
+use jiff::tz::TimeZone;
+
+use crate::cli::args::{GrepArgs, RecordPart};
+use crate::cli::bounds::Bound;
+use crate::config::{self, Config};
+use crate::decode::Part;
+use crate::fs::names::time_names::Clock;
+use crate::view::formats::format::Formats;
+use crate::view::search::findings::{Output, Search};
+use crate::view::search::line::Lines;
+use crate::view::search::pattern::{Pattern, Syntax};
+use crate::view::search::query::Query;
+
+const USAGE: &str =
+    "grep needs a pattern and a source, as in `topicfs grep order-4711 kafka://localhost:9092`";
+const OPTION_HINT: &str = "-o sets options here, and --only-matching prints only the matches";
+
+/// The search that the user has asked for.
+pub(super) struct Request<'a> {
+    pub(super) args: &'a GrepArgs,
+    pub(super) source: String,
+    pub(super) config: Config,
+    /// The topics and partitions, as the user has typed them.
+    pub(super) names: Vec<String>,
+    pub(super) search: Search,
+    pub(super) is_on_terminal: bool,
+    now: jiff::Timestamp,
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn new(args: &'a GrepArgs) -> anyhow::Result<Self> {
+        let mut words = args.first.iter().chain(&args.second).chain(&args.others).cloned();
+        let mut patterns = args.patterns.clone();
+        if patterns.is_empty() && args.files.is_empty() {
+            patterns.extend(words.next());
+        }
+        // With grep's habit, `-o PATTERN` takes the pattern for an option.
+        let may_be_pattern = args.options.options.iter().any(|option| !option.contains('='));
+        let with_hint =
+            |error: anyhow::Error| if may_be_pattern { anyhow!("{error:#}; {OPTION_HINT}") } else { error };
+        let source = words.next().ok_or_else(|| with_hint(anyhow!(USAGE)))?;
+        let (source, config) = args.options.load_for(&source).map_err(with_hint)?;
+        for file in &args.files {
+            patterns.extend(patterns_in(file).with_context(|| format!("-f {}", file.display()))?);
+        }
+        let (is_on_terminal, now) = (io::stdout().is_terminal(), jiff::Timestamp::now());
+        let search = search(args, &patterns, &config.options.formats)?;
+        let request = Self { args, source, config, names: words.collect(), search, is_on_terminal, now };
+        request.bounds(&request.config.options.of_topic("").timezone)?;
+        Ok(request)
+    }
+
+    /// Returns `--from` and `--to` in the timezone of a topic.
+    pub(super) fn bounds(&self, zone: &TimeZone) -> anyhow::Result<[Option<Bound>; 2]> {
+        let clock = Clock { now: self.now.to_zoned_datetime(zone.clone()) };
+        Bound::parse_range([self.args.from.as_deref(), self.args.to.as_deref()], &clock)
+    }
+}
+
+/// Returns the lines of a file. Unlike ripgrep, it leaves out empty ones, which would match each record.
+fn patterns_in(file: &Path) -> anyhow::Result<Vec<String>> {
+    let text = config::read_text(if file == Path::new("-") { Path::new("/dev/stdin") } else { file })?;
+    let patterns: Vec<_> =
+        text.split(['\r', '\n']).filter(|line| !line.is_empty()).map(str::to_owned).collect();
+    ensure!(!patterns.is_empty(), "the file has no pattern");
+    Ok(patterns)
+}
+
+fn search(args: &GrepArgs, patterns: &[String], formats: &Formats) -> anyhow::Result<Search> {
+    let GrepArgs { ignore_case, fixed_strings, word_regexp, line_regexp, .. } = *args;
+    let is_searched = |part| args.parts.is_empty() || args.parts.contains(&part);
+    let query = Query {
+        pattern: Pattern::new(patterns, Syntax { ignore_case, fixed_strings, word_regexp, line_regexp })?,
+        parts: Part::BOTH
+            .into_iter()
+            .filter(|part| is_searched(part.choose([RecordPart::Key, RecordPart::Value])))
+            .collect(),
+        has_headers: is_searched(RecordPart::Headers),
+        is_inverted: args.invert_match,
+        key: args.key.clone().map(String::into_bytes),
+    };
+    let output = output(args, formats)?;
+    let context = match output {
+        Output::Nothing => [0, 0],
+        _ => [args.before_context, args.after_context].map(|own| own.or(args.context).unwrap_or(0).into()),
+    };
+    if matches!(output, Output::Format(format) if format.is_of_batches())
+        && (args.newest_first || context != [0, 0])
+    {
+        bail!("a format of whole batches can't be combined with --newest-first, -A, -B or -C");
+    }
+    let most = args.max_count.unwrap_or(u64::MAX);
+    let enough_hits = if args.quiet || args.files_with_matches { most.min(1) } else { most };
+    Ok(Search { query, output, context, enough_hits })
+}
+
+fn output(args: &GrepArgs, formats: &Formats) -> anyhow::Result<Output> {
+    let format = args.format.as_deref().map(|name| {
+        let known = || formats.extensions().collect::<Vec<_>>().join(", ");
+        formats
+            .of_extension(name.trim_start_matches('.'))
+            .ok_or_else(|| anyhow!("--format {name}: expected one of {}", known()))
+    });
+    Ok(match format.transpose()? {
+        _ if args.quiet || args.count || args.files_with_matches => Output::Nothing,
+        Some(format) => Output::Format(format),
+        None => Output::Lines(lines(args)),
+    })
+}
+
+pub(super) fn lines(args: &GrepArgs) -> Lines {
+    let has_colours = match args.color {
+        ColorChoice::Auto => anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never,
+        choice => choice == ColorChoice::Always,
+    };
+    Lines { has_colours, only_matching: args.only_matching }
+}
