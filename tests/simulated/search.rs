@@ -40,6 +40,17 @@ fn a_thousand_partitions_share_their_fetches_and_a_repetition_downloads_nothing(
 }
 
 #[test]
+fn threads_that_share_the_answers_of_one_partition_give_each_record_once_and_in_order() {
+    let (cluster, directory) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
+    fill(&cluster, 0, 2001);
+    for (pattern, step) in [("x", 1), ("'0 x'", 10)] {
+        let script = grep(&cluster, &format!("--format tsv {pattern}")) + " | cut -f1";
+        let expected: String = (0..20_010).step_by(step).map(|offset| format!("{offset}\n")).collect();
+        assert!(run_cheaply(&cluster, directory.path(), &script).0 == expected, "{pattern}");
+    }
+}
+
+#[test]
 fn a_search_fills_only_its_share_of_the_cache() {
     let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
     fill(&cluster, 0, 300);

@@ -180,12 +180,12 @@ impl<'a> Session<'a> {
         mut take: impl FnMut(&mut Self, &Job, &Turn) -> io::Result<()> + Send,
     ) -> io::Result<()> {
         let count = announce_next(jobs);
-        let later = jobs.split_off(count);
+        let (later, threads) = (jobs.split_off(count), crew().threads.div_ceil(count.max(1)));
         let (search, satisfied) = (&self.request.search, AtomicUsize::new(usize::MAX));
         let is_wanted = |lane| satisfied.load(Ordering::Relaxed) != lane;
         let mut pieces =
             std::mem::take(jobs).into_iter().flat_map(|Job { lane, piece, is_likely, turn_bytes }| {
-                piece.split().take_while(move |_| is_wanted(lane)).map(move |piece| Job {
+                piece.split(threads).take_while(move |_| is_wanted(lane)).map(move |piece| Job {
                     lane,
                     piece,
                     is_likely,
@@ -203,7 +203,7 @@ impl<'a> Session<'a> {
                     take(self, &job, &turn).map_err(Some)?;
                     if self.printer.is_satisfied(job.lane) {
                         satisfied.store(job.lane, Ordering::Relaxed);
-                    } else if job.is_open() && !job.piece.snapshot.partition.makes_segments() {
+                    } else if job.is_open() && !(job.piece.is_last && job.piece.snapshot.partition.makes_segments()) {
                         turn = job.piece.take_turn(search);
                     } else {
                         jobs.extend(job.piece.is_last.then_some(job));

@@ -1,7 +1,7 @@
 //! A range of offsets that is searched in turns. Each turn has a bounded output.
 //!
-//! A local log is split, so that each thread reads, checks and searches its own bytes. A live cluster is not: its turn is one fetched
-//! answer, and the next one arrives while other partitions have theirs.
+//! A local log is split, so that each thread reads, checks and searches its own bytes. A turn in a live cluster is one fetched answer,
+//! and the next one arrives while other partitions have theirs. That answer is split only if threads would be idle.
 
 use std::io;
 use std::ops::Range;
@@ -20,6 +20,8 @@ use crate::view::search::findings::{Findings, Search};
 pub(crate) const NO_END: Offset = Offset(i64::MAX);
 /// The size of the pieces of a large segment. Each costs a look-up, and a disk reads it without seeking.
 const PIECE_BYTES: u64 = 16 << 20;
+/// The least part of a fetched answer that is worth a thread.
+const SHARED_ANSWER_BYTES: u64 = 512 << 10;
 /// A turn ends when its findings take this much memory.
 const FINDINGS_BYTES: usize = 1 << 20;
 
@@ -83,26 +85,39 @@ impl Piece {
         self.cursor.next..self.cursor.end
     }
 
-    /// Returns consecutive pieces that threads can search side by side.
-    pub(crate) fn split(self) -> impl Iterator<Item = Self> + Send {
+    /// Returns consecutive pieces that threads can search side by side. `threads` is the number of those that have no other partition.
+    pub(crate) fn split(self, threads: usize) -> impl Iterator<Item = Self> + Send {
         let Range { start, end } = self.offsets();
+        let partition = &self.snapshot.partition;
         // New records are few, and their pieces would need the new snapshot.
-        let is_divisible = !self.snapshot.partition.makes_segments() && !self.is_outdated;
-        let listed = is_divisible.then(|| self.snapshot.partition.segments());
+        let listed = (!partition.makes_segments() && !self.is_outdated).then(|| partition.segments());
         // The first turn meets the same error, and reports it.
         let segments = listed.and_then(Result::ok).unwrap_or_default();
         let first = segments.partition_point(|segment| segment.next_segment_offset() <= start);
         let wanted = first..segments.partition_point(|segment| segment.min_offset() < end);
-        let mut cuts = wanted.flat_map(move |index| cuts(&segments[index], start.next()..end));
+        let local = wanted.flat_map(move |index| cuts(&segments[index], start.next()..end));
+        let mut cuts = self.cuts_in_next_answer(threads).unwrap_or_default().into_iter().chain(local);
         let mut rest = Some(self);
         std::iter::from_fn(move || {
             let mut piece = rest.take()?;
             if let Some(cut) = cuts.find(|cut| *cut > piece.cursor.next) {
-                rest = Some(Self::new(piece.snapshot.clone(), cut..end));
+                rest = Some(Self { start: piece.start, ..Self::new(piece.snapshot.clone(), cut..end) });
                 (piece.cursor.end, piece.is_last) = (cut, false);
             }
             Some(piece)
         })
+    }
+
+    /// Waits for the next answer of a live cluster, and divides it if it is large.
+    fn cuts_in_next_answer(&self, threads: usize) -> Option<Vec<Offset>> {
+        let (partition, Range { start, end }) = (&self.snapshot.partition, self.offsets());
+        let is_divisible = threads > 1 && partition.makes_segments() && !self.is_outdated && self.start < start;
+        let run = is_divisible.then(|| partition.fetch_segment(start..end).ok())???;
+        // An answer has no index, so each piece passes over the batches before it.
+        let is_whole = run.base == start && !run.is_active() && run.next_segment_offset() <= end;
+        let count = i64::try_from((run.stored_len().ok()? / SHARED_ANSWER_BYTES).min(threads as u64)).ok().filter(|_| is_whole)?;
+        let step = run.next_segment_offset().0.saturating_sub(start.0).checked_div(count)?;
+        Some((1..count).map(|number| start.plus(step * number)).collect())
     }
 
     /// Searches the next batches.
@@ -112,7 +127,9 @@ impl Piece {
             .with_workspace(|workspace| self.read(search, workspace, &mut turn))
             .unwrap_or_else(|error| self.recover(error));
         turn.offsets = from..self.cursor.next.min(self.cursor.end).max(from);
-        self.snapshot.partition.release(self.start..self.cursor.next);
+        if self.is_last {
+            self.snapshot.partition.release(self.start..self.cursor.next);
+        }
         turn
     }
 
