@@ -173,7 +173,9 @@ fn only_the_binary_and_its_layers_use_fuser_and_clap() {
         let Some(own) = layer_of(&path) else { continue };
         let fs = LAYERS.iter().position(|layer| *layer == "fs").expect("a layer");
         for library in ["fuser::", "clap::", "anyhow::"] {
-            assert!(own < fs || !text.contains(library), "{} uses {library}", path.display());
+            // The traits of `kafka-protocol` have anyhow's error in their signatures.
+            let is_forced = library == "anyhow::" && text.contains("impl Decodable for");
+            assert!(own < fs || is_forced || !text.contains(library), "{} uses {library}", path.display());
         }
     }
 }

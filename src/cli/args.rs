@@ -2,6 +2,7 @@
 
 mod examples;
 mod grep;
+mod groups;
 mod replicas;
 mod shared;
 pub mod upkeep;
@@ -14,11 +15,13 @@ use clap::{Args, Parser, Subcommand};
 use super::logging::Level;
 
 use examples::{
-    CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, GROUPS_EXAMPLES,
-    MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
+    CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, MANIFEST_EXAMPLES,
+    RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
 };
 pub use grep::GrepArgs;
 pub(crate) use grep::RecordPart;
+pub use groups::GroupsArgs;
+pub(crate) use groups::ResetArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 pub use shared::{OptionArgs, ReportFormat};
 pub use writing::{AppendArgs, CopyArgs};
@@ -56,7 +59,7 @@ pub enum Command {
     Tail(TailArgs),
     /// Search the keys, values and headers of all topics
     Grep(Box<GrepArgs>),
-    /// Show how far consumer groups are, as kafka-consumer-groups --describe does
+    /// Show how far consumer groups are behind, and move their offsets
     Groups(GroupsArgs),
     /// Measure all partitions now, so that mounts know the sizes of large files at once
     Index(IndexArgs),
@@ -252,19 +255,6 @@ impl std::str::FromStr for Lines {
             None => text.strip_prefix('-').unwrap_or(text).parse().map(Self::Last),
         }
     }
-}
-
-/// `topicfs groups`
-#[derive(Debug, Args)]
-#[command(after_help = GROUPS_EXAMPLES)]
-pub struct GroupsArgs {
-    /// As for `mount`
-    pub source: String,
-    /// Only this group
-    pub group: Option<String>,
-    /// The arguments `-o` and `--config`.
-    #[command(flatten)]
-    pub options: OptionArgs,
 }
 
 /// `topicfs index`

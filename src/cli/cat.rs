@@ -21,7 +21,15 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     let is_terminal = std::io::stdout().is_terminal();
     for pattern in &args.paths {
         for file in existing_paths(&fs, pattern, &mut code) {
-            match fs.read_whole(&file.node, |piece| Stdout.write_all(piece)) {
+            let mut is_empty = true;
+            let read = fs.read_whole(&file.node, |piece| {
+                is_empty &= piece.is_empty();
+                Stdout.write_all(piece)
+            });
+            match read {
+                Ok(()) if is_empty => {
+                    fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));
+                }
                 Ok(()) if is_terminal && hint.is_none() => hint = fs.decoding_hint(&file),
                 Ok(()) => {}
                 Err(ReadError::Fs(error)) => code = report_invalid_path(&fs, &file.path, &error),

@@ -10,7 +10,7 @@
 //! | [`demo`] | `demo` |
 //! | [`ls`], [`cat`], [`tail`], [`index`] | work on the same files without a mount |
 //! | `grep` | searches the records of all topics |
-//! | [`groups`] | shows how far consumer groups are |
+//! | [`groups`] | shows how far consumer groups are, and moves their offsets |
 //! | [`manifest`] | describes each file of a source |
 //! | [`salvage`] | copies undamaged data to clean data directories |
 //! | [`append`], [`recover`] | append lines to a topic; repair logs after an unclean shutdown |
@@ -130,6 +130,9 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Cat(args) => prepare_reading(level).and_then(|()| cat::run(args)),
         Command::Tail(args) => prepare_reading(level).and_then(|()| tail::run(args)),
         Command::Grep(args) => grep::run(args, level),
+        Command::Groups(args) if args.reset.execute => {
+            prepare_changes(level).and_then(|()| groups::run(args))
+        }
         Command::Groups(args) => prepare_reading(level).and_then(|()| groups::run(args)),
         Command::Index(args) => prepare_reading(level).and_then(|()| index::run(args)),
         Command::Manifest(args) => prepare_reading(level).and_then(|()| manifest::run(args)),

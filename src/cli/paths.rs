@@ -20,7 +20,7 @@ pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec
 pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitCode {
     let near = match error {
         FsError::NotFound | FsError::NotADirectory => {
-            fs.suggest(path).or_else(|| of_all_partitions(fs, path))
+            fs.why_missing(path).or_else(|| fs.suggest(path)).or_else(|| of_all_partitions(fs, path))
         }
         FsError::IsADirectory => log_below(fs, path),
         _ => None,

@@ -13,10 +13,10 @@ use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeProducersResponse, DescribeTransactionsRequest,
     DescribeTransactionsResponse, FetchRequest, FetchResponse, InitProducerIdRequest, InitProducerIdResponse,
     ListGroupsRequest, ListGroupsResponse, ListOffsetsRequest, ListOffsetsResponse, ListTransactionsRequest,
-    ListTransactionsResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, OffsetFetchResponse,
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
-    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
-    ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+    ListTransactionsResponse, MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    ProduceRequest, ProduceResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 
@@ -90,6 +90,7 @@ apis! {
     ListOffsetsRequest => ListOffsetsResponse: "ListOffsets", 2, 1..=10, 3, versions by list_offsets_versions;
     // In versions before 4, asking for a topic may create it.
     MetadataRequest => MetadataResponse: "Metadata", 3, 4..=12, 6, cluster in cluster_id;
+    OffsetCommitRequest => OffsetCommitResponse: "OffsetCommit", 8, 2..=9, 4;
     OffsetFetchRequest => OffsetFetchResponse: "OffsetFetch", 9, 2..=8, 4, versions by offset_fetch_versions;
     DescribeGroupsRequest => DescribeGroupsResponse: "DescribeGroups", 15, 0..=6, 2;
     ListGroupsRequest => ListGroupsResponse: "ListGroups", 16, 0..=5, 2;
@@ -115,7 +116,13 @@ pub(super) const MAX_TIMESTAMP: i64 = -3;
 
 /// Whether requests of this API change the cluster.
 pub(super) const fn writes(api_key: i16) -> bool {
-    matches!(api_key, ProduceRequest::KEY | CreateTopicsRequest::KEY | InitProducerIdRequest::KEY)
+    matches!(
+        api_key,
+        ProduceRequest::KEY
+            | CreateTopicsRequest::KEY
+            | InitProducerIdRequest::KEY
+            | OffsetCommitRequest::KEY
+    )
 }
 
 /// Has room for the message of an error in each partition.

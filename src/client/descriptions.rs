@@ -5,11 +5,13 @@ use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest,
     consumer_group_describe_response, describe_groups_response, share_group_describe_response,
 };
+use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorKind, check, unanswered};
 use super::groups::{ByGroup, Description, Group, Member, id_lists};
 use super::metadata::BrokerId;
+use super::streams::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use super::targets::partitions;
 use crate::units::TopicPartition;
 
@@ -44,6 +46,17 @@ impl Cluster {
         })
     }
 
+    /// Fails if the user may not see a group of this name. Any broker checks that, before it looks for the group.
+    pub(crate) fn check_group_right(&self, name: &str) -> Result<(), ClientError> {
+        let request =
+            DescribeGroupsRequest::default().with_groups(vec![StrBytes::from_string(name.to_owned()).into()]);
+        let code = self.ask_any(&request, &self.limit(), |answer| {
+            Ok(answer.groups.first().ok_or_else(unanswered)?.error_code)
+        })?;
+        check(code)
+            .or_else(|error| if error.kind() == ErrorKind::NotAuthorized { Err(error) } else { Ok(()) })
+    }
+
     /// Describes groups of the same kind.
     fn describe_alike(
         &self,
@@ -66,6 +79,13 @@ impl Cluster {
                 describe!(|ids| ConsumerGroupDescribeRequest::default().with_group_ids(ids), of_consumer)
             }
             "share" => describe!(|ids| ShareGroupDescribeRequest::default().with_group_ids(ids), of_share),
+            "streams" => {
+                let requests: Vec<_> = id_lists(groups).map(StreamsGroupDescribeRequest::new).collect();
+                let answers = self.ask_all(attempt, coordinator, &requests)?;
+                let all: Result<Vec<_>, _> =
+                    answers.iter().map(StreamsGroupDescribeResponse::groups).collect();
+                Ok(all?.into_iter().flatten().collect())
+            }
             kind => {
                 Err(ClientError::new(ErrorKind::Unsupported, format!("{kind} groups can't be described")))
             }

@@ -132,6 +132,32 @@ impl Cluster {
         self.once(None, |attempt| self.fetch_in(attempt, broker, positions, options, session))
     }
 
+    /// Sends many fetches to a broker, without waiting for each answer. The results have the order of the positions.
+    pub(crate) fn fetch_all(
+        &self,
+        broker: BrokerId,
+        requests: &[Vec<FetchPosition<'_>>],
+        isolation: Isolation,
+    ) -> Result<Vec<Result<Option<Fetched>, ClientError>>, ClientError> {
+        self.once(None, |attempt| {
+            let request = |positions: &Vec<FetchPosition<'_>>| {
+                let max_bytes =
+                    positions.iter().map(|position| position.max_bytes).fold(0, i32::saturating_add);
+                let request = self
+                    .fetch_request(attempt, FetchOptions { max_bytes, isolation, ..FetchOptions::default() });
+                // With a rack, the leader would name another replica in place of an answer.
+                request.with_rack_id(StrBytes::default()).with_topics(topics(&Vec::from_iter(positions)))
+            };
+            let answers = self.ask_all(attempt, broker, &requests.iter().map(request).collect::<Vec<_>>())?;
+            answers.iter().try_for_each(|answer| check(answer.error_code))?;
+            let parts = answers
+                .iter()
+                .zip(requests)
+                .map(|(answer, positions)| self.read_answer(answer, positions, (attempt, broker)));
+            Ok(parts.flat_map(|answer| answer.partitions).collect())
+        })
+    }
+
     pub(super) fn fetch_in(
         &self,
         attempt: &Attempt,

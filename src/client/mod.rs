@@ -24,7 +24,8 @@
 //! | `fetch`, `session` | record batches, and fetch sessions |
 //! | `targets` | requests about many partitions of one broker |
 //! | `admin` | configurations of topics, sizes of replicas, new topics |
-//! | `groups`, `descriptions`, `transactions` | what the coordinators know |
+//! | `groups`, `descriptions`, `streams`, `transactions` | what the coordinators know |
+//! | `commits` | moves the offsets of a group |
 //! | `produce` | writes batches |
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
@@ -41,6 +42,7 @@ mod any_broker;
 mod api;
 mod buffers;
 mod cluster;
+mod commits;
 mod connection;
 mod context;
 mod decode;
@@ -67,6 +69,7 @@ mod registry;
 mod security;
 mod session;
 mod settings;
+mod streams;
 mod targets;
 #[cfg(test)]
 mod tests;

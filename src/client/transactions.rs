@@ -1,10 +1,11 @@
 //! Transactions, and the producers that write to a partition (KIP-664, Kafka 3.0).
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{
     DescribeProducersRequest, DescribeTransactionsRequest, ListTransactionsRequest,
+    describe_transactions_response, list_transactions_response,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -14,6 +15,8 @@ use super::metadata::BrokerId;
 use super::partial::Partial;
 use super::targets::partitions;
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
+
+const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
 
 /// A transactional id with its newest transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +37,8 @@ pub struct Transaction {
     pub partitions: Vec<TopicPartition>,
     /// The broker that coordinates the id.
     pub coordinator: BrokerId,
+    /// False if the coordinator has answered with an error. Then only the id, the producer and the state are known.
+    pub is_described: bool,
 }
 
 /// The state of a producer in a partition.
@@ -62,15 +67,25 @@ impl Cluster {
         self.each_broker("ListTransactions", |attempt, broker| {
             let listed = self.ask(attempt, broker, &ListTransactionsRequest::default())?;
             check(listed.error_code)?;
-            let ids: Vec<_> = listed.transaction_states.into_iter().map(|one| one.transactional_id).collect();
+            let ids: Vec<_> =
+                listed.transaction_states.iter().map(|one| one.transactional_id.clone()).collect();
             if ids.is_empty() {
                 return Ok(Vec::new());
             }
             let request = DescribeTransactionsRequest::default().with_transactional_ids(ids);
-            let described = self.ask(attempt, broker, &request)?;
-            // An id that has expired since it was listed has an error.
-            let known = described.transaction_states.into_iter().filter(|one| one.error_code == 0);
-            let transactions = known.map(|one| Transaction {
+            let described = self.ask(attempt, broker, &request)?.transaction_states.into_iter();
+            let mut described: HashMap<_, _> =
+                described.map(|one| (one.transactional_id.clone(), one)).collect();
+            let known = listed.transaction_states.into_iter().filter_map(|listed| {
+                match described.remove(&listed.transactional_id) {
+                    Some(one) if one.error_code == 0 => Some((one, true)),
+                    // The id has expired since it was listed.
+                    Some(one) if one.error_code == TRANSACTIONAL_ID_NOT_FOUND => None,
+                    _ => Some((undescribed(listed), false)),
+                }
+            });
+            let transactions = known.map(|(one, is_described)| Transaction {
+                is_described,
                 id: one.transactional_id.to_string(),
                 state: one.transaction_state.to_string(),
                 producer: ProducerId(one.producer_id.0),
@@ -152,6 +167,17 @@ impl Cluster {
         });
         producers.map_err(|error| error.in_request("DescribeProducers", Some(partition)))
     }
+}
+
+fn undescribed(
+    listed: list_transactions_response::TransactionState,
+) -> describe_transactions_response::TransactionState {
+    describe_transactions_response::TransactionState::default()
+        .with_transactional_id(listed.transactional_id)
+        .with_producer_id(listed.producer_id)
+        .with_transaction_state(listed.transaction_state)
+        .with_producer_epoch(-1)
+        .with_transaction_start_time_ms(-1)
 }
 
 fn topic_request(name: &str, partitions: Vec<i32>) -> TopicRequest {

@@ -128,7 +128,13 @@ impl Fs {
     }
 
     pub(super) fn resolver<'a>(&'a self, call: &'a Call<'a>) -> Resolver<'a> {
-        Resolver { call, names: &self.names, contents: &self.contents, handles: &self.open_files.handles }
+        Resolver {
+            call,
+            names: &self.names,
+            contents: &self.contents,
+            handles: &self.open_files.handles,
+            rights: &self.rights,
+        }
     }
 
     pub(super) fn waiting<'a>(&'a self, is_wanted: IsWanted<'a>) -> Waiting<'a> {

@@ -3,8 +3,14 @@
 import java.io.*;
 import java.nio.charset.StandardCharsets;
 import java.util.*;
-import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.admin.OffsetSpec;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.MessageFormatter;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.acl.*;
+import org.apache.kafka.common.resource.*;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.record.internal.FileRecords;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.utils.Utils;
@@ -24,6 +30,48 @@ class Coordinators {
         } finally {
             Exit.resetExitProcedure();
         }
+    }
+
+    /** Creates the groups at-0, at-1 and so on. Each stands at its number in three partitions, or at their end. */
+    static String spreadGroups(String boot, String topic, int count) throws Exception {
+        try (var admin = Driver.admin(boot)) {
+            var wanted = new HashMap<TopicPartition, OffsetSpec>();
+            for (int partition = 0; partition < 3; partition++) wanted.put(new TopicPartition(topic, partition), OffsetSpec.latest());
+            var ends = admin.listOffsets(wanted).all().get();
+            var commits = new ArrayList<java.util.concurrent.Future<Void>>();
+            for (int number = 0; number < count; number++) {
+                var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
+                for (var end : ends.entrySet()) offsets.put(end.getKey(), new OffsetAndMetadata(Math.min(number, end.getValue().offset())));
+                commits.add(admin.alterConsumerGroupOffsets("at-" + number, offsets).all());
+            }
+            for (var commit : commits) commit.get();
+        }
+        return "{}";
+    }
+
+    /** Leaves a transaction open, with a commit for partition 0 and with more records in it than `info` reads. */
+    static String commitInTransaction(String boot, String group, String topic, long offset) {
+        Map<String, Object> config = Map.of("bootstrap.servers", boot, "transactional.id", "open-" + group, "transaction.timeout.ms", 600_000);
+        var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+        producer.initTransactions();
+        producer.beginTransaction();
+        for (int i = 0; i < 30; i++) producer.send(new ProducerRecord<>(topic, 0, null, new byte[100_000]));
+        producer.sendOffsetsToTransaction(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(offset)), new ConsumerGroupMetadata(group));
+        producer.flush();
+        // An orderly close would abort the transaction.
+        producer.close(java.time.Duration.ZERO);
+        return "{}";
+    }
+
+    /** Takes all rights for a group from all users, and waits until the broker knows that. */
+    static String denyGroup(String boot, String group) throws Exception {
+        try (var admin = Driver.admin(boot)) {
+            var entry = new AccessControlEntry("User:*", "*", AclOperation.ALL, AclPermissionType.DENY);
+            var binding = new AclBinding(new ResourcePattern(ResourceType.GROUP, group, PatternType.LITERAL), entry);
+            admin.createAcls(List.of(binding)).all().get();
+            while (admin.describeAcls(binding.toFilter()).values().get().isEmpty()) Thread.sleep(20);
+        }
+        return "{}";
     }
 
     /** What a formatter of kafka-console-consumer prints for each record of a segment. Formatters skip types of records that they don't know. */

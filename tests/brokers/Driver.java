@@ -154,6 +154,10 @@ public class Driver {
             case "leave" -> Member.leave();
             case "describe" -> describe(w[1], w[2], w[3], Arrays.copyOfRange(w, 4, w.length));
             case "transactions" -> Coordinators.transactions(Arrays.copyOfRange(w, 1, w.length));
+            case "groups-tool" -> printed(() -> org.apache.kafka.tools.consumer.group.ConsumerGroupCommand.main(Arrays.copyOfRange(w, 1, w.length)));
+            case "spread-groups" -> Coordinators.spreadGroups(w[1], w[2], Integer.parseInt(w[3]));
+            case "commit-in-transaction" -> Coordinators.commitInTransaction(w[1], w[2], w[3], Long.parseLong(w[4]));
+            case "deny-group" -> Coordinators.denyGroup(w[1], w[2]);
             case "console" -> Coordinators.format(w[1], w[2]);
             case "connect" -> Logins.connect(w[1]);
             case "delegation-token" -> Logins.delegationToken(w[1]);

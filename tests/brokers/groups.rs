@@ -75,6 +75,21 @@ fn groups_are_described_as_kafkas_tools_do() {
     kafka.run(&["join", &boot, "streams-app", "streams", "orders", "40"]);
     compare(&mut kafka, "streams", "streams-app", 5);
     compare_state(&mut kafka, &broker, "streams-app", "Stable");
+    let live = format!("kafka://{boot}");
+    compare_group(
+        &mut kafka,
+        &["describe", &boot, "streams", "streams-app", "--verbose"],
+        &live,
+        "streams-app",
+        5,
+    );
+    let members = |source: &str| {
+        topicfs().args(["cat", source, "groups/streams-app/members.tsv"]).output().unwrap().stdout
+    };
+    assert_eq!(
+        String::from_utf8(members(&live)),
+        String::from_utf8(members(broker.data().to_str().unwrap()))
+    );
     // New records are lag at once.
     kafka.run(&["produce", &boot, "orders", "5"]);
     compare(&mut kafka, "consumer", "new-group", 3);

@@ -17,5 +17,6 @@ mod oldest;
 mod produce;
 mod recover;
 mod salvage;
+mod stuck_groups;
 mod topics;
 mod truncate;

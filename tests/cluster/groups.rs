@@ -1,4 +1,4 @@
-//! How many requests the groups of a live cluster take.
+//! How many requests the groups of a live cluster take, and answers that a real broker gives only now and then.
 
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
 use kafka_protocol::messages::list_groups_response::ListedGroup;
@@ -106,4 +106,91 @@ fn one_group_is_described_alone() {
     let offsets = shown::read(&shown::open_default(&source), "groups/777/offsets.tsv");
     assert!(offsets.starts_with(b"orders\t0\t777\t"), "{}", String::from_utf8_lossy(&offsets));
     assert_eq!(requests(&broker), [3, 3, 2]);
+}
+
+#[test]
+fn a_group_that_two_brokers_list_is_shown_once_without_a_warning() {
+    const NOT_COORDINATOR: i16 = 16;
+    let start = |other: Option<i32>| {
+        FakeBroker::start(move |request| match request.api {
+            ApiKey::ApiVersions => request.answer(&versions(&[
+                (ApiKey::Metadata, 0, 12),
+                (ApiKey::ListGroups, 0, 5),
+                (ApiKey::DescribeGroups, 0, 6),
+                (ApiKey::OffsetFetch, 1, 9),
+            ])),
+            ApiKey::Metadata => {
+                let mut answer = metadata(&[(1, request.port), (2, other.unwrap_or(request.port))], &[1]);
+                answer
+                    .topics
+                    .push(answer.topics[0].clone().with_name(Some(TopicName("__consumer_offsets".into()))));
+                request.answer(&answer)
+            }
+            ApiKey::ListGroups => {
+                let listed = ListedGroup::default()
+                    .with_group_id(GroupId("5".into()))
+                    .with_group_state("Empty".into());
+                request.answer(&ListGroupsResponse::default().with_groups(vec![listed]))
+            }
+            ApiKey::DescribeGroups => {
+                let group = DescribedGroup::default().with_group_id(GroupId("5".into()));
+                let group = group.with_error_code(if other.is_some() { 0 } else { NOT_COORDINATOR });
+                request.answer(&DescribeGroupsResponse::default().with_groups(vec![group]))
+            }
+            _ => request.answer(&committed(&request.decode())),
+        })
+    };
+    let former = start(None);
+    let current = start(Some(former.port()));
+    let output =
+        topicfs().args(["cat", &format!("kafka://{}", current.address), "groups.tsv"]).output().unwrap();
+    assert_eq!(
+        (&*output.stdout, &*output.stderr),
+        (&b"5\tClassic\tEmpty\t0\t1\t-\t-\n"[..], &b""[..]),
+        "{output:?}"
+    );
+    assert_eq!((former.count(ApiKey::ListGroups), former.count(ApiKey::DescribeGroups)), (1, 0));
+}
+
+#[test]
+fn a_transaction_whose_coordinator_answers_with_an_error_is_unknown() {
+    use kafka_protocol::messages::{self as m, describe_producers_response as producers};
+    for (error_code, expected) in [(COORDINATOR_LOAD_IN_PROGRESS, "t -,t -,"), (0, "t no,t yes,")] {
+        let broker = FakeBroker::start(move |request| match request.api {
+            ApiKey::ApiVersions => request.answer(&versions(&[
+                (ApiKey::Metadata, 0, 12),
+                (ApiKey::ListTransactions, 0, 0),
+                (ApiKey::DescribeTransactions, 0, 0),
+                (ApiKey::DescribeProducers, 0, 0),
+            ])),
+            ApiKey::Metadata => request.answer(&metadata(&[(1, request.port)], &[1])),
+            ApiKey::ListTransactions => {
+                let listed =
+                    m::list_transactions_response::TransactionState::default().with_producer_id(7.into());
+                let listed = listed.with_transactional_id(m::TransactionalId("t".into()));
+                request.answer(&m::ListTransactionsResponse::default().with_transaction_states(vec![listed]))
+            }
+            ApiKey::DescribeTransactions => {
+                let one =
+                    m::describe_transactions_response::TransactionState::default().with_producer_id(7.into());
+                let one =
+                    one.with_transactional_id(m::TransactionalId("t".into())).with_error_code(error_code);
+                request.answer(&m::DescribeTransactionsResponse::default().with_transaction_states(vec![one]))
+            }
+            _ => {
+                let open =
+                    producers::ProducerState::default().with_producer_id(7.into()).with_last_timestamp(1);
+                let partition = producers::PartitionResponse::default()
+                    .with_active_producers(vec![open.with_current_txn_start_offset(0)]);
+                let topic = producers::TopicResponse::default()
+                    .with_name(TopicName("orders".into()))
+                    .with_partitions(vec![partition]);
+                request.answer(&m::DescribeProducersResponse::default().with_topics(vec![topic]))
+            }
+        });
+        let text =
+            shown::text(&shown::open_default(format!("kafka://{}", broker.address)), "transactions.tsv");
+        let verdict = |line: &str| [0, 7].map(|column| line.split('\t').nth(column).unwrap()).join(" ") + ",";
+        assert_eq!(text.lines().map(verdict).collect::<String>(), expected, "{text}");
+    }
 }

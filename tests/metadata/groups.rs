@@ -78,7 +78,10 @@ fn a_group_is_a_directory_with_an_escaped_name() {
     let (fs, _) = fixture();
     let names = shown::names(&fs, "groups");
     assert!(names.contains(&"g simple%2F%C3%BC".to_owned()), "{names:?}");
-    assert_eq!(shown::names(&fs, "groups/g-eos"), ["info.json", "members.tsv", "offsets.tsv"]);
+    assert_eq!(
+        shown::names(&fs, "groups/g-eos"),
+        ["commits.jsonl", "info.json", "members.tsv", "next.jsonl", "offsets.jsonl", "offsets.tsv"]
+    );
     let members = text(&fs, "groups/g.static_1/members.tsv");
     let columns = columns(members.trim_end());
     assert!(columns[0].starts_with("inst-1-"), "{members}");

@@ -5,4 +5,5 @@ mod groups;
 mod hanging_transactions;
 mod info;
 mod overview;
+mod stuck_groups;
 mod xattrs;

@@ -70,11 +70,13 @@ Examples:
 
 pub(super) const GROUPS_EXAMPLES: &str = "\
 Examples:
-  topicfs groups data                              all groups
-  topicfs groups data billing                      one group
-  topicfs cat data groups.tsv | sort -rnk6         one line per group, the largest lag first
+  topicfs groups kafka://localhost:9092 --summary      who is behind, and by how much time
+  topicfs groups data billing                          the table of kafka-consumer-groups --describe
+  topicfs cat data groups/billing/next.jsonl           the records that it gets next
+  topicfs groups kafka://localhost:9092 billing --skip orders/3
+  topicfs groups kafka://localhost:9092 billing --to last-1h --execute > old-offsets.csv
 
-Offsets come from the files alone, so no broker has to run.";
+Only --execute changes anything. The exit status is 1 if there is no such group, and 2 if that is not known.";
 
 pub(super) const MANIFEST_EXAMPLES: &str = "\
 Examples:

@@ -203,7 +203,9 @@ impl<'a> Session<'a> {
                     take(self, &job, &turn).map_err(Some)?;
                     if self.printer.is_satisfied(job.lane) {
                         satisfied.store(job.lane, Ordering::Relaxed);
-                    } else if job.is_open() && !(job.piece.is_last && job.piece.snapshot.partition.makes_segments()) {
+                    } else if job.is_open()
+                        && !(job.piece.is_last && job.piece.snapshot.partition.makes_segments())
+                    {
                         turn = job.piece.take_turn(search);
                     } else {
                         jobs.extend(job.piece.is_last.then_some(job));

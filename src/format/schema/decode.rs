@@ -89,11 +89,21 @@ pub fn decode_framed(topic: InternalTopic, value: &[u8]) -> Result<Decoded<'_>, 
     read(schema, id, i16::try_from(version).map_err(|_| unknown)?, cursor)
 }
 
+/// Decodes an answer of a broker, without its header.
+pub(crate) fn decode_message<'a>(
+    name: &'static str,
+    version: i16,
+    bytes: &'a [u8],
+) -> Result<Value<'a>, SchemaFault> {
+    let schema = table::named_schema(name).ok_or(SchemaFault::Version { name, version: version.into() })?;
+    Ok(read(schema, -1, version, Cursor::new(bytes))?.data)
+}
+
 /// Decodes the subscription or the assignment of a group's member, which begins with its own version.
 fn decode_member_field<'a>(schema: &str, bytes: &'a [u8]) -> Option<Value<'a>> {
     let mut cursor = Cursor::new(bytes);
     let version = cursor.i16().ok()?;
-    read(table::consumer_schema(schema)?, -1, version, cursor).ok().map(|decoded| decoded.data)
+    read(table::named_schema(schema)?, -1, version, cursor).ok().map(|decoded| decoded.data)
 }
 
 fn read<'a>(

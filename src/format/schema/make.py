@@ -20,6 +20,7 @@ SOURCES = [
     ("metadata", "kafka-metadata", r"common/metadata/.*\.json"),
     ("remote", "kafka-storage", r"message/Remote.*\.json"),
     ("consumer", "kafka-clients", r"common/message/ConsumerProtocol.*\.json"),
+    ("answer", "kafka-clients", r"common/message/StreamsGroupDescribeResponse\.json"),
 ]
 
 

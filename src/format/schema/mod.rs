@@ -20,6 +20,7 @@ mod members;
 mod table;
 mod value;
 
+pub(crate) use decode::decode_message;
 pub use decode::{Decoded, SchemaFault, decode_framed, decode_key, decode_value};
 pub use table::InternalTopic;
 pub use value::Value;

@@ -121,10 +121,10 @@ type Schemas = HashMap<(&'static str, Part, i16), Schema>;
 
 /// The schemas of keys and values, by topic, part and number.
 static TABLE: LazyLock<Schemas> = LazyLock::new(|| parse(include_str!("table.txt")));
-/// The schemas of subscriptions and assignments in classic consumer groups, by name.
-static CONSUMER: LazyLock<HashMap<&'static str, Schema>> = LazyLock::new(|| {
+/// The schemas of subscriptions and assignments in classic consumer groups, and of answers that the client needs, by name.
+static NAMED: LazyLock<HashMap<&'static str, Schema>> = LazyLock::new(|| {
     blocks(include_str!("table.txt"))
-        .filter(|block| block.topic == "consumer")
+        .filter(|block| matches!(block.topic, "consumer" | "answer"))
         .map(|block| (block.schema.name, block.schema))
         .collect()
 });
@@ -134,9 +134,9 @@ pub(super) fn schema(topic: InternalTopic, part: Part, number: i16) -> Option<&'
     TABLE.get(&(topic.word(), part, number))
 }
 
-/// The schema `ConsumerProtocolSubscription` or `ConsumerProtocolAssignment`.
-pub(super) fn consumer_schema(name: &str) -> Option<&'static Schema> {
-    CONSUMER.get(name)
+/// A schema such as `ConsumerProtocolSubscription`, which belongs to no topic.
+pub(super) fn named_schema(name: &str) -> Option<&'static Schema> {
+    NAMED.get(name)
 }
 
 /// A schema, and the key or value that it belongs to.
@@ -231,6 +231,6 @@ mod tests {
         let lines = text.lines().filter(|line| !line.starts_with('#')).count();
         let understood: usize = blocks(text).map(|block| 1 + count(&block.schema.fields)).sum();
         assert_eq!(understood, lines);
-        assert!(TABLE.len() > 75 && CONSUMER.len() == 2);
+        assert!(TABLE.len() > 75 && NAMED.len() == 2);
     }
 }

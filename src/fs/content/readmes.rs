@@ -37,9 +37,11 @@ In the root:
   topics.tsv            one line per partition: topic, partition, start offset, end offset, bytes, time of the last batch (UTC).
                         There is no header line. `-` means unknown.  column -t topics.tsv;  sort -nk5 topics.tsv
   topics.jsonl          the same as JSON objects:  jq -s 'map(.bytes) | add' topics.jsonl
-  groups.tsv            one line per consumer group: group, type, state, members, topics, lag, last commit.  sort -rnk6 groups.tsv
+  groups.tsv            one line per consumer group: group, type, state, members, topics, lag, last commit.
+                        topicfs groups SOURCE --summary sorts them by the age of their oldest unread record
   groups.jsonl          the same as JSON objects
-  groups/NAME/          not listed: one group, with offsets.tsv, members.tsv and info.json
+  groups/NAME/          not listed: one group, with offsets.tsv, offsets.jsonl, members.tsv, info.json, next.jsonl (the records
+                        that it gets next) and, unless the source is a live cluster, commits.jsonl
   transactions.tsv      one line per transactional id: id, producer id, epoch, state, start, age in seconds, partitions, whether it hangs, and
                         the command that ends it then
   .topicfs/             version, config.yaml (the options in use), problems, builds (indexes being built), metrics (for Prometheus)
@@ -125,6 +127,7 @@ Names in this directory work when you open them. They are not listed, because th
                         the record in one of the formats of log
   last-1  last-7        the last record; the seventh from the end (one record each)
   12345~7  12345+7      the seventh record before offset 12345; the seventh after it
+  group-NAME            stands for the offset that a group has committed, as in group-billing..+5.jsonl
 
   100..200.jsonl        records 100 to 199
   100...txt             record 100 to the end: the range 100.. and the extension .txt
@@ -202,6 +205,7 @@ These names are not listed:
                         the first record at or after a time (10 digits are seconds, 13 are milliseconds)
   12345~7  12345+7  last-7
                         the seventh record before an offset, after it, from the end
+  group-NAME            the offset that a group has committed
 
 A file does not exist if there is no such record. As on a broker, transaction markers and records of aborted transactions count too.
 ";

@@ -3,7 +3,7 @@
 use crate::fs::attributes::rights::{Origin, disclosure};
 use crate::fs::call::Call;
 use crate::fs::content::{files, overview, readmes};
-use crate::fs::coordinators::answers;
+use crate::fs::coordinators::{answers, transactions};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, Item, Node};
@@ -34,12 +34,24 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
             let own = Origin::Partition(key.topic.clone(), key.label.clone());
             let ((id, configs), known) = (
                 disclosure::configs_for(call, &fs.rights, &key.topic, &own),
-                answers::transactional_ids(call),
+                transactions::transactional_ids(call),
             );
             let state = Origin::Topic(TRANSACTIONS_TOPIC.into());
-            let ids =
-                |producer| disclosure::may_tell(call, &fs.rights, &own, &state).then(|| known(producer))?;
-            info::render(&*call.snapshot(key)?, &TopicDetails { id, configs: &configs }, &ids, *json)?
+            let may_tell = || disclosure::may_tell(call, &fs.rights, &own, &state);
+            let (ids, snapshot) = (|producer| may_tell().then(|| known(producer))?, call.snapshot(key)?);
+            let elsewhere = || {
+                if may_tell() {
+                    transactions::open_elsewhere(call, &snapshot.partition)
+                } else {
+                    info::OpenElsewhere::Unknown
+                }
+            };
+            info::render_asking(
+                &snapshot,
+                &TopicDetails { id, configs: &configs },
+                (&ids, &elsewhere),
+                *json,
+            )?
         }
         Node::Of(key, Item::Problems) => {
             schemas::try_decoding(call, key)?;

@@ -1,32 +1,27 @@
-//! Makes the content of the files about groups and transactions.
+//! Makes the content of the files about groups.
 
-use std::cell::OnceCell;
-use std::collections::{HashMap, HashSet};
+use std::io;
 use std::sync::Arc;
 
+use crate::client::ErrorKind;
 use crate::fs::call::Call;
-use crate::fs::coordinators::look_ups::LookUps;
+use crate::fs::coordinators::look_ups::{LookUps, cluster_now, partition_count};
+use crate::fs::coordinators::{positions, transactions};
 use crate::fs::error::FsError;
-use crate::fs::metadata::{self, CHEAP_PARTITIONS, TIMEOUT};
-use crate::fs::names::key_names::NamedKey;
+use crate::fs::metadata::CHEAP_PARTITIONS;
+use crate::fs::names::key_names::{self, NamedKey};
 use crate::fs::names::node::{CoordinatorNode, GroupFile};
 use crate::log::append::now;
-use crate::log::catalog::Tree;
-use crate::log::coordinators::open_transactions::OpenTransactions;
+use crate::log::coordinators::groups::Group;
 use crate::log::coordinators::spread::Spread;
-use crate::log::coordinators::state_topic::copies;
-use crate::log::coordinators::transactional_ids::TransactionalId;
 use crate::log::coordinators::{CoordinatorEntries, OFFSETS_TOPIC};
-use crate::log::metadata::{Cluster, ClusterConfigs};
-use crate::log::transactions::OpenTxn;
-use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
+use crate::units::TopicPartition;
+use crate::view::reports::coordinators::files;
 use crate::view::reports::coordinators::lag::{GroupContext, GroupLag};
-use crate::view::reports::coordinators::transactions::Orphan;
-use crate::view::reports::coordinators::{files, transactions};
 use crate::view::scope::CHEAP_BYTES;
 
-/// How many bytes of `__transaction_state` are read to name the transactions in a partition's `info`.
-const NAME_BYTES: u64 = 16 * CHEAP_BYTES;
+/// The name of a group's history.
+pub(crate) const COMMITS: &str = "commits.jsonl";
 
 /// Kafka's default for `offsets.retention.minutes`: 7 days.
 const OFFSETS_RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
@@ -49,31 +44,47 @@ pub(crate) enum GroupFilter<'a> {
     OfTopic(&'a str),
 }
 
+/// How much a live cluster is asked about its groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    Commits,
+    /// Also the commits that wait in transactions, which takes another round trip.
+    PendingCommits,
+}
+
 /// Returns the content of a file.
 pub(crate) fn file(call: &Call<'_>, node: &CoordinatorNode) -> Result<Vec<u8>, FsError> {
     Ok(match node {
         CoordinatorNode::GroupsTsv => {
-            let now = groups_now(call, GroupFilter::All)?;
+            let now = groups_now(call, GroupFilter::All, Depth::Commits)?;
             files::groups_tsv(&now.groups, &now.spread)
         }
         CoordinatorNode::GroupsJsonl => {
-            let now = groups_now(call, GroupFilter::All)?;
+            let now = groups_now(call, GroupFilter::All, Depth::Commits)?;
             files::groups_jsonl(&now.groups, &now.spread)
         }
         CoordinatorNode::OfTopic(topic) => {
-            let now = groups_now(call, GroupFilter::OfTopic(topic))?;
+            let now = groups_now(call, GroupFilter::OfTopic(topic), Depth::Commits)?;
             files::topic_groups_tsv(topic, &now.groups, &now.spread)
         }
         CoordinatorNode::OfGroup(name, file) => {
-            let now = groups_now(call, GroupFilter::One(name))?;
-            let group = now.groups.first().ok_or(FsError::NotFound)?;
+            let depth = if matches!(file, GroupFile::Standing | GroupFile::Info) {
+                Depth::PendingCommits
+            } else {
+                Depth::Commits
+            };
+            let GroupsNow { groups: found, spread } = groups_now(call, GroupFilter::One(name), depth)?;
+            let group = &only_group(CoordinatorEntries { found, spread }, name)?;
             match file {
                 GroupFile::Offsets => files::offsets_tsv(group),
                 GroupFile::Members => files::members_tsv(group),
                 GroupFile::Info => files::info_json(group),
+                GroupFile::Standing => positions::offsets_jsonl(call, group),
+                GroupFile::Next => positions::next_jsonl(call, group)?,
+                GroupFile::Commits => positions::commits_jsonl(call, name, group)?,
             }
         }
-        CoordinatorNode::Transactions => transactions_tsv(call)?,
+        CoordinatorNode::Transactions => transactions::file(call)?,
         CoordinatorNode::Groups | CoordinatorNode::Group(_) => return Err(FsError::IsADirectory),
     })
 }
@@ -82,8 +93,13 @@ pub(crate) fn file(call: &Call<'_>, node: &CoordinatorNode) -> Result<Vec<u8>, F
 pub(crate) fn file_size(call: &Call<'_>, node: &CoordinatorNode) -> Result<Option<u64>, FsError> {
     let tree = call.source.tree();
     let partitions: usize = tree.topics.values().map(Vec::len).sum();
-    // The ages of transactions change every second.
-    let is_cheap = *node != CoordinatorNode::Transactions
+    // These files read logs, and the ages in them change every second.
+    let reads_logs = matches!(
+        node,
+        CoordinatorNode::Transactions
+            | CoordinatorNode::OfGroup(_, GroupFile::Standing | GroupFile::Next | GroupFile::Commits)
+    );
+    let is_cheap = !reads_logs
         && partitions <= CHEAP_PARTITIONS
         && !tree.may_hang()
         && call.coordinators.are_groups_near(&tree, CHEAP_BYTES);
@@ -92,7 +108,7 @@ pub(crate) fn file_size(call: &Call<'_>, node: &CoordinatorNode) -> Result<Optio
 
 /// Returns the names of all groups, sorted.
 pub(super) fn group_names(call: &Call<'_>) -> Result<Vec<Arc<[u8]>>, FsError> {
-    let mut names = known_names(call)?.found;
+    let mut names = known_names(call, None)?.found;
     names.sort_unstable();
     names.dedup();
     Ok(names)
@@ -105,32 +121,84 @@ pub(super) fn group_named(call: &Call<'_>, named: &NamedKey) -> Result<Arc<[u8]>
     {
         return Ok(name.as_slice().into());
     }
-    let CoordinatorEntries { found, spread } = known_names(call)?;
-    if let Some(name) = found.into_iter().find(|name| named.is(name)) {
-        return Ok(name);
-    }
-    let NamedKey::Whole(name) = named else { return Err(FsError::NotFound) };
-    match spread.missing_for(&String::from_utf8_lossy(name)) {
-        Some(partition) => Err(FsError::Unknown {
-            reason: format!("{OFFSETS_TOPIC}-{partition} would know this group, but can't be read here"),
-        }),
-        None => Err(FsError::NotFound),
+    let whole = if let NamedKey::Whole(name) = named { Some(name.as_slice()) } else { None };
+    let CoordinatorEntries { mut found, spread } = known_names(call, whole)?;
+    found.retain(|name| named.is(name));
+    match whole {
+        Some(name) => only_group(CoordinatorEntries { found, spread }, name),
+        None => found.pop().ok_or(FsError::NotFound),
     }
 }
 
-fn known_names(call: &Call<'_>) -> Result<CoordinatorEntries<Arc<[u8]>>, FsError> {
-    let names = call.coordinators.group_names(&call.source.tree(), &partition_count(call))?;
+/// Returns the offset that the group with this escaped name has committed for a partition.
+pub(crate) fn committed_offset(
+    call: &Call<'_>,
+    escaped: &str,
+    partition: &TopicPartition,
+) -> Result<i64, FsError> {
+    let name = match key_names::parse_whole(escaped.as_bytes()).ok_or(FsError::NotFound)? {
+        NamedKey::Whole(name) => name.into(),
+        shortened => group_named(call, &shortened)?,
+    };
+    let read = || groups_of(call, GroupFilter::One(&name)).and_then(|known| only_group(known, &name));
+    let group = call.coordinators.recent_group(&name, read)?;
+    group.offset_in(partition).filter(|offset| *offset >= 0).ok_or(FsError::NotFound)
+}
+
+/// Returns the group that was asked for, or the error that says whether it may exist.
+fn only_group<T>(
+    CoordinatorEntries { mut found, spread }: CoordinatorEntries<T>,
+    name: &[u8],
+) -> Result<T, FsError> {
+    found
+        .pop()
+        .ok_or_else(|| why_unknown(&String::from_utf8_lossy(name), &spread).unwrap_or(FsError::NotFound))
+}
+
+/// Returns the reason why a group that wasn't found may exist all the same.
+pub(crate) fn why_unknown(name: &str, spread: &Spread) -> Option<FsError> {
+    let cause = match (spread.undescribed.iter().find(|one| one.name == name), spread.missing_for(name)) {
+        (Some(refused), _) if refused.error.kind() == ErrorKind::NotAuthorized => {
+            let source = io::Error::new(
+                io::ErrorKind::PermissionDenied,
+                "not allowed: the user lacks the right DESCRIBE for it",
+            );
+            return Some(FsError::Source { path: format!("group {name}"), source });
+        }
+        (Some(failed), _) => failed.error.to_string(),
+        (None, Some(partition)) => {
+            format!("partition {partition} of {OFFSETS_TOPIC} would have it, and can't be read here")
+        }
+        _ if spread.count.is_none() => {
+            format!("a part of {OFFSETS_TOPIC} can't be read here, and nothing says which groups it has")
+        }
+        _ => format!("damage in {OFFSETS_TOPIC}-{} may hide it", spread.damaged_for(name)?),
+    };
+    Some(FsError::Unknown { reason: format!("group {name} is not known: {cause}") })
+}
+
+fn known_names(call: &Call<'_>, only: Option<&[u8]>) -> Result<CoordinatorEntries<Arc<[u8]>>, FsError> {
+    let names = call.coordinators.group_names_for(&call.source.tree(), only, &partition_count(call))?;
     names.ok_or(FsError::NotFound)
 }
 
-pub(crate) fn groups_now(call: &Call<'_>, wanted: GroupFilter<'_>) -> Result<GroupsNow, FsError> {
-    let tree = call.source.tree();
-    let cluster = cluster_now(call);
+/// Returns groups without the ends of their logs.
+fn groups_of(call: &Call<'_>, wanted: GroupFilter<'_>) -> Result<CoordinatorEntries<Group>, FsError> {
     let only = if let GroupFilter::One(name) = wanted { Some(name) } else { None };
-    let count = |topic: &str| cluster.as_ref()?.partitions(topic);
-    let known = call.coordinators.groups(&tree, only, &count)?;
-    let CoordinatorEntries { found: mut groups, spread } = known.ok_or(FsError::NotFound)?;
+    call.coordinators.groups(&call.source.tree(), only, &partition_count(call))?.ok_or(FsError::NotFound)
+}
+
+pub(crate) fn groups_now(
+    call: &Call<'_>,
+    wanted: GroupFilter<'_>,
+    depth: Depth,
+) -> Result<GroupsNow, FsError> {
+    let CoordinatorEntries { found: mut groups, spread } = groups_of(call, wanted)?;
+    let (tree, cluster) = (call.source.tree(), cluster_now(call));
     groups.sort_by(|a, b| a.name.cmp(&b.name));
+    if depth == Depth::PendingCommits {
+        call.coordinators.add_pending(&mut groups);
+    }
     let retention_ms = cluster.as_ref().and_then(|cluster| cluster.offsets_retention_ms);
     let look_ups = LookUps::new(call, &tree, cluster).with_ends(call.coordinators.log_ends(&groups));
     let context = GroupContext {
@@ -144,85 +212,4 @@ pub(crate) fn groups_now(call: &Call<'_>, wanted: GroupFilter<'_>) -> Result<Gro
         groups.retain(|lag| lag.of_topic(topic).is_some());
     }
     Ok(GroupsNow { groups, spread })
-}
-
-/// Returns a function that finds the number of partitions of a topic in the cluster's metadata.
-fn partition_count(call: &Call<'_>) -> impl Fn(&str) -> Option<PartitionId> {
-    |topic| cluster_now(call)?.partitions(topic)
-}
-
-/// Returns the topics and configs of the cluster; `None` if its files don't answer in time.
-fn cluster_now(call: &Call<'_>) -> Option<Arc<ClusterConfigs>> {
-    metadata::ask(call, TIMEOUT, Cluster::now)
-}
-
-/// Returns all transactions that the coordinators know, sorted by transactional id.
-fn known_transactions(call: &Call<'_>, tree: &Tree) -> Result<CoordinatorEntries<TransactionalId>, FsError> {
-    let known = call.coordinators.transactions(tree, &partition_count(call))?;
-    let mut known = known.ok_or(FsError::NotFound)?;
-    known.found.sort_by(|a, b| a.id.cmp(&b.id));
-    Ok(known)
-}
-
-/// Returns a function that finds the transactional id of a producer. It finds none if `__transaction_state` is
-/// large.
-pub(crate) fn transactional_ids(call: &Call<'_>) -> impl Fn(ProducerId) -> Option<String> {
-    let ids = OnceCell::new();
-    move |producer| {
-        let known: &HashMap<ProducerId, String> = ids.get_or_init(|| known_ids(call));
-        known.get(&producer).cloned()
-    }
-}
-
-fn known_ids(call: &Call<'_>) -> HashMap<ProducerId, String> {
-    let tree = call.source.tree();
-    let coordinators = &call.coordinators;
-    if !coordinators.have_transactions(&tree) || !coordinators.are_transactions_near(&tree, NAME_BYTES) {
-        return HashMap::new();
-    }
-    let known = known_transactions(call, &tree).map(|known| known.found).unwrap_or_default();
-    known.into_iter().map(|transaction| (transaction.producer, transaction.id)).collect()
-}
-
-/// Returns the text of `transactions.tsv`.
-fn transactions_tsv(call: &Call<'_>) -> Result<Vec<u8>, FsError> {
-    let tree = call.source.tree();
-    // Open transactions are searched before and after the coordinators' records are read. A broker writes a marker
-    // before it records that the transaction has ended, and records a partition before it writes there. So only a
-    // hanging transaction is open both times.
-    let all: Vec<_> = tree.topics.keys().flat_map(|topic| copies(&tree, topic).into_values()).collect();
-    let OpenTransactions { found: mut open, not_searched } = call.coordinators.open_transactions(&all);
-    let CoordinatorEntries { found: known, spread } = known_transactions(call, &tree)?;
-    let waiting: HashSet<(ProducerId, TopicPartition)> = known
-        .iter()
-        .flat_map(|transaction| {
-            let partition = |(topic, partition): &(String, PartitionId)| TopicPartition {
-                topic: topic.clone(),
-                partition: *partition,
-            };
-            transaction.partitions.iter().map(move |place| (transaction.producer, partition(place)))
-        })
-        .collect();
-    open.retain(|(partition, txn)| !waiting.contains(&(txn.producer, partition.clone())));
-    let again: Vec<_> =
-        all.into_iter().filter(|one| open.iter().any(|(partition, _)| *partition == one.name)).collect();
-    let still_open: HashSet<(TopicPartition, ProducerId, Offset)> = match again.is_empty() {
-        true => HashSet::new(),
-        false => {
-            let found = call.coordinators.open_transactions(&again).found.into_iter();
-            found.map(|(partition, txn)| (partition, txn.producer, txn.first)).collect()
-        }
-    };
-    open.retain(|(partition, txn)| still_open.contains(&(partition.clone(), txn.producer, txn.first)));
-    // A running transaction whose id is hidden from the user looks like a hanging one.
-    let is_whole = spread.count.is_some()
-        && spread.missing.is_empty()
-        && (open.is_empty() || call.coordinators.sees_all_transactions());
-    let orphan = |(partition, open): (TopicPartition, OpenTxn)| {
-        let id = known.iter().find(|known| known.producer == open.producer).map(|known| known.id.clone());
-        Orphan { partition, open, hangs: id.is_some() || is_whole, id }
-    };
-    let mut orphans: Vec<Orphan> = open.into_iter().map(orphan).collect();
-    orphans.sort_by(|a, b| (&a.partition, a.open.first).cmp(&(&b.partition, b.open.first)));
-    Ok(transactions::render(&known, &orphans, &spread, &not_searched, now().0))
 }

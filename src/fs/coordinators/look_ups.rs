@@ -7,13 +7,15 @@ use std::sync::Arc;
 
 use crate::format::uuid::Uuid;
 use crate::fs::call::Call;
+use crate::fs::metadata::{self, TIMEOUT};
 use crate::log::append::topics::topic_id;
 use crate::log::catalog::Tree;
 use crate::log::coordinators;
 use crate::log::coordinators::state_topic::copies;
-use crate::log::metadata::ClusterConfigs;
+use crate::log::metadata::{Cluster, ClusterConfigs};
 use crate::log::partition::Partition;
 use crate::log::quick_summary::QuickSummary;
+use crate::log::verify;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;
 
@@ -64,6 +66,9 @@ impl<'a> LookUps<'a> {
     fn read_ends(&self, partition: &Partition) -> LogEnds {
         let scope = self.call.of_topic(&partition.name.topic).scope();
         let Ok(summary) = QuickSummary::of(partition) else { return LogEnds::default() };
+        if summary.bytes == Some(0) && verify::lost_segments(partition).is_some() {
+            return LogEnds::default();
+        }
         let limit = scope.limit(partition);
         LogEnds { start: Some(summary.log_start.0), end: summary.log_end.map(|end| end.min(limit).0) }
     }
@@ -80,4 +85,14 @@ impl<'a> LookUps<'a> {
         let known = self.names.get_or_init(by_id).get(&id).cloned();
         known.or_else(|| self.cluster.as_ref()?.topic_name(id).map(str::to_owned))
     }
+}
+
+/// Returns a function that finds the number of partitions of a topic in the cluster's metadata.
+pub(super) fn partition_count(call: &Call<'_>) -> impl Fn(&str) -> Option<PartitionId> {
+    |topic| cluster_now(call)?.partitions(topic)
+}
+
+/// Returns the topics and configs of the cluster; `None` if its files don't answer in time.
+pub(super) fn cluster_now(call: &Call<'_>) -> Option<Arc<ClusterConfigs>> {
+    metadata::ask(call, TIMEOUT, Cluster::now)
 }

@@ -3,7 +3,7 @@
 //! | name | is |
 //! |---|---|
 //! | `groups.tsv`, `groups.jsonl` | all groups |
-//! | `groups/NAME/` | one group: `offsets.tsv`, `members.tsv`, `info.json` |
+//! | `groups/NAME/` | one group: `offsets.tsv`, `offsets.jsonl`, `members.tsv`, `info.json`, `next.jsonl`, and from a directory `commits.jsonl` |
 //! | `TOPIC/groups.tsv` | the groups that read a topic |
 //! | `transactions.tsv` | transactions, and the commands that end hanging ones |
 //!
@@ -12,8 +12,10 @@
 //! all of `__consumer_offsets`. In a mount for appending it exists only in `.topicfs/`, because `mkdir groups` in the
 //! root creates a topic.
 
-pub(super) mod answers;
+pub(crate) mod answers;
 mod look_ups;
+pub(super) mod positions;
+pub(super) mod transactions;
 
 use std::ffi::OsString;
 use std::sync::Arc;
@@ -37,12 +39,18 @@ pub(super) const IN_ROOT: [(&str, CoordinatorNode); 3] = [
     ("transactions.tsv", CoordinatorNode::Transactions),
 ];
 
-/// The files of a group by name.
-const GROUP_FILES: [(&str, GroupFile); 3] = [
-    ("info.json", GroupFile::Info),
-    ("members.tsv", GroupFile::Members),
-    ("offsets.tsv", GroupFile::Offsets),
-];
+/// Returns the files of a group by name. A live cluster has no history of commits.
+fn group_files(call: &Call<'_>) -> impl Iterator<Item = (&'static str, GroupFile)> {
+    let commits =
+        call.source.services().coordinators.is_none().then_some((answers::COMMITS, GroupFile::Commits));
+    commits.into_iter().chain([
+        ("info.json", GroupFile::Info),
+        ("members.tsv", GroupFile::Members),
+        ("next.jsonl", GroupFile::Next),
+        ("offsets.jsonl", GroupFile::Standing),
+        ("offsets.tsv", GroupFile::Offsets),
+    ])
+}
 
 /// Returns the names that are listed in the root and in `.topicfs`.
 pub(super) fn root_names(call: &Call<'_>, tree: &Tree) -> Vec<(&'static str, Node)> {
@@ -75,7 +83,7 @@ pub(super) fn child(call: &Call<'_>, parent: &CoordinatorNode, name: &[u8]) -> R
             CoordinatorNode::Group(answers::group_named(call, &named)?)
         }
         CoordinatorNode::Group(group) => {
-            let file = GROUP_FILES.iter().find(|(file, _)| file.as_bytes() == name);
+            let file = group_files(call).find(|(file, _)| file.as_bytes() == name);
             CoordinatorNode::OfGroup(group.clone(), file.ok_or(FsError::NotFound)?.1)
         }
         _ => return Err(FsError::NotADirectory),
@@ -95,7 +103,7 @@ pub(super) fn names(call: &Call<'_>, node: &CoordinatorNode) -> Result<Vec<(OsSt
         }
         CoordinatorNode::Group(group) => {
             let of_group = |file| Node::Coordinator(CoordinatorNode::OfGroup(group.clone(), file));
-            Ok(GROUP_FILES.iter().map(|(name, file)| ((*name).into(), of_group(*file))).collect())
+            Ok(group_files(call).map(|(name, file)| (name.into(), of_group(file))).collect())
         }
         _ => Err(FsError::NotADirectory),
     }

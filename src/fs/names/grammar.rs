@@ -6,6 +6,7 @@
 //! | `12.key`, `12.txt`, `12.jsonl`, `12.tsv`, `12.json`, `12.log`, `12.dump` | its key; rendered; pretty with all of its batch; its batch, as bytes and as text |
 //! | `last-1`, `-1` | the last record |
 //! | `12~7`, `12+7` | the seventh record before, after offset 12: records that exist |
+//! | `group-NAME` | the offset that a group has committed. The look-up replaces it by that number |
 //! | `100..200`, `100..`, `..200`, `100..+50` | a directory of the records of a range; the end is exclusive |
 //! | `100..200.jsonl`, `100...txt`, `last-10...tsv`, `..200.log` | the range as one file |
 //!
@@ -13,6 +14,7 @@
 //! begin with a letter and offsets have only digits, so the end of a range is never taken for a format. The ends of a
 //! range may also be `last-N`, `-N`, `A~N` or `A+N`.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use crate::units::Offset;
@@ -25,6 +27,8 @@ pub(crate) const MAX_NAMES: i64 = 10_000;
 /// The file that explains the names of its directory.
 pub(crate) const README: &str = "README.txt";
 
+/// Precedes the name of a group where it stands for an offset.
+const GROUP_PREFIX: &str = "group-";
 /// The suffix that shows a partition as a `read_committed` consumer sees it.
 const COMMITTED: &str = "@committed";
 /// The suffix that shows keys and values decoded.
@@ -206,6 +210,28 @@ impl ByOffset {
         }
         Some(Self::Range { from, to, format })
     }
+}
+
+/// Replaces each `group-NAME` in a name of offsets by the number that `offset_of` returns for the escaped NAME.
+pub(crate) fn with_groups_replaced<'a, E>(
+    name: &'a str,
+    mut offset_of: impl FnMut(&str) -> Result<i64, E>,
+) -> Result<Cow<'a, str>, E> {
+    if !name.contains(GROUP_PREFIX) {
+        return Ok(Cow::Borrowed(name));
+    }
+    let mut replace = |end: &str| {
+        let Some(rest) = end.strip_prefix(GROUP_PREFIX) else { return Ok(end.to_owned()) };
+        // `%~` belongs to a shortened name.
+        let is_operator = |(at, sign): &(usize, &str)| *sign != "~" || !rest[..*at].ends_with('%');
+        let (group, tail) = rest
+            .split_at(rest.match_indices(['+', '~', '.']).find(is_operator).map_or(rest.len(), |(at, _)| at));
+        Ok(format!("{}{tail}", offset_of(group)?))
+    };
+    Ok(Cow::Owned(match name.split_once("..") {
+        Some((from, to)) => format!("{}..{}", replace(from)?, replace(to)?),
+        None => replace(name)?,
+    }))
 }
 
 /// Parses a decimal number without a sign. Leading zeros are allowed.

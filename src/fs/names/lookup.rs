@@ -1,12 +1,15 @@
 //! Turns a directory and a name into a node.
 
+use std::borrow::Cow;
+use std::convert::Infallible;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
+use crate::fs::attributes::rights::{Origin, Rights, disclosure};
 use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
-use crate::fs::coordinators;
+use crate::fs::coordinators::{self, answers};
 use crate::fs::error::{BY_OFFSET, FsError};
 
 use crate::fs::names::grammar::{
@@ -21,6 +24,7 @@ use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files};
 use crate::fs::open_files::handles::Handles;
 use crate::fs::schemas::{self, SCHEMAS};
+use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::files::FileId;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
@@ -63,6 +67,8 @@ pub(crate) struct Resolver<'a> {
     pub(crate) contents: &'a ContentCache,
     /// An open tail decides where the tail of the same name begins.
     pub(crate) handles: &'a Handles,
+    /// The name of a group stands for an offset only if the readers of the partition may know that.
+    pub(crate) rights: &'a Rights,
 }
 
 impl Resolver<'_> {
@@ -94,7 +100,9 @@ impl Resolver<'_> {
             Node::Of(key, Item::ByKey) => by_key::child(self.call, self.contents, key, name),
             Node::Of(key, Item::ByTime) => by_time::child(self.call, key, text?),
             Node::Of(key, Item::Times(times)) => by_time::period_child(self.call, key, times, text?),
-            Node::Of(key, Item::Offsets) => offsets::child(self.call, key, text?),
+            Node::Of(key, Item::Offsets) => {
+                offsets::child(self.call, key, text?, |name| self.with_committed_offsets(key, name))
+            }
             Node::Of(key, Item::BySegment) => by_segment_child(self.call, key, text?),
             Node::Of(key, Item::Segments) => segments_child(self.call, key, name),
             Node::Of(key, Item::DumpDir) => dumps::child(self.call, key, text?),
@@ -154,7 +162,7 @@ impl Resolver<'_> {
                 Item::Follow(Follow { format, since: FollowStart::Offset(start) }),
             ));
         }
-        let parsed = ByOffset::parse(name, self.call.formats());
+        let parsed = ByOffset::parse(&self.with_committed_offsets(key, name)?, self.call.formats());
         let item = match parsed.ok_or_else(|| FsError::bad_name(name, BY_OFFSET))? {
             ByOffset::Record(place, form) => self.record(key, place, form)?,
             ByOffset::Range { from, to, format } => range(&*self.call.snapshot(key)?, from, to, format)?,
@@ -169,6 +177,19 @@ impl Resolver<'_> {
             return Err(FsError::NotFound);
         }
         Ok(Node::Of(key.clone(), item))
+    }
+
+    /// Replaces each `group-NAME` by the offset that the group has committed for the partition.
+    fn with_committed_offsets<'a>(&self, key: &PartitionKey, name: &'a str) -> Result<Cow<'a, str>, FsError> {
+        grammar::with_groups_replaced(name, |group| {
+            let own = Origin::Partition(key.topic.clone(), key.label.clone());
+            if !disclosure::may_tell(self.call, self.rights, &own, &Origin::Topic(OFFSETS_TOPIC.into())) {
+                return Err(FsError::refused(
+                    "not all readers of this partition may read __consumer_offsets",
+                ));
+            }
+            answers::committed_offset(self.call, group, &self.call.view(key)?.partition.name)
+        })
     }
 
     fn record(&self, key: &PartitionKey, place: OffsetExpr, form: RecordForm) -> Result<Item, FsError> {
@@ -247,8 +268,10 @@ fn segments_child(call: &Call<'_>, key: &PartitionKey, name: &OsStr) -> Result<N
 /// Whether a name in `parent` is a directory if it exists. `None` if `mkdir` may be about to create it, which needs
 /// the real answer.
 pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> Option<bool> {
-    let is_range =
-        || matches!(ByOffset::parse(name, call.formats()), Some(ByOffset::Range { format: None, .. }));
+    let is_range = || {
+        let Ok(name) = grammar::with_groups_replaced(name, |_| Ok::<_, Infallible>(0));
+        matches!(ByOffset::parse(&name, call.formats()), Some(ByOffset::Range { format: None, .. }))
+    };
     let is_period = |named: Result<ByTime, _>| named.is_ok_and(|named| named.format.is_none());
     let topic = parent.topic().map_or("", |topic| topic);
     let is_listed = |topic: &str, label| call.source.data_directory_of(topic, label).is_some();
@@ -339,7 +362,7 @@ mod tests {
 
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
-        let unlisted = "all schemas 0@committed 0@decoded groups @topicfs follow tail-1 0 0.json 0..1 0..1.tsv 23 2026-11-28 2026.txt";
+        let unlisted = "all schemas 0@committed 0@decoded groups @topicfs follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
         let listed = fs.list_sorted(directory).unwrap().into_iter().take(16).map(|entry| entry.name);
         let mut count = 0;
         for name in listed.chain(unlisted.split(' ').map(OsString::from)) {

@@ -13,7 +13,9 @@
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
+//! | `absent` | says why a file is missing or empty |
 
+mod absent;
 mod all;
 pub mod by_key;
 pub(crate) mod by_time;

@@ -566,6 +566,12 @@ pub enum GroupFile {
     Members,
     /// `info.json`
     Info,
+    /// `offsets.jsonl`
+    Standing,
+    /// `next.jsonl`
+    Next,
+    /// `commits.jsonl`
+    Commits,
 }
 
 impl CoordinatorNode {

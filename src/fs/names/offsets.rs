@@ -1,5 +1,6 @@
 //! `offsets/`: one offset in each file, the same that a broker returns for ListOffsets and OffsetForLeaderEpoch.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 
 use crate::fs::call::Call;
@@ -20,14 +21,25 @@ const NAMED: [(&str, Number); 5] = [
     ("max-timestamp", Number::MaxTimestamp),
 ];
 
-/// Returns the node for a name in `offsets`.
-pub(super) fn child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
+/// Returns the node for a name in `offsets`. `with_commits` replaces the names of groups by their offsets.
+pub(super) fn child(
+    call: &Call<'_>,
+    key: &PartitionKey,
+    name: &str,
+    with_commits: impl FnOnce(&str) -> Result<Cow<'_, str>, FsError>,
+) -> Result<Node, FsError> {
     if name == "README.txt" {
         return Ok(Node::Of(key.clone(), Item::OffsetsReadme));
     }
     let number = match find_name(NAMED, name).or_else(|| epoch(name)) {
         Some(number) => number,
-        None => other_number(call, key, name)?,
+        None => match with_commits(name)? {
+            Cow::Borrowed(name) => other_number(call, key, name)?,
+            Cow::Owned(replaced) => {
+                let place = OffsetExpr::parse(&replaced).ok_or_else(|| FsError::bad_name(name, OFFSETS))?;
+                Number::Exactly(offset_of(&*call.snapshot(key)?, place)?.ok_or(FsError::NotFound)?)
+            }
+        },
     };
     // These offsets may take long to find, and their names are always listed.
     if !matches!(number, Number::LastStable | Number::MaxTimestamp) {

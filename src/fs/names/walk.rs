@@ -6,7 +6,9 @@ use std::ops::Range;
 use crate::decode::places::without_waiting;
 use crate::fs::attributes::{Attributes, estimates, stat};
 use crate::fs::content::opening;
+use crate::fs::coordinators::answers::Depth;
 use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
+use crate::fs::coordinators::positions;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
@@ -15,10 +17,14 @@ use crate::fs::names::node::{Item, Node, Records, RecordsKind};
 use crate::fs::names::{listing, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::schemas;
+use crate::log::coordinators::next_records::NextRecords;
 use crate::units::Offset;
+use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::reports::coordinators::lag::GroupPartition;
 use crate::view::scope::Effort;
 
 #[doc(hidden)]
@@ -155,12 +161,33 @@ impl Fs {
     /// # Errors
     /// If `__consumer_offsets` is not in the source, or can't be read.
     pub fn groups(&self) -> Result<GroupsNow, FsError> {
-        answers::groups_now(&self.call(), GroupFilter::All)
+        answers::groups_now(&self.call(), GroupFilter::All, Depth::Commits)
     }
 
-    /// Returns the group with this name as it is now, or no group.
-    pub(crate) fn group(&self, name: &str) -> Result<GroupsNow, FsError> {
-        answers::groups_now(&self.call(), GroupFilter::One(name.as_bytes()))
+    /// Returns all groups as they are now, or only the one with this name if there is one.
+    pub(crate) fn groups_named(&self, name: Option<&str>, depth: Depth) -> Result<GroupsNow, FsError> {
+        answers::groups_now(
+            &self.call(),
+            name.map_or(GroupFilter::All, |name| GroupFilter::One(name.as_bytes())),
+            depth,
+        )
+    }
+
+    /// See [`positions::next_records`].
+    pub(crate) fn next_records<'a>(
+        &self,
+        partitions: impl Iterator<Item = &'a GroupPartition>,
+        known: &NextRecords,
+    ) -> NextRecords {
+        positions::next_records(&self.call(), partitions, known)
+    }
+
+    /// See [`positions::snapshots`].
+    pub(crate) fn snapshots_of<'a>(
+        &self,
+        names: impl Iterator<Item = &'a TopicPartition>,
+    ) -> Vec<Result<Snapshot, FsError>> {
+        positions::snapshots(&self.call(), names)
     }
 
     /// Returns a file that ends like the log `node` and has at least its last lines. Opening it doesn't measure the records before them.

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::client;
+use crate::client::{self, BrokerId};
 use crate::format::schema::{Decoded, InternalTopic, Value, decode_key, decode_value};
 use crate::format::uuid::Uuid;
-use crate::log::coordinators::last_records::{OFFSET_COMMITS, OwnerRecords};
+use crate::log::coordinators::last_records::{LastRecord, OFFSET_COMMITS, OwnerRecords};
 use crate::log::coordinators::members::{
     AssignedTopic, CurrentAssignment, Member, Topology, numbers, text, text_of,
 };
 use crate::log::coordinators::share_state::ShareOffsets;
-use crate::units::{Offset, PartitionId};
+use crate::units::{Offset, PartitionId, TopicPartition};
 
 /// The protocol that a group's members speak.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +70,10 @@ pub struct Group {
     pub commits: Option<u64>,
     /// Whether some records are from a later release. Brokers of that release may know more about the group.
     pub has_unknown: bool,
+    /// The partitions for which a commit waits in an open transaction, with its offset if that is known. `None` if the source hasn't told.
+    pub(crate) pending: Option<BTreeMap<(String, i32), Option<i64>>>,
+    /// The broker that coordinates the group, in a live cluster.
+    pub(crate) coordinator: Option<BrokerId>,
     /// The state that a live coordinator reports. Otherwise it follows from the records.
     pub(super) reported_state: Option<String>,
     /// The purpose of a classic group, such as `consumer` or `connect`.
@@ -118,20 +122,32 @@ impl Group {
             commits: Some(owned.commits),
             ..Self::without_records(text(name), GroupType::Classic)
         };
-        for (key, record) in owned.iter() {
+        group.add_all(owned.iter());
+        // If records were lost, there may be assignments of members that the coordinator no longer knows.
+        group.members.retain(|_, member| member.is_known);
+        group
+    }
+
+    /// Adds the group's records in open transactions.
+    pub(super) fn with_undecided(self, records: &[(&[u8], &LastRecord)]) -> Self {
+        let mut later = Self::without_records(String::new(), self.kind);
+        later.add_all(records.iter().copied());
+        let pending = later.offsets.into_iter().map(|(place, committed)| (place, Some(committed.offset)));
+        Self { pending: Some(pending.collect()), ..self }
+    }
+
+    fn add_all<'a>(&mut self, records: impl Iterator<Item = (&'a [u8], &'a LastRecord)>) {
+        for (key, record) in records {
             let key = decode_key(InternalTopic::Offsets, key);
             let value =
                 key.as_ref().ok().map(|key| decode_value(InternalTopic::Offsets, key.number, &record.value));
             match (key, value) {
                 (Ok(key), Some(Ok(value))) if value.left_over == 0 => {
-                    group.add(&key, &value.data, record.offset);
+                    self.add(&key, &value.data, record.offset);
                 }
-                _ => group.has_unknown = true,
+                _ => self.has_unknown = true,
             }
         }
-        // If records were lost, there may be assignments of members that the coordinator no longer knows.
-        group.members.retain(|_, member| member.is_known);
-        group
     }
 
     pub(super) fn without_records(name: String, kind: GroupType) -> Self {
@@ -148,6 +164,8 @@ impl Group {
             shared_offsets: ShareOffsets::default(),
             commits: None,
             has_unknown: false,
+            pending: None,
+            coordinator: None,
             reported_state: None,
             protocol_type: None,
             changed_at: None,
@@ -213,6 +231,18 @@ impl Group {
         for member in value.list("members") {
             self.members.insert(text_of(member, "memberId"), Member::classic(member));
         }
+    }
+
+    /// Returns the committed offset of a partition. For a share group it is the first offset that is not finished.
+    pub(crate) fn offset_in(&self, name: &TopicPartition) -> Option<i64> {
+        let shared = || {
+            let topic = self.shared.iter().find(|topic| topic.name == name.topic)?;
+            self.shared_offsets.get(&(topic.id, name.partition))?.start
+        };
+        self.offsets
+            .get(&(name.topic.clone(), name.partition))
+            .map(|committed| committed.offset)
+            .or_else(shared)
     }
 
     /// Returns the number of members; `None` if the source has no information about them.

@@ -2,7 +2,7 @@
 //!
 //! Coordinators in Kafka do the same in memory: they read their partition once, and then follow it. A record without a
 //! value removes its key. The records of a transaction count when its COMMIT marker is read, unless the key has a newer
-//! record by then. Those of an aborted transaction never count.
+//! record or was removed by then. Those of an aborted transaction never count.
 //!
 //! All keys begin with a type (2 bytes), a length (2 bytes) and a name, which is a group id or a transactional id.
 //! Here, the name is called the owner of the record.
@@ -140,6 +140,15 @@ impl Table {
         self.owners.get(name).filter(|owned| !owned.records.is_empty())
     }
 
+    /// Returns the records of open transactions, by owner.
+    pub(super) fn undecided(&self) -> HashMap<&[u8], Vec<(&[u8], &LastRecord)>> {
+        let mut all: HashMap<_, Vec<_>> = HashMap::new();
+        for (key, record) in self.undecided.values().flatten() {
+            all.entry(owner_of(key).unwrap_or_default()).or_default().push((&**key, record));
+        }
+        all
+    }
+
     /// Adds the batches of a segment from `start` on. Returns where they end.
     fn scan(&mut self, segment: &Segment, start: Start, decoder: &mut Decoder) -> Result<Start, LogError> {
         let mut scanner = segment.scan(start)?;
@@ -183,6 +192,7 @@ impl Table {
         let Some(owned) = self.owners.get_mut(owner) else { return };
         let Some(value) = record.value else {
             owned.records.remove(key);
+            self.undecided.values_mut().for_each(|records| drop(records.remove(key)));
             return;
         };
         owned.commits += u64::from(is_offset_commit(key));
@@ -224,6 +234,11 @@ impl OwnerRecords {
 fn owner_of(key: &[u8]) -> Option<&[u8]> {
     let (len, rest) = key.get(2..)?.split_first_chunk()?;
     rest.get(..usize::try_from(i16::from_be_bytes(*len)).ok()?)
+}
+
+/// Whether a key of `__consumer_offsets` is that of a group's commit.
+pub(crate) fn is_commit_of(key: &[u8], group: &[u8]) -> bool {
+    is_offset_commit(key) && owner_of(key) == Some(group)
 }
 
 fn is_offset_commit(key: &[u8]) -> bool {

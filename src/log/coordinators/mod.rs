@@ -9,6 +9,7 @@
 //! | [`state_topic`] | all partitions of an internal topic in the source |
 //! | [`spread`] | how many partitions the topic has, and which names belong to missing partitions |
 //! | [`groups`], [`members`] | a group: its state, members and committed offsets |
+//! | `next_records` | the records at which the groups of a live cluster stand |
 //! | [`share_state`] | the progress of share groups |
 //! | [`transactional_ids`] | transactions as their coordinator knows them |
 //! | [`open_transactions`] | transactions that partitions wait for |
@@ -17,6 +18,7 @@ mod entries;
 pub mod groups;
 pub mod last_records;
 pub mod members;
+pub(crate) mod next_records;
 pub mod open_transactions;
 mod reported;
 pub mod share_state;
@@ -30,11 +32,15 @@ pub use entries::{
 };
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
+use crate::format::batch::Limits;
 use crate::log::LogError;
 use crate::log::catalog::{Catalog, Tree};
 use crate::log::coordinators::groups::{Group, GroupType};
+use crate::log::coordinators::next_records::{NextRecords, Positions};
 use crate::log::coordinators::open_transactions::OpenTransactions;
 use crate::log::coordinators::reported::Reporters;
 use crate::log::coordinators::spread::Spread;
@@ -42,19 +48,24 @@ use crate::log::coordinators::transactional_ids::TransactionalId;
 use crate::log::coordinators::written::StateTopics;
 use crate::log::partition::Partition;
 
+/// How long the offsets of a group in a live cluster are used for names.
+const RECENT: Duration = Duration::from_secs(1);
+
 /// The groups and transactions of a source.
 #[derive(Debug, Default)]
 pub struct Coordinators {
     written: StateTopics,
     /// The coordinators themselves, if the source is a live cluster.
     live: Option<Reporters>,
+    /// See [`Self::recent_group`].
+    recent: Mutex<Option<(Instant, Arc<Group>)>>,
 }
 
 impl Coordinators {
     /// Creates the coordinators of a source.
     pub fn of(source: &Catalog) -> Self {
         let live = source.coordinators().map(|(cluster, path)| Reporters::new(cluster.clone(), path.clone()));
-        Self { written: StateTopics::default(), live }
+        Self { written: StateTopics::default(), live, recent: Mutex::default() }
     }
 
     /// Whether the source has information about groups.
@@ -86,10 +97,49 @@ impl Coordinators {
         tree: &Tree,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Arc<[u8]>>>, LogError> {
+        self.group_names_for(tree, None, count)
+    }
+
+    /// Like [`Self::group_names`], for a caller that looks for `only` one.
+    pub(crate) fn group_names_for(
+        &self,
+        tree: &Tree,
+        only: Option<&[u8]>,
+        count: PartitionCount<'_>,
+    ) -> Result<Option<CoordinatorEntries<Arc<[u8]>>>, LogError> {
         match &self.live {
-            Some(live) => live.group_names().map(Some),
-            None => self.written.group_names(tree, count),
+            Some(live) => live.group_names(only).map(Some),
+            None => self.written.group_names(tree, only, count),
         }
+    }
+
+    /// Returns the group that `read` returns. A live cluster is not asked for each partition that a pattern names.
+    pub(crate) fn recent_group<E>(
+        &self,
+        name: &[u8],
+        read: impl FnOnce() -> Result<Group, E>,
+    ) -> Result<Arc<Group>, E> {
+        let recent = self
+            .recent
+            .lock()
+            .clone()
+            .filter(|(at, group)| at.elapsed() < RECENT && group.name.as_bytes() == name);
+        if let Some((_, group)) = recent {
+            return Ok(group);
+        }
+        let group = Arc::new(read()?);
+        *self.recent.lock() = self.live.is_some().then(|| (Instant::now(), group.clone()));
+        Ok(group)
+    }
+
+    /// Adds the commits that wait in transactions. The groups of a directory have them already.
+    pub(crate) fn add_pending(&self, groups: &mut [Group]) {
+        self.live.as_ref().inspect(|live| live.add_pending(groups));
+    }
+
+    /// Returns the first visible record at each position; `None` unless the source is a live cluster.
+    pub(crate) fn next_records(&self, wanted: &[Positions], limits: Limits) -> Option<NextRecords> {
+        self.live.as_ref().map(|live| next_records::find(live.cluster(), limits, wanted))
     }
 
     /// Whether one request to a live cluster shows that a group exists. If not, [`Self::group_names`] may still have it.
@@ -141,7 +191,7 @@ impl Coordinators {
         }
         let written = self.written.transactions(tree, &|topic| live.partition_count(topic))?;
         // The first transaction creates the topic.
-        let spread = Spread { count: Some(0), missing: Vec::new(), damaged: Vec::new() };
+        let spread = Spread { count: Some(0), ..Spread::default() };
         Ok(written.or(Some(CoordinatorEntries { found: Vec::new(), spread })))
     }
 

@@ -18,7 +18,7 @@ use crate::log::coordinators::groups::{Committed, Group, GroupType, SharedTopic}
 use crate::log::coordinators::members::{AssignedTopic, Member};
 use crate::log::coordinators::open_transactions::{OpenTransactions, SEARCH};
 use crate::log::coordinators::share_state::ShareOffsets;
-use crate::log::coordinators::spread::{Spread, partition_of};
+use crate::log::coordinators::spread::{Spread, Undescribed, partition_of};
 use crate::log::coordinators::transactional_ids::TransactionalId;
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
@@ -48,20 +48,31 @@ impl Reporters {
         Self { cluster, path }
     }
 
-    pub(super) fn group_names(&self) -> Result<CoordinatorEntries<Arc<[u8]>>, LogError> {
-        let (groups, spread) = self.listed_groups()?;
+    /// With `only`, the result says if the user may not see that group, and there is no warning about others.
+    pub(super) fn group_names(&self, only: Option<&[u8]>) -> Result<CoordinatorEntries<Arc<[u8]>>, LogError> {
+        let (groups, spread) = self.listed_groups(only)?;
         let found = groups.into_iter().map(|group| Arc::from(group.name.into_bytes())).collect();
         Ok(CoordinatorEntries { found, spread })
+    }
+
+    pub(super) const fn cluster(&self) -> &client::Cluster {
+        &self.cluster
+    }
+
+    /// Returns the broker that Kafka makes the coordinator of a group, if the user may see the internal topic.
+    fn home_of(&self, name: &str) -> Option<BrokerId> {
+        let partition = partition_of(name, self.partition_count(OFFSETS_TOPIC)?);
+        self.cluster
+            .last_metadata()
+            .partition(&TopicPartition { topic: OFFSETS_TOPIC.to_owned(), partition })?
+            .leader
     }
 
     /// Finds a group with one request, at the broker that Kafka makes its coordinator. `None` proves nothing: the user may
     /// not see the internal topic, and other implementations place groups differently.
     pub(super) fn group_at_home(&self, name: &[u8]) -> Option<client::Group> {
-        let (name, metadata) = (str::from_utf8(name).ok()?, self.cluster.metadata().ok()?);
-        let partition = partition_of(name, self.partition_count(OFFSETS_TOPIC)?);
-        let leader =
-            metadata.partition(&TopicPartition { topic: OFFSETS_TOPIC.to_owned(), partition })?.leader?;
-        let groups = self.cluster.with_timeout(DESCRIBE_TIMEOUT).groups_of(leader).ok()?;
+        let (name, _) = (str::from_utf8(name).ok()?, self.cluster.metadata().ok()?);
+        let groups = self.cluster.with_timeout(DESCRIBE_TIMEOUT).groups_of(self.home_of(name)?).ok()?;
         groups.into_iter().find(|group| group.name == name)
     }
 
@@ -70,35 +81,55 @@ impl Reporters {
             Some(group) => {
                 self.listed(OFFSETS_TOPIC, Ok(Partial { found: vec![group], errors: Vec::new() }))?
             }
-            None => self.listed_groups()?,
+            None => self.listed_groups(only)?,
         };
-        let mut by_coordinator: BTreeMap<BrokerId, Vec<&client::Group>> = BTreeMap::new();
         listed.retain(|group| only.is_none_or(|only| group.name.as_bytes() == only));
-        for group in &listed {
-            by_coordinator.entry(group.coordinator).or_default().push(group);
-        }
-        let by_coordinator: Vec<_> = by_coordinator.into_iter().collect();
-        let mut described = Vec::with_capacity(listed.len());
-        let describe = |(coordinator, groups): &(BrokerId, Vec<_>)| self.groups_of(*coordinator, groups);
-        let Ok(()) = Crew::of(SIDE_BY_SIDE).each(&by_coordinator, describe, |groups| {
-            described.extend(groups);
-            Ok::<_, Infallible>(())
-        });
-        let mut found = Vec::with_capacity(listed.len());
-        for (listed, described) in by_coordinator.iter().flat_map(|(_, groups)| groups).zip(described) {
+        // While a coordinator hands its groups over, both brokers list them.
+        let is_at_home = |group: &client::Group| self.home_of(&group.name) == Some(group.coordinator);
+        let at_home: BTreeSet<_> =
+            listed.iter().filter(|group| is_at_home(group)).map(|group| group.name.clone()).collect();
+        listed.retain(|group| is_at_home(group) || !at_home.contains(&group.name));
+        let (mut found, mut errors) = (BTreeMap::new(), BTreeMap::new());
+        for (name, described) in
+            at_coordinators(&listed, |coordinator, groups| self.groups_of(coordinator, groups))
+        {
             match described {
-                Ok(group) => found.push(group),
-                Err(error) if error.code() == Some(GROUP_ID_NOT_FOUND) => {}
-                Err(error) => {
-                    tracing::warn!(group = listed.name, %error, "a group can't be described");
-                    spread.miss(&listed.name);
+                Ok(mut group) => {
+                    group.partition = spread.partition_of(name);
+                    found.insert(name, group);
                 }
+                Err(error) if error.code() == Some(GROUP_ID_NOT_FOUND) => {}
+                Err(error) => drop(errors.insert(name, error)),
             }
         }
-        for group in &mut found {
-            group.partition = spread.partition_of(&group.name);
+        let undescribed = errors.into_iter().filter(|(name, _)| !found.contains_key(name));
+        spread
+            .undescribed
+            .extend(undescribed.map(|(name, error)| Undescribed { name: name.to_owned(), error }));
+        Ok(CoordinatorEntries { found: found.into_values().collect(), spread })
+    }
+
+    /// Asks the coordinators which commits wait in transactions. An error leaves that unknown.
+    pub(super) fn add_pending(&self, groups: &mut [Group]) {
+        let listed = |group: &Group| {
+            let coordinator = group.coordinator.filter(|_| group.kind != GroupType::Share)?;
+            Some(client::Group {
+                name: group.name.clone(),
+                kind: String::new(),
+                state: String::new(),
+                coordinator,
+            })
+        };
+        let (listed, cluster): (Vec<_>, _) =
+            (groups.iter().filter_map(listed).collect(), self.cluster.with_timeout(DESCRIBE_TIMEOUT));
+        let mut pending: HashMap<_, _> =
+            at_coordinators(&listed, |coordinator, groups| cluster.pending_commits(coordinator, groups))
+                .collect();
+        for group in groups {
+            let partitions = pending.remove(group.name.as_str()).and_then(Result::ok);
+            group.pending =
+                partitions.map(|all| all.into_iter().map(|one| ((one.topic, one.partition), None)).collect());
         }
-        Ok(CoordinatorEntries { found, spread })
     }
 
     /// Asks a coordinator for the members and offsets of its groups. The results have the order of the groups.
@@ -141,8 +172,22 @@ impl Reporters {
         }
     }
 
-    fn listed_groups(&self) -> Result<(Vec<client::Group>, Spread), LogError> {
-        self.listed(OFFSETS_TOPIC, self.cluster.groups())
+    fn listed_groups(&self, only: Option<&[u8]>) -> Result<(Vec<client::Group>, Spread), LogError> {
+        let answer = self.cluster.groups();
+        let is_listed = |name| {
+            answer.iter().flat_map(|partial| &partial.found).any(|group| group.name.as_bytes() == name)
+        };
+        let missing = only.filter(|name| !is_listed(*name)).map(String::from_utf8_lossy);
+        if only.is_none() {
+            warn_of_silence(&answer);
+        }
+        let (groups, mut spread) = self.listed(OFFSETS_TOPIC, answer)?;
+        // Brokers list only the groups that the user may see, and don't say if there are others.
+        let refused = missing.and_then(|name| {
+            Some(Undescribed { error: self.cluster.check_group_right(&name).err()?, name: name.into() })
+        });
+        spread.undescribed.extend(refused);
+        Ok((groups, spread))
     }
 
     /// The first offset of each partition that the groups read, and the offset after the last one. `None` if no broker
@@ -180,6 +225,7 @@ impl Reporters {
         if errors.any(|error| error.kind() == client::ErrorKind::Unsupported) {
             return Ok(None);
         }
+        warn_of_silence(&answer);
         let (transactions, spread) = self.listed(TRANSACTIONS_TOPIC, answer)?;
         let known = |one: client::Transaction| TransactionalId {
             id: one.id,
@@ -187,6 +233,7 @@ impl Reporters {
             epoch: one.producer_epoch,
             state: one.state,
             started: one.started.map(|time| time.0),
+            timeout_ms: one.is_described.then_some(one.timeout_ms.into()),
             partitions: one.partitions.into_iter().map(|one| (one.topic, one.partition)).collect(),
         };
         Ok(Some(CoordinatorEntries { found: transactions.into_iter().map(known).collect(), spread }))
@@ -209,16 +256,13 @@ impl Reporters {
         let failure = |error: &ClientError| failure(&self.path, "ask the coordinators", error);
         let Partial { found, errors } = answer.map_err(|error| failure(&error))?;
         let metadata = self.cluster.metadata().map_err(|error| failure(&error))?;
-        for error in &errors {
-            tracing::warn!(%error, "a coordinator has not answered");
-        }
         if let Some(error) = errors.first().filter(|_| errors.len() >= metadata.brokers.len()) {
             return Err(failure(error));
         }
         let Some(topic) = metadata.topic(topic) else {
             // The cluster has nothing to coordinate yet, or the user may not see the topic.
             let count = errors.is_empty().then_some(0);
-            return Ok((found, Spread { count, missing: Vec::new(), damaged: Vec::new() }));
+            return Ok((found, Spread { count, ..Spread::default() }));
         };
         let has_answered = |leader| {
             let address = metadata.broker(leader).map(Broker::address);
@@ -227,7 +271,7 @@ impl Reporters {
         let missing = topic.partitions.iter().filter(|one| !one.leader.is_some_and(has_answered));
         let missing = missing.map(|one| one.id).collect();
         let count = i32::try_from(topic.partitions.len()).ok();
-        Ok((found, Spread { count, missing, damaged: Vec::new() }))
+        Ok((found, Spread { count, missing, ..Spread::default() }))
     }
 
     /// The open transactions of `partitions`, as their leaders report them.
@@ -274,6 +318,31 @@ impl Reporters {
     }
 }
 
+/// Calls `ask` with the groups of each coordinator, side by side. Returns the result for each group.
+fn at_coordinators<T: Send>(
+    groups: &[client::Group],
+    ask: impl Fn(BrokerId, &[&client::Group]) -> Vec<T> + Sync,
+) -> impl Iterator<Item = (&str, T)> {
+    let mut by_coordinator: BTreeMap<BrokerId, Vec<_>> = BTreeMap::new();
+    groups.iter().for_each(|group| by_coordinator.entry(group.coordinator).or_default().push(group));
+    let (by_coordinator, mut results) = (Vec::from_iter(by_coordinator), Vec::new());
+    let Ok(()) = Crew::of(SIDE_BY_SIDE).each(
+        &by_coordinator,
+        |(coordinator, groups)| ask(*coordinator, groups),
+        |some| {
+            results.extend(some);
+            Ok::<_, Infallible>(())
+        },
+    );
+    by_coordinator.into_iter().flat_map(|(_, groups)| groups).map(|group| group.name.as_str()).zip(results)
+}
+
+fn warn_of_silence<T>(answer: &Result<Partial<T>, ClientError>) {
+    for error in answer.iter().flat_map(|partial| &partial.errors) {
+        tracing::warn!(%error, "a coordinator has not answered");
+    }
+}
+
 /// Joins what a coordinator has said about a group.
 fn reported_group(
     group: &client::Group,
@@ -283,6 +352,7 @@ fn reported_group(
     let kind = GroupType::of(&group.kind);
     let state = if group.state.is_empty() { "Unknown" } else { &group.state };
     let mut described = Group::without_records(group.name.clone(), kind.unwrap_or(GroupType::Classic));
+    described.coordinator = Some(group.coordinator);
     described.has_unknown = kind.is_none();
     described.has_members = description.is_some() || state == "Empty";
     described.reported_state = Some(state.to_owned());

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::client::ClientError;
 use crate::log::coordinators::last_records::Table;
 use crate::units::PartitionId;
 
@@ -15,7 +16,7 @@ const DEFAULT: PartitionId = 50;
 const MOST: PartitionId = 10_000;
 
 /// The partitions of an internal topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Spread {
     /// The number of partitions; `None` if it can't be determined.
     pub count: Option<PartitionId>,
@@ -23,6 +24,15 @@ pub struct Spread {
     pub missing: Vec<PartitionId>,
     /// Partitions with damage, which may hide newer records.
     pub damaged: Vec<PartitionId>,
+    /// The groups about which a live cluster has answered with an error.
+    pub undescribed: Vec<Undescribed>,
+}
+
+/// A group that may exist, but of which nothing is known.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Undescribed {
+    pub(crate) name: String,
+    pub(crate) error: ClientError,
 }
 
 /// The names in the partitions that were read.
@@ -31,6 +41,8 @@ pub struct KnownNames {
     present: BTreeSet<PartitionId>,
     damaged: Vec<PartitionId>,
     names: Vec<(String, PartitionId)>,
+    /// The highest partition that exists, but can't be read.
+    last_unreadable: Option<PartitionId>,
 }
 
 impl KnownNames {
@@ -42,10 +54,19 @@ impl KnownNames {
         self.names.extend(names);
     }
 
+    /// Notes a partition that can't be read. The topic has at least that many.
+    pub(super) fn add_unreadable(&mut self, partition: PartitionId) {
+        self.last_unreadable = self.last_unreadable.max(Some(partition));
+    }
+
     /// Describes the partitions of the topic. `count` is their number in the cluster's metadata.
     pub fn spread(&self, count: Option<PartitionId>) -> Spread {
         let names = self.names.iter().map(|(name, partition)| (&**name, *partition));
-        Spread { damaged: self.damaged.clone(), ..Spread::new(count, &self.present, &names) }
+        let existing = self.present.iter().copied().chain(self.last_unreadable).collect();
+        let mut spread = Spread { damaged: self.damaged.clone(), ..Spread::new(count, &existing, &names) };
+        spread.missing.extend(self.last_unreadable);
+        spread.missing.sort_unstable();
+        spread
     }
 }
 
@@ -62,10 +83,12 @@ impl Spread {
             *count > 0 && names.clone().all(|(name, partition)| partition_of(name, *count) == partition)
         };
         let is_whole = first > 0 && present.len() == usize::try_from(first).unwrap_or(0);
-        let guesses = is_whole.then_some(first).into_iter().chain((first <= DEFAULT).then_some(DEFAULT));
+        // Every name fits a topic of one partition, so names that fit the default say more. Without names, nothing seems to be missing.
+        let usual = (first <= DEFAULT && !(is_whole && names.clone().next().is_none())).then_some(DEFAULT);
+        let guesses = usual.into_iter().chain(is_whole.then_some(first));
         let count = count.or_else(|| guesses.chain(first..=MOST).find(fits));
         let missing = (0..count.unwrap_or(first)).filter(|number| !present.contains(number)).collect();
-        Self { count, missing, damaged: Vec::new() }
+        Self { count, missing, ..Self::default() }
     }
 
     /// Returns the partition that has `name`; `None` if the number of partitions isn't known.
@@ -73,16 +96,9 @@ impl Spread {
         self.count.filter(|count| *count > 0).map(|count| partition_of(name, count))
     }
 
-    /// Marks the partition that stores `name` as missing.
-    pub(super) fn miss(&mut self, name: &str) {
-        match self.partition_of(name) {
-            Some(partition) => {
-                self.missing.push(partition);
-                self.missing.sort_unstable();
-                self.missing.dedup();
-            }
-            None => self.count = None,
-        }
+    /// Returns the partition that should have `name`, if that partition has damage.
+    pub(crate) fn damaged_for(&self, name: &str) -> Option<PartitionId> {
+        self.partition_of(name).filter(|number| self.damaged.contains(number))
     }
 
     /// Returns the partition that should have `name`, if that partition is missing.
@@ -121,10 +137,16 @@ mod tests {
             let names = NAMES.into_iter().filter(|(_, partition)| BTreeSet::contains(&present, partition));
             Spread::new(None, &present, &names)
         };
-        assert_eq!(of(&[0, 1]), Spread { count: Some(2), missing: Vec::new(), damaged: Vec::new() });
+        assert_eq!(of(&[0, 1]), Spread { count: Some(2), missing: Vec::new(), ..Spread::default() });
         let second = of(&[1]);
         assert_eq!((second.count, &*second.missing), (Some(2), &[0][..]));
         assert_eq!((second.missing_for("g-classic"), second.missing_for("g-eos")), (Some(0), None));
+    }
+
+    #[test]
+    fn the_first_of_fifty_partitions_is_not_taken_for_the_whole_topic() {
+        let of = |name| Spread::new(None, &BTreeSet::from([0]), &[(name, 0)].into_iter()).count;
+        assert_eq!((of("polygenelubricants"), of("g")), (Some(50), Some(1)));
     }
 
     #[test]

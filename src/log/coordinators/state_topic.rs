@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::log::LogError;
 use crate::log::catalog::Tree;
 use crate::log::coordinators::last_records::{LastRecords, Table};
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
+use crate::log::{LogError, verify};
 use crate::units::PartitionId;
 
 /// An internal topic. New records are read at each request.
@@ -64,7 +65,11 @@ impl StateTopic {
             |(_, state): &(PartitionId, StatePartition)| state.records.read(&state.partition, |_| ()).err();
         let Ok(()) = Crew::of_all_processors().each(&partitions, follow, |_| Ok::<_, Infallible>(()));
         for (number, state) in partitions {
-            if let Err(error) = state.records.read(&state.partition, |table| visit(number, table)) {
+            let lost = verify::lost_segments(&state.partition)
+                .map(|lost| LogError::io(&lost.file, "read", io::Error::other(lost.cause)));
+            if let Some(error) =
+                lost.or_else(|| state.records.read(&state.partition, |table| visit(number, table)).err())
+            {
                 unreadable.push(Unreadable { partition: number, error });
             }
         }

@@ -22,6 +22,8 @@ pub struct TransactionalId {
     pub started: Option<i64>,
     /// The partitions that the transaction has written to, as far as their markers are missing.
     pub partitions: BTreeSet<(String, i32)>,
+    /// The time after which the coordinator aborts a transaction. `None` if it has answered with an error: the partitions are then unknown.
+    pub timeout_ms: Option<i64>,
 }
 
 impl TransactionalId {
@@ -42,6 +44,7 @@ impl TransactionalId {
             state: state_of(&data),
             started: data.number("transactionStartTimestampMs").filter(|time| *time >= 0),
             partitions: partitions.collect(),
+            timeout_ms: data.number("transactionTimeoutMs"),
         })
     }
 

@@ -45,9 +45,10 @@ impl StateTopics {
     pub(super) fn group_names(
         &self,
         tree: &Tree,
+        only: Option<&[u8]>,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Arc<[u8]>>>, LogError> {
-        entries(&self.offsets, tree, count, |_, table, found| {
+        entries(&self.offsets, tree, (only, count), |_, table, found| {
             found.extend(table.owners().map(|(name, _)| Arc::from(name)));
         })
     }
@@ -58,9 +59,14 @@ impl StateTopics {
         only: Option<&[u8]>,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Group>>, LogError> {
-        let mut groups = entries(&self.offsets, tree, count, |partition, table, found| {
+        let mut groups = entries(&self.offsets, tree, (only, count), |partition, table, found| {
             let owners = table.owners().filter(|(name, _)| only.is_none_or(|only| *name == only));
-            found.extend(owners.map(|(name, owned)| Group::new(name, partition, owned)));
+            let undecided = table.undecided();
+            let group = |(name, owned)| {
+                Group::new(name, partition, owned)
+                    .with_undecided(undecided.get(name).map_or(&[], Vec::as_slice))
+            };
+            found.extend(owners.map(group));
         })?;
         if let Some(CoordinatorEntries { found, .. }) = &mut groups
             && found.iter().any(|group| group.kind == GroupType::Share)
@@ -83,7 +89,7 @@ impl StateTopics {
                     .extend(share_state::offsets(owned));
             }
         };
-        read(&self.share, tree, add)?;
+        read(&self.share, tree, add)?.iter().flatten().for_each(warn_of);
         Ok(all)
     }
 
@@ -92,40 +98,54 @@ impl StateTopics {
         tree: &Tree,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<TransactionalId>>, LogError> {
-        entries(&self.transactions, tree, count, |_, table, found| {
+        entries(&self.transactions, tree, (None, count), |_, table, found| {
             found.extend(table.owners().filter_map(|(id, owned)| TransactionalId::new(id, owned)));
         })
     }
 }
 
-/// Collects the entries that `add` finds in each partition; `None` if the source has no partition of the topic.
+/// Collects the entries that `add` finds in each partition; `None` if the source has no partition of the topic. A caller that wants
+/// `only` one name is not warned of other partitions.
 fn entries<T>(
     topic: &StateTopic,
     tree: &Tree,
-    count: PartitionCount<'_>,
+    (only, count): (Option<&[u8]>, PartitionCount<'_>),
     add: impl Fn(PartitionId, &Table, &mut Vec<T>),
 ) -> Result<Option<CoordinatorEntries<T>>, LogError> {
     let (mut found, mut known) = (Vec::new(), KnownNames::default());
-    let is_read = read(topic, tree, |partition, table| {
+    let unreadable = read(topic, tree, |partition, table| {
         known.add(partition, table);
         add(partition, table, &mut found);
     })?;
-    Ok(is_read.then(|| CoordinatorEntries { found, spread: known.spread(count(topic.name)) }))
+    let Some(unreadable) = unreadable else { return Ok(None) };
+    unreadable.iter().for_each(|one| known.add_unreadable(one.partition));
+    let spread = known.spread(count(topic.name));
+    let is_wanted = |one: &&Unreadable| {
+        only.is_none_or(|name| spread.missing_for(&String::from_utf8_lossy(name)) == Some(one.partition))
+    };
+    unreadable.iter().filter(is_wanted).for_each(warn_of);
+    Ok(Some(CoordinatorEntries { found, spread }))
 }
 
-/// Reads an internal topic. Returns false if the source has no partition of it. Unreadable partitions count as missing, but it is an
-/// error if none can be read.
-fn read(topic: &StateTopic, tree: &Tree, mut ask: impl FnMut(PartitionId, &Table)) -> Result<bool, LogError> {
+/// Reads an internal topic, and returns its unreadable partitions; `None` if the source has no partition of it. It is an error if none can
+/// be read.
+fn read(
+    topic: &StateTopic,
+    tree: &Tree,
+    mut ask: impl FnMut(PartitionId, &Table),
+) -> Result<Option<Vec<Unreadable>>, LogError> {
     let mut is_read = false;
     let unreadable = topic.read(tree, |partition, table| {
         is_read = true;
         ask(partition, table);
     });
-    for Unreadable { partition, error } in unreadable {
-        if !is_read {
-            return Err(error);
-        }
-        tracing::warn!(partition, %error, "a partition of an internal topic can't be read");
+    if is_read {
+        Ok(Some(unreadable))
+    } else {
+        unreadable.into_iter().next().map_or(Ok(None), |first| Err(first.error))
     }
-    Ok(is_read)
+}
+
+fn warn_of(Unreadable { partition, error }: &Unreadable) {
+    tracing::warn!(partition, %error, "a partition of an internal topic can't be read");
 }

@@ -111,11 +111,14 @@ impl Piece {
     /// Waits for the next answer of a live cluster, and divides it if it is large.
     fn cuts_in_next_answer(&self, threads: usize) -> Option<Vec<Offset>> {
         let (partition, Range { start, end }) = (&self.snapshot.partition, self.offsets());
-        let is_divisible = threads > 1 && partition.makes_segments() && !self.is_outdated && self.start < start;
+        let is_divisible =
+            threads > 1 && partition.makes_segments() && !self.is_outdated && self.start < start;
         let run = is_divisible.then(|| partition.fetch_segment(start..end).ok())???;
         // An answer has no index, so each piece passes over the batches before it.
         let is_whole = run.base == start && !run.is_active() && run.next_segment_offset() <= end;
-        let count = i64::try_from((run.stored_len().ok()? / SHARED_ANSWER_BYTES).min(threads as u64)).ok().filter(|_| is_whole)?;
+        let count = i64::try_from((run.stored_len().ok()? / SHARED_ANSWER_BYTES).min(threads as u64))
+            .ok()
+            .filter(|_| is_whole)?;
         let step = run.next_segment_offset().0.saturating_sub(start.0).checked_div(count)?;
         Some((1..count).map(|number| start.plus(step * number)).collect())
     }

@@ -37,6 +37,8 @@ struct GroupLine<'a> {
     unknown_partitions: Option<&'a [PartitionId]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     damaged_partitions: Option<&'a [PartitionId]>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    undescribed_groups: Vec<&'a str>,
 }
 
 /// `info.json` of a group.
@@ -54,6 +56,8 @@ struct GroupInfo<'a> {
     last_commit: Option<i64>,
     commits: Option<u64>,
     partition: Option<PartitionId>,
+    /// The number of partitions for which a commit waits in an open transaction.
+    pending_commits: Option<usize>,
     /// Whether the group has records in a format that only later releases know.
     has_unknown_records: bool,
 }
@@ -123,10 +127,15 @@ pub fn groups_jsonl(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
             partition: lag.group.partition,
             unknown_partitions: None,
             damaged_partitions: None,
+            undescribed_groups: Vec::new(),
         };
         push_json_line(&line, &mut out);
     }
-    if spread.count.is_none() || !spread.missing.is_empty() || !spread.damaged.is_empty() {
+    if spread.count.is_none()
+        || !spread.missing.is_empty()
+        || !spread.damaged.is_empty()
+        || !spread.undescribed.is_empty()
+    {
         let line = GroupLine {
             group: None,
             r#type: None,
@@ -139,13 +148,14 @@ pub fn groups_jsonl(groups: &[GroupLag], spread: &Spread) -> Vec<u8> {
             partition: None,
             unknown_partitions: Some(&spread.missing),
             damaged_partitions: Some(&spread.damaged),
+            undescribed_groups: spread.undescribed.iter().map(|one| one.name.as_str()).collect(),
         };
         push_json_line(&line, &mut out);
     }
     out
 }
 
-fn push_json_line(line: &impl Serialize, out: &mut Vec<u8>) {
+pub(crate) fn push_json_line(line: &impl Serialize, out: &mut Vec<u8>) {
     out.extend_from_slice(escape_json(&serde_json::to_string(line).unwrap_or_default()).as_bytes());
     out.push(b'\n');
 }
@@ -221,6 +231,7 @@ pub fn info_json(lag: &GroupLag) -> Vec<u8> {
         last_commit: lag.last_commit(),
         commits: group.commits,
         partition: group.partition,
+        pending_commits: group.pending.as_ref().map(BTreeMap::len),
         has_unknown_records: group.has_unknown,
     };
     pretty_json(&info)

@@ -57,6 +57,28 @@ pub struct GroupLag {
     pub group: Group,
     /// In the order of kafka-consumer-groups: first the assigned partitions, then the others.
     pub partitions: Vec<GroupPartition>,
+    /// Other partitions, whose first commit waits in a transaction. Kafka's tools don't show them.
+    only_pending: Vec<GroupPartition>,
+}
+
+impl GroupPartition {
+    /// Describes a partition without a member, and without the details of its commit.
+    pub(crate) fn new(topic: &str, partition: PartitionId, offset: Option<i64>, ends: LogEnds) -> Self {
+        let lag = offset
+            .filter(|offset| *offset != -1)
+            .zip(ends.end)
+            .and_then(|(offset, end)| end.checked_sub(offset));
+        Self {
+            topic: topic.to_owned(),
+            partition,
+            offset,
+            ends,
+            lag,
+            committed: None,
+            is_expired: false,
+            member: None,
+        }
+    }
 }
 
 impl GroupLag {
@@ -66,7 +88,25 @@ impl GroupLag {
             GroupType::Share => shared_partitions(&group, context),
             _ => partitions(&group, context),
         };
-        Self { group, partitions }
+        let is_listed = |(topic, partition): &&(String, PartitionId)| {
+            partitions.iter().any(|one| one.partition == *partition && one.topic == *topic)
+        };
+        let others = group
+            .pending
+            .iter()
+            .flat_map(BTreeMap::keys)
+            .filter(|place| !group.offsets.contains_key(place) && !is_listed(place));
+        let only_pending = others
+            .map(|(topic, partition)| {
+                GroupPartition::new(topic, *partition, None, (context.ends)(topic, *partition))
+            })
+            .collect();
+        Self { group, partitions, only_pending }
+    }
+
+    /// Returns the partitions, and also those whose first commit waits in a transaction.
+    pub(crate) fn with_pending(&self) -> impl Iterator<Item = &GroupPartition> {
+        self.partitions.iter().chain(&self.only_pending)
     }
 
     /// Returns the number of topics that the group reads or has read.
@@ -77,7 +117,7 @@ impl GroupLag {
         topics.len()
     }
 
-    /// Returns the lag of all partitions with an offset; `None` if there are none, or if one lag is unknown.
+    /// Returns the lag of all partitions, see [`total_lag`].
     pub fn total_lag(&self) -> Option<i64> {
         total_lag(self.partitions.iter())
     }
@@ -94,12 +134,15 @@ impl GroupLag {
     }
 }
 
-/// Returns the lag of these partitions. Partitions without an offset don't count; `None` if there are no others, or if
-/// one lag is unknown. If a copy of the log ends before the committed offset, the negative lag counts as 0.
+/// Returns the lag of these partitions; `None` if there are none, or if one lag is unknown. A negative lag is unknown, since this copy of
+/// the log ends too early. So is that of a partition without a commit, unless its log is empty.
 pub fn total_lag<'a>(partitions: impl Iterator<Item = &'a GroupPartition>) -> Option<i64> {
-    let mut with_offset = partitions.filter(|partition| partition.offset.is_some()).peekable();
-    with_offset.peek()?;
-    with_offset.map(|partition| partition.lag.map(|lag| lag.max(0))).sum()
+    let mut partitions = partitions.peekable();
+    partitions.peek()?;
+    partitions.try_fold(0_i64, |sum, GroupPartition { lag, ends, .. }| {
+        let is_empty = ends.end.is_some() && ends.start == ends.end;
+        sum.checked_add(lag.or(is_empty.then_some(0)).filter(|lag| *lag >= 0)?)
+    })
 }
 
 /// Returns the time of the last commit in milliseconds.
@@ -121,13 +164,9 @@ fn partitions(group: &Group, context: &GroupContext<'_>) -> Vec<GroupPartition> 
             |committed: &Committed| group.is_expired(&topic, committed, context.now, context.retention_ms);
         found.push(GroupPartition {
             is_expired: committed.as_ref().is_some_and(is_expired),
-            offset,
-            lag: offset.filter(|offset| *offset != -1).zip(ends.end).map(|(offset, end)| end - offset),
-            ends,
             committed,
             member: member.cloned(),
-            topic,
-            partition,
+            ..GroupPartition::new(&topic, partition, offset, ends)
         });
     };
     for (id, assigned) in members {
@@ -185,16 +224,8 @@ fn shared_partitions(group: &Group, context: &GroupContext<'_>) -> Vec<GroupPart
         let offset = place.and_then(|place| place.start);
         let done_behind = place.map_or(0, |place| place.done_behind);
         let member = readers.get(&(topic.clone(), partition)).map(|id| (*id).clone());
-        GroupPartition {
-            lag: offset.zip(ends.end).map(|(offset, end)| end - offset - done_behind),
-            topic,
-            partition,
-            offset,
-            ends,
-            committed: None,
-            is_expired: false,
-            member,
-        }
+        let one = GroupPartition::new(&topic, partition, offset, ends);
+        GroupPartition { lag: one.lag.and_then(|lag| lag.checked_sub(done_behind)), member, ..one }
     });
     partitions.collect()
 }

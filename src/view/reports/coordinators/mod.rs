@@ -4,19 +4,22 @@
 //! |---|---|
 //! | [`lag`] | a group's partitions: committed offset, log end, lag and member |
 //! | [`files`] | `groups.tsv`, `groups.jsonl`, and the files of a group |
+//! | `standing`, `history` | the records that wait for a group, and `offsets.jsonl`; `commits.jsonl` |
 //! | [`table`] | the tables of kafka-consumer-groups and kafka-share-groups |
 //! | [`transactions`] | `transactions.tsv` |
 //!
 //! Files have no header lines. An unknown value is `-`, and null in JSON.
 
 pub mod files;
+pub(crate) mod history;
 pub mod lag;
+pub(crate) mod standing;
 pub mod table;
 pub mod transactions;
 
 use crate::log::coordinators::spread::Spread;
 use crate::units::PartitionId;
-use crate::units::printable::is_printable;
+use crate::units::printable::{Printable, is_printable};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::record_json::iso;
 use crate::view::formats::tsv;
@@ -67,7 +70,18 @@ pub fn gaps(names: &str, topic: &str, spread: &Spread) -> Vec<String> {
     let damaged = (!spread.damaged.is_empty()).then(|| {
         format!("Damage may hide newer records in these partitions of {topic}: {}.", ranges(&spread.damaged))
     });
-    missing.into_iter().chain(damaged).collect()
+    let undescribed = spread.undescribed.first().map(|first| {
+        let others = match spread.undescribed.len() - 1 {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        format!(
+            "{names} that can't be described are left out: {}{others}: {}.",
+            Printable(&first.name),
+            Printable(&first.error)
+        )
+    });
+    missing.into_iter().chain(damaged).chain(undescribed).collect()
 }
 
 /// Formats numbers as `0, 2-5`.

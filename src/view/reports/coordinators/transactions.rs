@@ -20,8 +20,8 @@ pub struct Orphan {
     pub open: OpenTxn,
     /// The current transactional id of the producer, if a coordinator's records have it.
     pub id: Option<String>,
-    /// Whether the transaction certainly hangs. That is unknown if the partition of `__transaction_state` with its
-    /// records is missing.
+    /// Whether the transaction certainly hangs. That is unknown if its coordinator's state is missing, or if it is within
+    /// its time limit.
     pub hangs: bool,
 }
 
@@ -37,13 +37,17 @@ pub fn render(
     for txn in known {
         let started = txn.started.filter(|_| txn.is_open());
         push_text(&txn.id, &mut out);
-        out.extend_from_slice(format!("\t{}\t{}\t{}", txn.producer.0, txn.epoch, txn.state).as_bytes());
+        let is_described = txn.timeout_ms.is_some();
+        push_number(Some(txn.producer.0), &mut out);
+        push_number(is_described.then_some(txn.epoch.into()), &mut out);
+        out.push(b'\t');
+        push_text(&txn.state, &mut out);
         push_since(txn.started, started, now, &mut out);
         push_partitions(
             txn.partitions.iter().map(|(topic, partition)| format!("{topic}-{partition}")),
             &mut out,
         );
-        out.extend_from_slice(b"\tno\t-\n");
+        out.extend_from_slice(if is_described { b"\tno\t-\n" } else { b"\t-\t-\n" });
     }
     for orphan in orphans {
         let Orphan { partition, open, id, hangs } = orphan;

@@ -17,7 +17,7 @@ use crate::log::batches::scan::Tail;
 use crate::log::partition::Partition;
 use crate::log::source::Origin;
 use crate::log::source::local::tiered;
-use crate::log::transactions::{TransactionOutcomes, open_at_end};
+use crate::log::transactions::{OpenTxn, TransactionOutcomes, open_at_end};
 use crate::log::{LogError, files};
 use crate::units::printable::escape_json;
 use crate::units::{Offset, ProducerId};
@@ -59,6 +59,8 @@ struct LogInfo {
     high_watermark: Option<i64>,
     last_stable_offset: Option<i64>,
     open_transactions: Option<Vec<OpenTransaction>>,
+    /// If the open transactions are not known: the ids of those that their coordinators have open in this partition.
+    open_transactional_ids: Option<Vec<String>>,
     first_offset: Option<i64>,
     first_timestamp: Option<i64>,
     last_offset: Option<i64>,
@@ -144,6 +146,15 @@ struct Producer {
 /// Returns the transactional id of a producer. Called only for open transactions.
 pub type TransactionalIds<'a> = &'a dyn Fn(ProducerId) -> Option<String>;
 
+/// The open transactions of a log that is too large to be read for them.
+pub(crate) enum OpenElsewhere {
+    /// The leader of the partition has reported them.
+    Reported(Vec<OpenTxn>),
+    /// The coordinators have these ids open in the partition. They don't know hanging transactions.
+    Named(Vec<String>),
+    Unknown,
+}
+
 /// Renders the summary as text or JSON.
 ///
 /// # Errors
@@ -154,7 +165,24 @@ pub fn render(
     ids: TransactionalIds<'_>,
     json: bool,
 ) -> Result<Vec<u8>, LogError> {
+    render_asking(snapshot, topic, (ids, &|| OpenElsewhere::Unknown), json)
+}
+
+/// Like [`render`]. Calls `elsewhere` if the log may have open transactions, and doesn't show them cheaply.
+pub(crate) fn render_asking(
+    snapshot: &Snapshot,
+    topic: &TopicDetails<'_>,
+    (ids, elsewhere): (TransactionalIds<'_>, &dyn Fn() -> OpenElsewhere),
+    json: bool,
+) -> Result<Vec<u8>, LogError> {
     let mut info = collect(snapshot, topic)?;
+    if info.log.open_transactions.is_none() && info.log.last_stable_offset != Some(info.log.log_end_offset) {
+        match elsewhere() {
+            OpenElsewhere::Reported(open) => info.log.open_transactions = Some(open_transactions(open)),
+            OpenElsewhere::Named(ids) => info.log.open_transactional_ids = Some(ids),
+            OpenElsewhere::Unknown => {}
+        }
+    }
     for open in info.log.open_transactions.iter_mut().flatten() {
         open.transactional_id = ids(ProducerId(open.producer_id));
     }
@@ -215,7 +243,8 @@ fn log_info(snapshot: &Snapshot, measured: &Measured) -> Result<LogInfo, LogErro
         log_end_offset: partition.log_end()?.0,
         high_watermark: partition.replicated_end().map(|offset| offset.0),
         last_stable_offset: last_stable.map(|offset| offset.max(start).0),
-        open_transactions: decided.as_ref().map(|decided| open_transactions(decided)),
+        open_transactions: decided.as_ref().map(|decided| open_transactions(decided.open())),
+        open_transactional_ids: None,
         first_offset: first.map(|(offset, _)| offset),
         first_timestamp: first.and_then(|(_, timestamp)| time(timestamp)),
         last_offset: last.map(|(offset, _)| offset),
@@ -277,13 +306,13 @@ fn replay(measured: &Measured) -> TransactionOutcomes {
     decided
 }
 
-fn open_transactions(decided: &TransactionOutcomes) -> Vec<OpenTransaction> {
+fn open_transactions(open: Vec<OpenTxn>) -> Vec<OpenTransaction> {
     let now = SystemTime::now();
     let age = |since: i64| {
         let since = UNIX_EPOCH.checked_add(std::time::Duration::from_millis(u64::try_from(since).ok()?))?;
         Some(text::duration(now.duration_since(since).ok()?.as_secs()))
     };
-    let open = decided.open().into_iter().map(|txn| OpenTransaction {
+    let open = open.into_iter().map(|txn| OpenTransaction {
         producer_id: txn.producer.0,
         producer_epoch: txn.epoch,
         first_offset: txn.first.0,

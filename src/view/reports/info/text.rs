@@ -60,7 +60,17 @@ fn log(Info { log: info, counts, .. }: &Info<'_>) -> Vec<Row> {
 
 fn transactions(info: &LogInfo) -> Vec<Row> {
     let mut rows = vec![("last stable offset", number(info.last_stable_offset))];
-    let Some(open) = &info.open_transactions else { return rows };
+    let Some(open) = &info.open_transactions else {
+        match info.open_transactional_ids.as_deref().unwrap_or_default() {
+            _ if info.last_stable_offset == Some(info.log_end_offset) => {}
+            [] => rows.push((
+                "held by transaction",
+                "unknown; offsets/last-stable and transactions.tsv search the log".to_owned(),
+            )),
+            ids => rows.push(("held by transaction", ids.join(" or "))),
+        }
+        return rows;
+    };
     let holder = open.first().and_then(|oldest| oldest.transactional_id.as_ref());
     rows.extend(holder.map(|id| ("held by transaction", id.clone())));
     rows.push(("open transactions", open.len().to_string()));

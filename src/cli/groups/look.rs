@@ -1,0 +1,40 @@
+//! Gets the groups that the user has asked for, and says why some may be missing.
+
+use anyhow::bail;
+
+use crate::cli::args::GroupsArgs;
+use crate::fs::coordinators::GroupsNow;
+use crate::fs::coordinators::answers::{Depth, why_unknown};
+use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
+use crate::fs::names::node::{CoordinatorNode, Node};
+use crate::log::coordinators::OFFSETS_TOPIC;
+use crate::view::reports::coordinators::gaps;
+
+/// If the result lacks the one group that the user has named, that group doesn't exist.
+pub(super) fn look(fs: &Fs, args: &GroupsArgs, depth: Depth) -> anyhow::Result<GroupsNow> {
+    let groups = match fs.groups_named(args.group.as_deref(), depth) {
+        Err(FsError::NotFound) => {
+            bail!("{} has no topic {OFFSETS_TOPIC}, in which Kafka keeps its groups", args.source)
+        }
+        groups => groups?,
+    };
+    let missing = args.group.as_ref().filter(|_| groups.groups.is_empty());
+    missing.and_then(|name| why_unknown(name, &groups.spread)).map_or(Ok(groups), |error| Err(error.into()))
+}
+
+/// Says why groups may be missing or outdated.
+pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
+    let mut notes = gaps("Groups", OFFSETS_TOPIC, &groups.spread);
+    if args.group.is_some() {
+        let own = groups
+            .groups
+            .iter()
+            .filter_map(|lag| lag.group.partition)
+            .filter(|own| groups.spread.damaged.contains(own));
+        notes = own.map(|own| format!("damage in {OFFSETS_TOPIC}-{own} may hide newer commits")).collect();
+    } else if groups.groups.is_empty() && notes.is_empty() {
+        notes.extend(fs.why_empty(&Node::Coordinator(CoordinatorNode::Groups)));
+    }
+    notes.iter().for_each(|note| eprintln!("topicfs: {note}"));
+}

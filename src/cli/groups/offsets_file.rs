@@ -1,0 +1,62 @@
+//! Reads the CSV of `kafka-consumer-groups --reset-offsets --export`: `TOPIC,PARTITION,OFFSET`, or the same behind a group.
+//!
+//! The file may have been through a spreadsheet, so a header, quotes, empty rows, semicolons and tabs are accepted.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+
+use crate::config;
+use crate::units::{Offset, TopicPartition};
+
+const SEPARATORS: [char; 3] = [',', ';', '\t'];
+
+/// Returns the offsets of one group. -1 stands for no commit.
+pub(super) fn read(path: &Path, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+    let offsets = config::read_text(path).map_err(anyhow::Error::from).and_then(|text| parse(&text, group));
+    offsets.with_context(|| format!("--from-file {}", path.display()))
+}
+
+fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+    let mut offsets = BTreeMap::new();
+    for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
+        let line = line.trim_matches(|sign: char| sign.is_whitespace() || SEPARATORS.contains(&sign));
+        // Only the name of a group can contain a separator, and it comes first.
+        let cells: Vec<_> = line.rsplitn(4, SEPARATORS).map(unquoted).collect();
+        let (name, offset) = match cells.as_slice() {
+            _ if line.is_empty() => continue,
+            [offset, partition, ..]
+                if offset.eq_ignore_ascii_case("offset") && partition.eq_ignore_ascii_case("partition") =>
+            {
+                continue;
+            }
+            [offset, partition, topic, owner @ ..] => {
+                let parsed = partition.parse().ok().zip(offset.parse().ok().filter(|offset| *offset >= -1));
+                let (partition, offset) = parsed.ok_or_else(|| malformed(number, line))?;
+                if owner.first().is_some_and(|owner| owner != group) {
+                    continue;
+                }
+                (TopicPartition { topic: topic.clone(), partition }, Offset(offset))
+            }
+            _ => return Err(malformed(number, line)),
+        };
+        if let Some(other) = offsets.insert(name.clone(), offset).filter(|other| *other != offset) {
+            bail!("line {number}: {}/{} has the offsets {other} and {offset}", name.topic, name.partition);
+        }
+    }
+    ensure!(!offsets.is_empty(), "the file has no offset for the group {group}");
+    Ok(offsets)
+}
+
+fn malformed(number: usize, line: &str) -> anyhow::Error {
+    let shown: String = line.chars().take(80).collect();
+    anyhow!("line {number}: expected TOPIC,PARTITION,OFFSET with whole numbers, got `{shown}`")
+}
+
+fn unquoted(cell: &str) -> String {
+    let cell = cell.trim();
+    cell.strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+        .map_or_else(|| cell.to_owned(), |inner| inner.replace("\"\"", "\""))
+}

@@ -1,0 +1,160 @@
+//! Chooses the new offsets of a group. This only reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use serde::Serialize;
+
+use super::offsets_file;
+use crate::cli::args::ResetArgs;
+use crate::cli::bounds::Bound;
+use crate::cli::named;
+use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
+use crate::fs::names::time_names::Clock;
+use crate::log::coordinators::next_records::{Next, NextRecords};
+use crate::log::coordinators::state_topic::copies;
+use crate::log::partition::look_at_all;
+use crate::units::{Offset, PartitionId, TopicPartition};
+use crate::view::records::snapshot::Snapshot;
+use crate::view::reports::coordinators::lag::{GroupLag, GroupPartition, LogEnds};
+
+/// The offset that Kafka reports for a partition without a commit. Committing it makes a consumer use `auto.offset.reset`.
+pub(super) const NO_COMMIT: Offset = Offset(-1);
+
+/// The change of one partition. The counts are those of offsets, so markers and gaps count too, except for `--skip`.
+#[derive(Debug, Serialize)]
+pub(super) struct Change {
+    pub(super) topic: String,
+    pub(super) partition: PartitionId,
+    pub(super) old_offset: Option<i64>,
+    pub(super) new_offset: Option<i64>,
+    pub(super) skipped: i64,
+    pub(super) repeated: i64,
+}
+
+/// Where a partition should go.
+#[derive(Debug, Clone, Copy)]
+enum Goal {
+    To(Bound),
+    BehindNextRecord,
+}
+
+impl Change {
+    pub(super) fn name(&self) -> TopicPartition {
+        TopicPartition { topic: self.topic.clone(), partition: self.partition }
+    }
+}
+
+/// Returns the changes, sorted by partition. Fails unless each of them is certain.
+pub(super) fn changes(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Result<Vec<Change>> {
+    let goals = goals(fs, args, lag)?;
+    let snapshots = goals.keys().zip(fs.snapshots_of(goals.keys())).map(|(name, snapshot)| match snapshot {
+        Err(FsError::NotFound) => Err(anyhow!("{}: the source has no such partition", named::text(name))),
+        snapshot => snapshot.with_context(|| named::text(name)),
+    });
+    let snapshots: Vec<_> = snapshots.collect::<Result<_, _>>()?;
+    if let Some(Goal::To(bound)) = goals.values().next() {
+        look_at_all(snapshots.iter().map(|snapshot| &*snapshot.partition), bound.detail());
+    }
+    let places = snapshots.iter().map(|snapshot| place(snapshot, lag)).collect::<anyhow::Result<Vec<_>>>()?;
+    let skipping = goals.values().zip(&places).filter(|(goal, _)| matches!(goal, Goal::BehindNextRecord));
+    let known = fs.next_records(skipping.map(|(_, place)| place), &NextRecords::new());
+    let all = goals.values().zip(&snapshots).zip(&places);
+    all.map(|((goal, snapshot), place)| {
+        change(*goal, snapshot, place, &known).with_context(|| named::text(&place.name()))
+    })
+    .collect()
+}
+
+fn goals(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Result<BTreeMap<TopicPartition, Goal>> {
+    if let Some(file) = &args.from_file {
+        let offsets = offsets_file::read(file, &lag.group.name)?;
+        return Ok(offsets
+            .into_iter()
+            .map(|(name, offset)| (name, Goal::To(Bound::Offset(offset))))
+            .collect());
+    }
+    let Some(to) = &args.to else {
+        return args.skip.iter().map(|text| Ok((named::parse(text)?, Goal::BehindNextRecord))).collect();
+    };
+    let now = jiff::Timestamp::now();
+    let goal = |name: TopicPartition| {
+        let clock = Clock { now: now.to_zoned_datetime(fs.of_topic(&name.topic).options.timezone.clone()) };
+        Ok((name, Goal::To(Bound::parse("--to", to, &clock)?)))
+    };
+    partitions(fs, &args.topics, lag)?.into_iter().map(goal).collect()
+}
+
+/// Returns the named partitions, or all of the group's topics. A group that is stuck before its first commit has no offset there.
+fn partitions(fs: &Fs, named: &[String], lag: &GroupLag) -> anyhow::Result<Vec<TopicPartition>> {
+    let own: BTreeSet<_> = lag.partitions.iter().map(|one| &one.topic).collect();
+    let (tree, mut all) = (fs.source.tree(), Vec::new());
+    for text in if named.is_empty() { Vec::from_iter(own) } else { Vec::from_iter(named) } {
+        let of_topic: Vec<_> = copies(&tree, text).values().map(|partition| partition.name.clone()).collect();
+        match of_topic.is_empty() {
+            true if text.contains('/') => all.push(named::parse(text)?),
+            true if named.is_empty() => {
+                eprintln!("topicfs: {text} is left out: the source has no such topic");
+            }
+            true => bail!("{text}: the source has no such topic"),
+            false => {
+                let committed =
+                    lag.partitions.iter().filter(|one| one.topic == *text).map(GroupPartition::name);
+                all.extend(of_topic.into_iter().chain(committed));
+            }
+        }
+    }
+    ensure!(!all.is_empty(), "the group has no offset for any topic of the source; --topic names one");
+    Ok(all)
+}
+
+fn place(snapshot: &Snapshot, lag: &GroupLag) -> anyhow::Result<GroupPartition> {
+    let name = &snapshot.partition.name;
+    let ends = LogEnds { start: Some(snapshot.start()?.0), end: Some(snapshot.partition.log_end()?.0) };
+    Ok(GroupPartition::new(
+        &name.topic,
+        name.partition,
+        lag.group.offset_in(name).filter(|offset| *offset != NO_COMMIT.0),
+        ends,
+    ))
+}
+
+fn change(
+    goal: Goal,
+    snapshot: &Snapshot,
+    place: &GroupPartition,
+    known: &NextRecords,
+) -> anyhow::Result<Change> {
+    let (start, end) = (place.ends.start.unwrap_or(0), place.ends.end.unwrap_or(0));
+    let new_offset = match goal {
+        Goal::To(Bound::Offset(NO_COMMIT)) => None,
+        Goal::To(Bound::Offset(Offset(offset))) if offset > end => {
+            bail!("offset {offset} lies behind the end of the log, which is {end}")
+        }
+        // Below the start, a consumer would use `auto.offset.reset`, and might skip everything.
+        Goal::To(bound) => Some(bound.offset(snapshot)?.0.max(start)),
+        Goal::BehindNextRecord => match place.next_in(known) {
+            Next::Record(offset, _) => Some(offset.next().0),
+            Next::Nothing => bail!("no record waits for the group"),
+            Next::Unknown(cause) => {
+                bail!("the next record is unknown: {cause}; --topic and --to OFFSET move the group")
+            }
+        },
+    };
+    let position = |offset: Option<i64>| offset.unwrap_or(start).min(end).max(start);
+    let step = if matches!(goal, Goal::BehindNextRecord) {
+        1
+    } else {
+        new_offset.map_or(start, |new| new.max(start)) - position(place.offset)
+    };
+    let (topic, partition) = (place.topic.clone(), place.partition);
+    Ok(Change {
+        topic,
+        partition,
+        old_offset: place.offset,
+        new_offset,
+        skipped: step.max(0),
+        repeated: (-step).max(0),
+    })
+}

@@ -1,0 +1,70 @@
+//! Says why a file about groups or records is missing or empty. A mount can only answer `ENOENT`, so this is for commands.
+
+use crate::fs::coordinators::answers;
+use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::{ByOffset, OffsetExpr, with_groups_replaced};
+use crate::fs::names::node::{CoordinatorNode, GroupFile, Item, Node};
+use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+
+impl Fs {
+    /// Returns the reason why `path` doesn't exist, if there is more to say than that.
+    pub(crate) fn why_missing(&self, path: &str) -> Option<String> {
+        let names: Vec<_> = path.split('/').filter(|name| !name.is_empty()).collect();
+        let (count, parent) = (0..names.len())
+            .rev()
+            .find_map(|count| Some((count, self.resolve(&names[..count].join("/")).ok()?)))?;
+        let call = self.call();
+        let lacks = |topic, what| format!("the source has no topic {topic}, in which Kafka keeps its {what}");
+        Some(match (parent, names[count]) {
+            (Node::Root | Node::Control, "transactions.tsv") => lacks(TRANSACTIONS_TOPIC, "transactions"),
+            (Node::Root | Node::Control | Node::Topic(_), "groups" | "groups.tsv" | "groups.jsonl")
+                if !call.coordinators.have_groups(&call.tree()) =>
+            {
+                lacks(OFFSETS_TOPIC, "groups")
+            }
+            (Node::Coordinator(CoordinatorNode::Group(_)), answers::COMMITS) => {
+                "a live cluster tells only the last commits".to_owned()
+            }
+            (Node::Of(key, Item::ByOffset | Item::Offsets), name) => {
+                if let Err(group) = with_groups_replaced(name, |group| Err(group.to_owned())) {
+                    return Some(format!(
+                        "the group {group} has no commit for this partition, or no record is at that offset"
+                    ));
+                }
+                let ByOffset::Record(OffsetExpr::At(offset), _) = ByOffset::parse(name, call.formats())?
+                else {
+                    return None;
+                };
+                let snapshot = call.snapshot(&key).ok()?;
+                match (snapshot.start().ok()?, snapshot.end().ok()?) {
+                    (start, _) if offset < start => format!("the log begins at offset {start}"),
+                    (_, end) if offset >= end => format!("the log ends before offset {end}"),
+                    _ => "this offset has no visible record: it is a transaction's marker, or was compacted, aborted or damaged".to_owned(),
+                }
+            }
+            _ => return None,
+        })
+    }
+
+    /// Returns the reason why a table about groups or transactions has no lines.
+    pub(crate) fn why_empty(&self, node: &Node) -> Option<String> {
+        let Node::Coordinator(node) = node else { return None };
+        let hidden =
+            if self.source.services().coordinators.is_some() { " that this user may see" } else { "" };
+        Some(match node {
+            CoordinatorNode::GroupsTsv | CoordinatorNode::GroupsJsonl | CoordinatorNode::Groups => {
+                format!("there is no group{hidden}")
+            }
+            CoordinatorNode::OfTopic(_) => format!("no group{hidden} reads this topic"),
+            CoordinatorNode::Transactions => {
+                format!("there is no transactional id{hidden}, and no open transaction")
+            }
+            CoordinatorNode::OfGroup(_, GroupFile::Members) => "the group has no members".to_owned(),
+            CoordinatorNode::OfGroup(_, GroupFile::Next) => "no record waits for the group".to_owned(),
+            CoordinatorNode::OfGroup(_, GroupFile::Commits) => {
+                "the log has no commit of the group".to_owned()
+            }
+            _ => format!("the group has no commit and no assignment for any topic{hidden}"),
+        })
+    }
+}
