@@ -14,7 +14,9 @@ public class MakeGroups {
         try (var admin = Admin.create(Map.of("bootstrap.servers", words[0]))) {
             var read = new AccessControlEntry("User:reader", "*", AclOperation.READ, AclPermissionType.ALLOW);
             admin.createAcls(List.of(new AclBinding(new ResourcePattern(ResourceType.GROUP, "*", PatternType.LITERAL), read))).all().get();
-            admin.deleteConsumerGroups(admin.listGroups().all().get().stream().map(GroupListing::groupId).toList()).all().get();
+            // The tombstones of a request must fit into one batch, so each group gets its own request.
+            var deletions = admin.listGroups().all().get().stream().map(old -> admin.deleteConsumerGroups(List.of(old.groupId())).all()).toList();
+            for (var deletion : deletions) deletion.get();
             var wanted = new HashMap<TopicPartition, OffsetSpec>();
             for (int n = 0; n < Integer.parseInt(words[1].split("-")[1]); n++) wanted.put(new TopicPartition(words[1], n), OffsetSpec.latest());
             var ends = admin.listOffsets(wanted).all().get();

@@ -11,7 +11,6 @@ TOPICFS is the program (default `topicfs` in PATH). The ports are those of far.p
 """
 
 import fnmatch
-import resource
 import shlex
 import statistics
 import subprocess
@@ -21,7 +20,7 @@ import time
 from pathlib import Path
 
 from delay_proxy import HOST, DelayProxy
-from far import HERE, Route, broker
+from far import HERE, Route, broker, running_broker
 from live import BOOT, LARGE_FETCHES, SOURCE, TOPICFS, TUNED_KCAT
 
 RECORDS = 2_000_000
@@ -76,16 +75,10 @@ def measure(directory: Path, rounds: int, topics: list[str]) -> None:
 
 def main(directory: str, rounds: str = "3", *patterns: str) -> None:
     place = Path(directory).resolve()
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    is_new = not (place / "data").exists()
-    broker("start", place)
-    try:
+    with running_broker(place) as is_new:
         if is_new:
             broker("java", HERE / "MakeCopy.java", BOOT, str(RECORDS), *TOPICS)
         measure(place, int(rounds), [topic for topic in TOPICS if any(fnmatch.fnmatch(topic, pattern) for pattern in patterns or ["*"])])
-    finally:
-        broker("stop", place)
 
 
 if __name__ == "__main__":

@@ -311,6 +311,23 @@ def set_up(directory: Path, widths: list[str]) -> None:
         broker("stop", directory)
 
 
+def allow_most_files() -> None:
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+
+
+@contextlib.contextmanager
+def running_broker(directory: Path) -> Iterator[bool]:
+    """Runs the broker during a `with` block, and tells whether its data is new."""
+    allow_most_files()
+    is_new = not (directory / "data").exists()
+    broker("start", directory)
+    try:
+        yield is_new
+    finally:
+        broker("stop", directory)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("command", choices=["setup", "start", "measure", "stop", "jobs"])
@@ -323,8 +340,7 @@ def main() -> None:
     parser.add_argument("--option", default="", help="an option for the command `topicfs`, such as ssh=localhost")
     arguments = parser.parse_intermixed_args()
     directory = arguments.directory.resolve()
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    allow_most_files()
     match arguments.command:
         case "setup":
             set_up(directory, ["100", "1000", *(["10000"] if arguments.ten_thousand else [])])

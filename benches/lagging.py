@@ -10,7 +10,6 @@ TOPICFS is the program (default `topicfs` in PATH). The ports are those of far.p
 """
 
 import json
-import resource
 import statistics
 import subprocess
 import sys
@@ -20,7 +19,7 @@ from pathlib import Path
 
 from copying import LOGIN, RECORDS, ROUND_TRIP_S
 from delay_proxy import HOST, DelayProxy
-from far import HERE, Route, broker
+from far import HERE, Route, broker, running_broker
 from live import BOOT, TOPICFS
 
 # The topic, the number of groups, and the number of those that lag.
@@ -51,11 +50,7 @@ def measure(source: str, proxy: DelayProxy, rounds: int, case: tuple[str, int, i
 
 def main(directory: str, rounds: str = "3") -> None:
     place, alone = Path(directory).resolve(), Route.FAR_WITH_READ_ALONE.value
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    is_new = not (place / "data").exists()
-    broker("start", place)
-    try:
+    with running_broker(place) as is_new:
         if is_new:
             broker("java", HERE / "MakeCopy.java", BOOT, str(RECORDS), "lz4-24", "lz4-1000")
         DelayProxy(Route.FAR.value, Route.FAR.value - 1, ROUND_TRIP_S)
@@ -64,8 +59,6 @@ def main(directory: str, rounds: str = "3") -> None:
             print(f"bootstrap.servers={HOST}:{alone}", *LOGIN, sep="\n", file=source, flush=True)
             for case in CASES:
                 print(measure(source.name, proxy, int(rounds), case), flush=True)
-    finally:
-        broker("stop", place)
 
 
 if __name__ == "__main__":

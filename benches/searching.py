@@ -11,7 +11,6 @@ TOPICFS is the program (default `topicfs` in PATH). The ports are those of far.p
 
 import collections
 import fnmatch
-import resource
 import shlex
 import statistics
 import subprocess
@@ -22,7 +21,7 @@ from pathlib import Path
 
 from copying import LOGIN, RECORDS, ROUND_TRIP_S
 from delay_proxy import HOST, DelayProxy
-from far import HERE, Route, broker
+from far import HERE, Route, broker, running_broker
 from live import BOOT, LARGE_FETCHES, TOPICFS, TUNED_KCAT
 
 SETS = ["kib", "small", "json-none", "json-lz4", "json-zstd"]
@@ -65,11 +64,7 @@ def measure(directory: Path, rounds: int, topic: str, route: Route | None) -> st
 
 def main(directory: str, rounds: str = "3", *patterns: str) -> None:
     place = Path(directory).resolve()
-    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    is_new = not (place / "data").exists()
-    broker("start", place)
-    try:
+    with running_broker(place) as is_new:
         if is_new:
             broker("java", HERE / "MakeCopy.java", BOOT, str(RECORDS), *WIDE_TOPICS)
             for name in SETS:
@@ -82,8 +77,6 @@ def main(directory: str, rounds: str = "3", *patterns: str) -> None:
             for topic in topics:
                 if any(fnmatch.fnmatch(topic, pattern) for pattern in patterns or ["*"]):
                     print(measure(place, int(rounds), topic, route), flush=True)
-    finally:
-        broker("stop", place)
 
 
 if __name__ == "__main__":

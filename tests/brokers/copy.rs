@@ -109,7 +109,8 @@ fn a_copy_that_is_interrupted_at_random_equals_its_source() {
     // `grep` is checked here, since a broker of its own would cost more time than the check.
     let consumed = consume(&mut from, &source.boot, "orders");
     let count = |(number, records): (usize, &Vec<_>)| format!("orders/{number}:{}\n", records.len());
-    let search = "topicfs grep -o isolation=read_committed,cache_dir=$PWD/cache -v 'a^' $a orders";
+    // The values are random bytes, so some of them seem to name a schema.
+    let search = "topicfs grep --ignore-missing-schemas -o isolation=read_committed,cache_dir=$PWD/cache -v 'a^' $a orders";
     assert_eq!(run(&format!("{search} -c >&2")), consumed.iter().enumerate().map(count).collect::<String>());
     let kcat = "kcat -C -e -q -b ${a#kafka://} -t orders -X isolation.level=read_committed -f 'orders/%p/by-offset/%o\n'";
     run(&format!("{search} --newest-first | cut -d: -f1 | sort | cmp - <({kcat} | sort)"));

@@ -149,7 +149,10 @@ fn check_positions(kafka: &mut Kafka, place: (&Path, &str), data: &Path) {
         assert_eq!(live.lines().count(), 3 * 450);
         assert_eq!(shown(data.to_str().unwrap()), live);
     }
-    let next = run(place, 0, "topicfs cat -o cache_dir=$PWD/cache $k groups/at-7/next.jsonl").0;
+    let cat = "RUST_LOG=topicfs=debug topicfs cat -o cache_dir=$PWD/cache $k groups/at-7/next.jsonl";
+    let (next, log) = run(place, 0, cat);
+    // The partitions share a round trip.
+    assert!(log.lines().any(|line| line.contains("fetching") && line.contains("partitions=3")), "{log}");
     assert_eq!(
         run(place, 0, "topicfs cat -o cache_dir=$PWD/cache $k 'orders/[0-2]/by-offset/group-at-7..+1.jsonl'")
             .0,

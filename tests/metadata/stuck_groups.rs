@@ -416,6 +416,8 @@ fn a_plan_shows_the_offsets_that_would_be_skipped_or_repeated() {
         ("--to latest", "GROUP"),
         ("fine --from-file <(echo orders,1,1.2E+9)", "line 1: expected TOPIC,PARTITION,OFFSET"),
         (r"fine --from-file <(printf 'orders,1,1\norders,1,2')", "line 2: orders/1 has the offsets 1 and 2"),
+        (r"fine --from-file <(printf 'orders,1,1\norders,0,1,005')", "line 2: it has 4 columns"),
+        (r"fine --from-file <(printf 'a&amp;b,0,1\norders,1,1')", "line 2: it has 3 columns"),
         ("fine --from-file <(echo other,orders,1,1)", "no offset for the group fine"),
     ] {
         let (output, said) = data.run(2, &format!("topicfs groups d {arguments}"));

@@ -46,6 +46,9 @@ fn values_without_their_schema_are_searched_as_stored_and_named() {
     assert!(said.contains("shipments/0: offset 1: values with the schema 8 are shown as stored"), "{said}");
     assert!(said.ends_with("the search is incomplete in shipments/0\n"), "{said}");
     run(data.path(), 0, "topicfs grep --in key order-4711 data shipments");
+    run(data.path(), 1, "topicfs grep -o value=hex xyz data shipments");
+    let ignoring = run(data.path(), 0, "topicfs grep -c --ignore-missing-schemas order-4711 data shipments");
+    assert_eq!(ignoring, ("shipments/0:2\n".into(), String::new()));
     run(data.path(), 0, "topicfs grep -q order-4711 data shipments");
     run(data.path(), 2, "topicfs grep -q order-1 data shipments");
 }

@@ -93,6 +93,9 @@ pub struct GrepArgs {
     /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own
     #[arg(long, conflicts_with_all = ["only_matching", "count", "files_with_matches"])]
     pub(crate) format: Option<String>,
+    /// For binary data: keys and values that seem to name an unknown schema don't make the search incomplete
+    #[arg(long)]
+    pub(crate) ignore_missing_schemas: bool,
     /// When to use colours: auto, always, never
     #[arg(
         long,

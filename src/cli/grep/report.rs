@@ -25,7 +25,7 @@ const MAX_MESSAGES: usize = 10;
 
 /// The state of each partition, by lane.
 pub(super) struct Report {
-    /// The parts of records that are searched.
+    /// The parts of records for which a missing schema is a miss.
     parts: Vec<Part>,
     lanes: Vec<Coverage>,
     /// The numbers of misses, by topic.
@@ -130,9 +130,12 @@ impl Report {
         let Coverage { view, limit, .. } = &self.lanes[lane];
         let mut damage = view.problems.met();
         damage.retain(|problem| problem.offset.is_none_or(|offset| offset < *limit));
-        let schemas = view.renderer.schemas.iter();
+        let (schemas, encodings) = (view.renderer.schemas.iter(), view.renderer.encodings);
+        // Hexadecimal digits and base64 are searched without a schema.
+        let needs_schema = |part: &Part| !part.choose([encodings.key, encodings.value]).is_plain();
+        let parts = Vec::from_iter(self.parts.iter().copied().filter(needs_schema));
         let undecoded: Vec<_> =
-            schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &self.parts)).collect();
+            schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &parts)).collect();
         damage.iter().for_each(|problem| self.miss_damage(lane, problem));
         for (offset, cause) in undecoded {
             self.miss(

@@ -19,7 +19,7 @@ pub(super) fn read(path: &Path, group: &str) -> anyhow::Result<BTreeMap<TopicPar
 }
 
 fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
-    let mut offsets = BTreeMap::new();
+    let (mut offsets, mut columns) = (BTreeMap::new(), None);
     for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
         let line = line.trim_matches(|sign: char| sign.is_whitespace() || SEPARATORS.contains(&sign));
         // Only the name of a group can contain a separator, and it comes first.
@@ -34,6 +34,13 @@ fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Off
             [offset, partition, topic, owner @ ..] => {
                 let parsed = partition.parse().ok().zip(offset.parse().ok().filter(|offset| *offset >= -1));
                 let (partition, offset) = parsed.ok_or_else(|| malformed(number, line))?;
+                // Otherwise `orders,0,1,005` would pass for a line of the group `orders`.
+                let expected = *columns.get_or_insert(cells.len());
+                ensure!(
+                    cells.len() == expected,
+                    "line {number}: it has {} columns, and the lines before have {expected}",
+                    cells.len()
+                );
                 if owner.first().is_some_and(|owner| owner != group) {
                     continue;
                 }

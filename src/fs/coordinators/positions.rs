@@ -144,6 +144,8 @@ pub(super) fn next_jsonl(call: &Call<'_>, lag: &GroupLag) -> Result<Vec<u8>, FsE
     });
     let (names, offsets): (Vec<_>, Vec<_>) = waiting.unzip();
     let logs = snapshots(call, names.iter()).into_iter().collect::<Result<Vec<_>, _>>()?;
+    // A cluster is only asked for records below an end that is known.
+    logs.iter().try_for_each(|log| log.end().map(drop))?;
     announce(logs.iter().zip(&offsets).map(|(log, offset)| (&*log.partition, *offset..offset.next())));
     let mut out = Vec::new();
     for (log, offset) in logs.iter().zip(offsets) {

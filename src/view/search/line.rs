@@ -29,12 +29,12 @@ pub(crate) struct Lines {
     pub(crate) only_matching: bool,
 }
 
-/// A text of a record, with its matches.
+/// A text of a record.
 struct Field {
     name: &'static str,
     text: Vec<u8>,
-    /// `None` if the text doesn't match.
-    matches: Option<Vec<Range<usize>>>,
+    /// The part of the text that has a match.
+    matching: Option<Range<usize>>,
 }
 
 impl Lines {
@@ -48,16 +48,16 @@ impl Lines {
     ) {
         let value = Field::of_part(query, view, record, Part::Value);
         let mut others = Vec::new();
-        if value.matches.is_none() || self.only_matching {
+        if value.matching.is_none() || self.only_matching {
             others.push(Field::of_part(query, view, record, Part::Key));
             others.extend(Field::of_headers(query, record));
-            others.retain(|field| field.matches.is_some());
+            others.retain(|field| field.matching.is_some());
         }
         if self.only_matching {
-            for Field { text, matches, .. } in others.iter().chain([&value]) {
-                for found in matches.iter().flatten() {
+            for field in others.iter().chain([&value]) {
+                for found in field.matches(query) {
                     self.push_place(view, record, b':', out);
-                    self.paint(MATCH_COLOUR, out, |out| push_escaped(&text[found.clone()], out));
+                    self.paint(MATCH_COLOUR, out, |out| push_escaped(&field.text[found], out));
                     out.push(b'\n');
                 }
             }
@@ -66,10 +66,10 @@ impl Lines {
         self.push_place(view, record, b':', out);
         for field in &others {
             let _ = write!(out, "[{} ", field.name);
-            self.push_text(field, out);
+            self.push_text(query, field, out);
             out.extend_from_slice(b"] ");
         }
-        self.push_text(&value, out);
+        self.push_text(query, &value, out);
         out.push(b'\n');
     }
 
@@ -104,9 +104,10 @@ impl Lines {
         out.push(separator);
     }
 
-    fn push_text(self, Field { text, matches, .. }: &Field, out: &mut Vec<u8>) {
-        let mut shown = 0;
-        for found in matches.iter().flatten().filter(|_| self.has_colours) {
+    fn push_text(self, query: &Query, field: &Field, out: &mut Vec<u8>) {
+        let (text, mut shown) = (&field.text, 0);
+        // A pattern such as `.` has a match at each character, so matches are only listed to paint them.
+        for found in if self.has_colours { field.matches(query) } else { Vec::new() } {
             push_escaped(&text[shown..found.start], out);
             self.paint(MATCH_COLOUR, out, |out| push_escaped(&text[found.clone()], out));
             shown = found.end;
@@ -120,17 +121,23 @@ impl Field {
         let text = view.renderer.text_of(record, part, &mut Vec::new()).map(<[u8]>::to_vec);
         let matching =
             text.as_ref().filter(|text| query.parts.contains(&part) && query.pattern.is_match(text));
-        let matches = matching.map(|text| query.pattern.matches(text, 0..text.len()));
-        Self { name: part.name(), text: text.unwrap_or_default(), matches }
+        Self {
+            name: part.name(),
+            matching: matching.map(|text| 0..text.len()),
+            text: text.unwrap_or_default(),
+        }
     }
 
     fn of_headers<'a>(query: &'a Query, record: &Record<'a>) -> impl Iterator<Item = Self> + use<'a> {
         record.headers.iter().filter(|_| query.has_headers).map(|header| {
             let mut text = Vec::new();
-            let matches =
-                query.match_header(header, &mut text).map(|part| query.pattern.matches(&text, part));
-            Self { name: "header", text, matches }
+            let matching = query.match_header(header, &mut text);
+            Self { name: "header", text, matching }
         })
+    }
+
+    fn matches(&self, query: &Query) -> Vec<Range<usize>> {
+        self.matching.clone().map(|part| query.pattern.matches(&self.text, part)).unwrap_or_default()
     }
 }
 
