@@ -1,4 +1,4 @@
-//! The arguments of `topicfs grep`. Those that ripgrep has too keep its names.
+//! The arguments of `topicfs grep`. Flags that ripgrep also has use the same names.
 
 use std::path::PathBuf;
 

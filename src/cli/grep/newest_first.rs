@@ -1,7 +1,7 @@
 //! Searches backwards, and merges the hits of all partitions by time.
 //!
 //! A log can only be read forwards. So each partition is searched in windows, from its end to its start, and each window is twice as
-//! long as the one before. A hit is printed when no other partition can have a newer one. That assumes that times rise within a
+//! long as the one before. A hit is printed when no other partition can have a newer one. The merge assumes that times rise within a
 //! partition: a record with an older time than its neighbours is still found, but later.
 
 use std::collections::{BinaryHeap, VecDeque};

@@ -2,7 +2,7 @@
 //!
 //! Coordinators in Kafka do the same in memory: they read their partition once, and then follow it. A record without a
 //! value removes its key. The records of a transaction count when its COMMIT marker is read, unless the key has a newer
-//! record or was removed by then. Those of an aborted transaction never count.
+//! record or was removed by then. Records of an aborted transaction never count.
 //!
 //! All keys begin with a type (2 bytes), a length (2 bytes) and a name, which is a group id or a transactional id.
 //! Here, the name is called the owner of the record.

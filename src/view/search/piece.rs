@@ -1,7 +1,7 @@
 //! A range of offsets that is searched in turns. Each turn has a bounded output.
 //!
 //! A local log is split, so that each thread reads, checks and searches its own bytes. A turn in a live cluster is one fetched answer,
-//! and the next one arrives while other partitions have theirs. That answer is split only if threads would be idle.
+//! and the next one arrives while other partitions have theirs. An answer is split only if threads would be idle.
 
 use std::io;
 use std::ops::Range;

@@ -20,7 +20,7 @@ pub struct Orphan {
     pub open: OpenTxn,
     /// The current transactional id of the producer, if a coordinator's records have it.
     pub id: Option<String>,
-    /// Whether the transaction certainly hangs. That is unknown if its coordinator's state is missing, or if it is within
+    /// Whether the transaction certainly hangs. Unknown if its coordinator's state is missing, or if it is within
     /// its time limit.
     pub hangs: bool,
 }
