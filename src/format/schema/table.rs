@@ -231,6 +231,11 @@ mod tests {
         let lines = text.lines().filter(|line| !line.starts_with('#')).count();
         let understood: usize = blocks(text).map(|block| 1 + count(&block.schema.fields)).sum();
         assert_eq!(understood, lines);
-        assert!(TABLE.len() > 75 && NAMED.len() == 2);
+        assert!(TABLE.len() > 75);
+        let mut names: Vec<_> = NAMED.keys().copied().collect();
+        names.sort_unstable();
+        let expected =
+            ["ConsumerProtocolAssignment", "ConsumerProtocolSubscription", "StreamsGroupDescribeResponse"];
+        assert_eq!(names, expected);
     }
 }
