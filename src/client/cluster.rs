@@ -186,6 +186,14 @@ impl Cluster {
         }
     }
 
+    /// Like [`Self::repeat`], for a caller that chooses its brokers by [`Self::broker_of`].
+    pub(crate) fn keep_trying(
+        &self,
+        mut attempt: impl FnMut() -> Result<(), ClientError>,
+    ) -> Result<(), ClientError> {
+        self.repeat(self.deadline(), |_| attempt())
+    }
+
     /// Makes one attempt, for callers that repeat it on their own. Its metadata was requested at `newer_than` or
     /// later. With `None`, the newest metadata that the client has will do.
     pub(super) fn once<T>(

@@ -1,32 +1,46 @@
 //! How many requests the groups of a live cluster take, and answers that a real broker gives only now and then.
 
 use kafka_protocol::messages::describe_groups_response::DescribedGroup;
+use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
+};
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use kafka_protocol::messages::{
-    ApiKey, DescribeGroupsRequest, DescribeGroupsResponse, GroupId, ListGroupsResponse, OffsetFetchRequest,
-    OffsetFetchResponse, TopicName,
+    ApiKey, DescribeGroupsRequest, DescribeGroupsResponse, FetchResponse, GroupId, ListGroupsResponse,
+    ListOffsetsRequest, ListOffsetsResponse, OffsetFetchRequest, OffsetFetchResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::records::Compression;
 
+use crate::common::batches::{self, Plan};
 use crate::common::fake_broker::{FakeBroker, Received, metadata, versions};
 use crate::common::mounted::topicfs;
-use crate::common::shown;
+use crate::common::shown::{self, ShownRecord};
 
 const GROUPS: i64 = 1000;
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
 
 /// Coordinates the groups `0` to `999`. Each has committed its number for `orders-0`.
 fn coordinator(offset_fetch_version: i16) -> FakeBroker {
+    coordinator_and_leader(offset_fetch_version, 0)
+}
+
+/// Also has a record for each group in `orders-0`, after it has refused some fetches.
+fn coordinator_and_leader(offset_fetch_version: i16, refusals: usize) -> FakeBroker {
     FakeBroker::start(move |request| match request.api {
         ApiKey::ApiVersions => request.answer(&versions(&[
             (ApiKey::Metadata, 0, 12),
             (ApiKey::ListGroups, 0, 5),
             (ApiKey::DescribeGroups, 0, 6),
             (ApiKey::OffsetFetch, 1, offset_fetch_version),
+            (ApiKey::ListOffsets, 1, 10),
+            (ApiKey::Fetch, 4, 12),
         ])),
         ApiKey::Metadata => {
             let mut answer = metadata(&[(1, request.port)], &[1]);
@@ -42,8 +56,28 @@ fn coordinator(offset_fetch_version: i16) -> FakeBroker {
             request.answer(&ListGroupsResponse::default().with_groups(groups))
         }
         ApiKey::DescribeGroups => request.answer(&described(request)),
+        ApiKey::ListOffsets => request.answer(&log_ends(&request.decode())),
+        ApiKey::Fetch => request.answer(&fetched(request.earlier < refusals)),
         _ => request.answer(&committed(&request.decode())),
     })
+}
+
+fn log_ends(request: &ListOffsetsRequest) -> ListOffsetsResponse {
+    let wants_end = request.topics[0].partitions[0].timestamp == -1;
+    let partition = ListOffsetsPartitionResponse::default().with_offset(if wants_end { GROUPS } else { 0 });
+    let topic = ListOffsetsTopicResponse::default().with_name(TopicName("orders".into()));
+    ListOffsetsResponse::default().with_topics(vec![topic.with_partitions(vec![partition])])
+}
+
+fn fetched(is_refused: bool) -> FetchResponse {
+    let records = (0..GROUPS).map(|offset| ShownRecord::new(offset, offset, "order")).collect();
+    let batch = batches::encode(&Plan::of(records, Compression::None)).remove(0).bytes;
+    let partition = match is_refused {
+        true => PartitionData::default().with_error_code(NOT_LEADER_OR_FOLLOWER),
+        false => PartitionData::default().with_high_watermark(GROUPS).with_records(Some(batch.into())),
+    };
+    let topic = FetchableTopicResponse::default().with_topic(TopicName("orders".into()));
+    FetchResponse::default().with_responses(vec![topic.with_partitions(vec![partition])])
 }
 
 /// The first group that is asked about is not loaded yet.
@@ -106,6 +140,24 @@ fn one_group_is_described_alone() {
     let offsets = shown::read(&shown::open_default(&source), "groups/777/offsets.tsv");
     assert!(offsets.starts_with(b"orders\t0\t777\t"), "{}", String::from_utf8_lossy(&offsets));
     assert_eq!(requests(&broker), [3, 3, 2]);
+}
+
+#[test]
+fn the_summary_waits_for_a_new_leader_once_for_all_groups() {
+    let summary = |refusals, timeout| {
+        let broker = coordinator_and_leader(9, refusals);
+        let source = format!("kafka://{}", broker.address);
+        let output = topicfs().args(["groups", &source, "--summary", "-o", timeout]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let [text, said] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        (text, said, broker.count(ApiKey::Fetch))
+    };
+    let (text, said, fetches) = summary(5, "cluster_timeout=2m");
+    assert_eq!((text.matches("orders/0/by-offset/").count(), &*said, fetches), (1000, "", 6));
+    let (text, said, fetches) = summary(usize::MAX, "cluster_timeout=3s");
+    assert_eq!(text.matches("unknown in 1 partition").count(), 1000);
+    assert!(said.contains("orders/0 is unknown: ") && said.contains("NOT_LEADER_OR_FOLLOWER"), "{said}");
+    assert!(fetches < 20, "{fetches}");
 }
 
 #[test]

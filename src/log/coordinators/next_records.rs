@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
 
-use crate::client::{BrokerId, Cluster, FetchPosition, Fetched, Isolation, Target};
+use crate::client::{ClientError, Cluster, FetchPosition, Fetched, Isolation, Target};
 use crate::format::batch::{Batch, BatchError, Decoder, Header, Limits};
 use crate::log::side_by_side::Crew;
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
@@ -92,31 +91,58 @@ pub(super) fn find(cluster: &Cluster, limits: Limits, wanted: &[Positions]) -> N
 /// Searches partitions with the same isolation. They have one leader, unless that changes meanwhile.
 fn search(cluster: &Cluster, limits: Limits, share: &[&Positions]) -> NextRecords {
     let mut searches: Vec<_> = share.iter().map(|wanted| PartitionSearch::new(wanted)).collect();
-    let (mut sizes, mut decoder) = (HashMap::<&str, BatchSizes>::new(), Decoder::default());
-    while let Some(first) = searches.iter().find(|search| !search.open.is_empty()).map(|search| search.wanted)
-    {
-        let (broker, begun) = (cluster.broker_of(&first.name), Instant::now());
-        let wave = plan(&searches, &sizes, |name| cluster.broker_of(name) == broker || *name == first.name);
-        let answers = fetch(cluster, broker, first.isolation, share, &wave);
-        let may_have_moved =
-            answers.iter().any(|answer| answer.as_ref().is_err_and(|(_, is_passing)| *is_passing));
-        for ((index, from, _), answer) in wave.into_iter().flatten().zip(answers) {
-            let (search, sizes) = (&mut searches[index], sizes.entry(&share[index].name.topic).or_default());
-            match answer {
-                Ok(fetched) => search.take(from, &fetched, (&mut decoder, &limits), sizes),
-                Err((cause, true)) => search.fail(from, &cause),
-                Err((cause, false)) => search.settle(Offset(0)..Offset(i64::MAX), &Next::Unknown(cause)),
-            }
-        }
-        if may_have_moved {
-            // Without new metadata the next wave fails too, and names the cause.
-            let _ = cluster.renew_metadata(begun);
+    let (mut sizes, mut decoder) = (HashMap::new(), Decoder::default());
+    while searches.iter().any(|search| !search.open.is_empty()) {
+        let wave = || next_wave(cluster, &mut searches, &mut sizes, (&mut decoder, &limits));
+        // The other positions have the same leader, and each of their waves would wait as long.
+        if let Err(error) = cluster.keep_trying(wave) {
+            searches.iter_mut().for_each(|search| search.give_up(&error));
         }
     }
     let results = |PartitionSearch { wanted, found, .. }| {
         found.into_iter().map(|(at, next)| ((wanted.name.clone(), at), next))
     };
     searches.into_iter().flat_map(results).collect()
+}
+
+/// Asks the leader of the first open partition. Fails if the broker doesn't answer, or if the error of a partition may pass.
+fn next_wave<'a>(
+    cluster: &Cluster,
+    searches: &mut [PartitionSearch<'a>],
+    sizes: &mut HashMap<&'a str, BatchSizes>,
+    (decoder, limits): (&mut Decoder, &Limits),
+) -> Result<(), ClientError> {
+    let Some(first) = searches.iter().find(|search| !search.open.is_empty()).map(|search| search.wanted)
+    else {
+        return Ok(());
+    };
+    let broker = cluster.broker_of(&first.name);
+    let wave = plan(searches, sizes, |name| cluster.broker_of(name) == broker || *name == first.name);
+    let position = |&(index, from, max_bytes): &Ask| FetchPosition {
+        target: Target { partition: &searches[index].wanted.name, epoch: None },
+        from,
+        max_bytes,
+    };
+    let requests: Vec<Vec<_>> = wave.iter().map(|request| request.iter().map(position).collect()).collect();
+    let (answers, mut result) =
+        (cluster.fetch_all(broker.unwrap_or(-1), &requests, first.isolation)?, Ok(()));
+    for ((index, from, _), answer) in wave.into_iter().flatten().zip(answers) {
+        let search = &mut searches[index];
+        match answer {
+            Ok(Some(fetched)) => {
+                search.take(
+                    from,
+                    &fetched,
+                    (decoder, limits),
+                    sizes.entry(&search.wanted.name.topic).or_default(),
+                );
+            }
+            Ok(None) => search.fail(from, "the broker's answer lacks the partition"),
+            Err(error) if error.is_passing() => result = Err(error),
+            Err(error) => search.give_up(&error),
+        }
+    }
+    result
 }
 
 /// Returns the requests of the next wave. A position that is probably in the batch of the one before it waits for that answer.
@@ -151,31 +177,6 @@ fn plan(
     shared.into_iter().chain(alone).collect()
 }
 
-/// Returns an answer for each part of each request, or the cause and whether it may pass.
-fn fetch(
-    cluster: &Cluster,
-    broker: Option<BrokerId>,
-    isolation: Isolation,
-    share: &[&Positions],
-    wave: &[Vec<Ask>],
-) -> Vec<Result<Fetched, (Arc<str>, bool)>> {
-    let position = |&(index, from, max_bytes): &Ask| FetchPosition {
-        target: Target { partition: &share[index].name, epoch: None },
-        from,
-        max_bytes,
-    };
-    let requests: Vec<Vec<_>> = wave.iter().map(|request| request.iter().map(position).collect()).collect();
-    let count = wave.iter().map(Vec::len).sum();
-    let answers = cluster
-        .fetch_all(broker.unwrap_or(-1), &requests, isolation)
-        .unwrap_or_else(|error| vec![Err(error); count]);
-    let explain = |answer: Result<Option<Fetched>, crate::client::ClientError>| match answer {
-        Ok(fetched) => fetched.ok_or_else(|| ("the broker's answer lacks the partition".into(), true)),
-        Err(error) => Err((error.to_string().into(), error.is_passing())),
-    };
-    answers.into_iter().map(explain).collect()
-}
-
 impl BatchSizes {
     fn add(&mut self, batch: &Batch<'_>) {
         let offsets = batch.header.last_offset.next().0.saturating_sub(batch.header.first_known().0);
@@ -208,6 +209,10 @@ impl<'a> PartitionSearch<'a> {
     fn settle(&mut self, offsets: Range<Offset>, next: &Next) {
         let positions = self.remove(offsets).into_iter().flat_map(|probe| probe.positions);
         self.found.extend(positions.map(|position| (position, next.clone())));
+    }
+
+    fn give_up(&mut self, error: &ClientError) {
+        self.settle(Offset(0)..Offset(i64::MAX), &Next::Unknown(error.to_string().into()));
     }
 
     fn fail(&mut self, from: Offset, cause: &str) {
