@@ -9,6 +9,15 @@ use crate::common::shown::ShownRecord;
 const UUID: &str = "1b4e28ba-2fa1-11d2-883f-0016d3cca427";
 
 #[test]
+fn a_search_for_a_key_is_incomplete_without_the_schema_of_the_keys() {
+    let data = Data::with_schemas();
+    data.partition("t-0", [ShownRecord { key: Some(hex("00 00000063 0261")), ..order(1) }]);
+    assert_eq!(data.run("topicfs grep -c --in value count data t"), (0, "t/0:1\n".into(), String::new()));
+    let (code, _, said) = data.run("topicfs grep --in value --key a count data t");
+    assert!(code == 2 && said.contains("keys with the schema 99"), "{code} {said}");
+}
+
+#[test]
 fn keys_and_values_get_members_beside_their_bytes() {
     let data = Data::with_schemas();
     data.partition("t-0", [ShownRecord { key: Some(hex("00 00000002 02 02 0a0161")), ..order(1) }]);

@@ -44,6 +44,7 @@ fn values_without_their_schema_are_searched_as_stored_and_named() {
         run(data.path(), 2, "rm -r data/_schemas-0; topicfs grep -c order-4711 data orders shipments");
     assert_eq!(output, "orders/1:5\nshipments/0:2\n");
     assert!(said.contains("shipments/0: offset 1: values with the schema 8 are shown as stored"), "{said}");
+    assert!(said.contains("add --ignore-missing-schemas"), "{said}");
     assert!(said.ends_with("the search is incomplete in shipments/0\n"), "{said}");
     run(data.path(), 0, "topicfs grep --in key order-4711 data shipments");
     run(data.path(), 1, "topicfs grep -o value=hex xyz data shipments");

@@ -10,7 +10,6 @@ use super::{NOTHING, offsets, run};
 use crate::common::batches::{self, Plan};
 use crate::common::fixtures::{self, Reading};
 use crate::common::model::{Directory, Model, Numbers, Segment, offset_index};
-use crate::common::script::bash;
 use crate::common::shown::{self, ShownRecord};
 
 const WORDS: [&str; 12] = ["order", "Order", "4711", "47", "paid", "é", "É", "a", " ", "-", "=", "\n"];
@@ -164,14 +163,10 @@ fn each_fixture_gives_the_records_that_kafka_gives_in_both_directions() {
             _ => ("-o isolation=read_committed", partition.committed()),
         };
         let script = format!(
-            "topicfs grep {flags} --format jsonl -v {NOTHING} . {}/{}",
+            "topicfs grep {flags} --ignore-missing-schemas --format jsonl -v {NOTHING} . {}/{}",
             partition.topic, partition.number
         );
-        let (code, output, said) = bash(partition.dir.parent().unwrap(), &script);
-        assert!(
-            code == i32::from(expected.is_empty()) || code == 2 && said.contains("is incomplete"),
-            "{script}: {said}"
-        );
+        let (output, _) = run(partition.dir.parent().unwrap(), i32::from(expected.is_empty()), &script);
         let expected: Vec<_> = expected.iter().map(ShownRecord::from).collect();
         assert!(shown::records(output.as_bytes()) == expected, "{}: {script}", partition.dir.display());
         count += 1;

@@ -30,6 +30,7 @@ pub(super) struct Report {
     lanes: Vec<Coverage>,
     /// The numbers of misses, by topic.
     misses: BTreeMap<String, usize>,
+    has_undecoded: bool,
     pub(super) bar: ProgressBar,
     all_offsets: u64,
     read_bytes: u64,
@@ -52,7 +53,15 @@ pub(super) fn name(partition: &Partition) -> String {
 impl Report {
     pub(super) fn new(parts: Vec<Part>) -> Self {
         let bar = progress::percentage();
-        Self { parts, lanes: Vec::new(), misses: BTreeMap::new(), bar, all_offsets: 0, read_bytes: 0 }
+        Self {
+            parts,
+            lanes: Vec::new(),
+            misses: BTreeMap::new(),
+            has_undecoded: false,
+            bar,
+            all_offsets: 0,
+            read_bytes: 0,
+        }
     }
 
     pub(super) fn add_lane(&mut self, view: Arc<PartitionView>) {
@@ -137,6 +146,7 @@ impl Report {
         let undecoded: Vec<_> =
             schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &parts)).collect();
         damage.iter().for_each(|problem| self.miss_damage(lane, problem));
+        self.has_undecoded |= !undecoded.is_empty();
         for (offset, cause) in undecoded {
             self.miss(
                 lane,
@@ -151,6 +161,9 @@ impl Report {
         (0..self.lanes.len()).for_each(|lane| self.check(lane));
         for (topic, misses) in self.misses.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
             eprintln!("topicfs: {topic}: {} not shown", counted(misses - MAX_MESSAGES, "more message"));
+        }
+        if self.has_undecoded {
+            eprintln!("topicfs: if this is binary data without a schema, add --ignore-missing-schemas");
         }
         let flawed = self.lanes.iter().filter(|lane| !lane.messages.is_empty());
         match list(flawed.map(|lane| &*lane.view.partition)) {

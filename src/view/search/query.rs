@@ -36,6 +36,12 @@ pub(super) struct BatchQuery<'a> {
 }
 
 impl Query {
+    /// Returns the parts whose text decides about a hit.
+    pub(crate) fn compared_parts(&self) -> Vec<Part> {
+        let is_compared = |part: &Part| self.parts.contains(part) || *part == Part::Key && self.key.is_some();
+        Part::BOTH.into_iter().filter(is_compared).collect()
+    }
+
     /// `stored` are the batch's records without compression.
     pub(super) fn for_batch<'a>(&'a self, renderer: &'a Renderer, stored: &[u8]) -> BatchQuery<'a> {
         let may_match_stored = self.pattern.may_match_within(stored);
