@@ -418,6 +418,8 @@ fn a_plan_shows_the_offsets_that_would_be_skipped_or_repeated() {
         (r"fine --from-file <(printf 'orders,1,1\norders,1,2')", "line 2: orders/1 has the offsets 1 and 2"),
         (r"fine --from-file <(printf 'orders,1,1\norders,0,1,005')", "line 2: it has 4 columns"),
         (r"fine --from-file <(printf 'a&amp;b,0,1\norders,1,1')", "line 2: it has 3 columns"),
+        (r"fine --from-file <(printf 'orders,1,1\norders,9,1')", "line 2: orders/9: the source has no such"),
+        (r"fine --from-file <(printf '\n\norders,1,11')", "line 3: orders/1: offset 11 lies behind the end"),
         ("fine --from-file <(echo other,orders,1,1)", "no offset for the group fine"),
     ] {
         let (output, said) = data.run(2, &format!("topicfs groups d {arguments}"));

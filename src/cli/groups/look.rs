@@ -23,16 +23,17 @@ pub(super) fn look(fs: &Fs, args: &GroupsArgs, depth: Depth) -> anyhow::Result<G
     missing.and_then(|name| why_unknown(name, &groups.spread)).map_or(Ok(groups), |error| Err(error.into()))
 }
 
-/// Says why groups may be missing or outdated.
+/// Says why groups are missing, or may be outdated.
 pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
     let mut notes = gaps("Groups", OFFSETS_TOPIC, &groups.spread);
-    if args.group.is_some() {
+    if let Some(name) = &args.group {
         let own = groups
             .groups
             .iter()
             .filter_map(|lag| lag.group.partition)
             .filter(|own| groups.spread.damaged.contains(own));
         notes = own.map(|own| format!("damage in {OFFSETS_TOPIC}-{own} may hide newer commits")).collect();
+        notes.extend(groups.groups.is_empty().then(|| format!("there is no group {name}")));
     } else if groups.groups.is_empty() && notes.is_empty() {
         notes.extend(fs.why_empty(&Node::Coordinator(CoordinatorNode::Groups)));
     }

@@ -43,10 +43,8 @@ pub fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
     let is_reset = args.reset.is_wanted();
     let is_table = !(args.summary || args.watch || args.json);
     let groups = look(&fs, args, if is_table || is_reset { Depth::Commits } else { Depth::PendingCommits })?;
-    if let Some(name) = &args.group
-        && groups.groups.is_empty()
-    {
-        eprintln!("topicfs: there is no group {name}");
+    if args.group.is_some() && groups.groups.is_empty() {
+        print_gaps(&fs, args, &groups);
         return Ok(ExitCode::from(FOUND_WRONG));
     }
     match groups.groups.first() {

@@ -5,20 +5,28 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 
+use crate::cli::named;
 use crate::config;
 use crate::units::{Offset, TopicPartition};
 
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
-/// Returns the offsets of one group. -1 stands for no commit.
-pub(super) fn read(path: &Path, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+/// An offset in the file. -1 stands for no commit.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Row {
+    pub(super) offset: Offset,
+    pub(super) line: usize,
+}
+
+/// Returns the rows of one group.
+pub(super) fn read(path: &Path, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Row>> {
     let offsets = config::read_text(path).map_err(anyhow::Error::from).and_then(|text| parse(&text, group));
     offsets.with_context(|| format!("--from-file {}", path.display()))
 }
 
-fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Row>> {
     let (mut offsets, mut columns) = (BTreeMap::new(), None);
     for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
         let line = line.trim_matches(|sign: char| sign.is_whitespace() || SEPARATORS.contains(&sign));
@@ -48,9 +56,12 @@ fn parse(text: &str, group: &str) -> anyhow::Result<BTreeMap<TopicPartition, Off
             }
             _ => return Err(malformed(number, line)),
         };
-        if let Some(other) = offsets.insert(name.clone(), offset).filter(|other| *other != offset) {
-            bail!("line {number}: {}/{} has the offsets {other} and {offset}", name.topic, name.partition);
-        }
+        let first = offsets.entry(name.clone()).or_insert(Row { offset, line: number }).offset;
+        ensure!(
+            first == offset,
+            "line {number}: {} has the offsets {first} and {offset}",
+            named::text(&name)
+        );
     }
     ensure!(!offsets.is_empty(), "the file has no offset for the group {group}");
     Ok(offsets)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, anyhow, bail, ensure};
 use serde::Serialize;
 
-use super::offsets_file;
+use super::offsets_file::{self, Row};
 use crate::cli::args::ResetArgs;
 use crate::cli::bounds::Bound;
 use crate::cli::named;
@@ -37,6 +37,7 @@ pub(super) struct Change {
 #[derive(Debug, Clone, Copy)]
 enum Goal {
     To(Bound),
+    InFile(Row),
     BehindNextRecord,
 }
 
@@ -49,9 +50,15 @@ impl Change {
 /// Returns the changes, sorted by partition. Fails unless each of them is certain.
 pub(super) fn changes(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Result<Vec<Change>> {
     let goals = goals(fs, args, lag)?;
+    let subject = |name: &TopicPartition| match (goals.get(name), &args.from_file) {
+        (Some(Goal::InFile(row)), Some(file)) => {
+            format!("--from-file {}: line {}: {}", file.display(), row.line, named::text(name))
+        }
+        _ => named::text(name),
+    };
     let snapshots = goals.keys().zip(fs.snapshots_of(goals.keys())).map(|(name, snapshot)| match snapshot {
-        Err(FsError::NotFound) => Err(anyhow!("{}: the source has no such partition", named::text(name))),
-        snapshot => snapshot.with_context(|| named::text(name)),
+        Err(FsError::NotFound) => Err(anyhow!("{}: the source has no such partition", subject(name))),
+        snapshot => snapshot.with_context(|| subject(name)),
     });
     let snapshots: Vec<_> = snapshots.collect::<Result<_, _>>()?;
     if let Some(Goal::To(bound)) = goals.values().next() {
@@ -62,18 +69,15 @@ pub(super) fn changes(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Resu
     let known = fs.next_records(skipping.map(|(_, place)| place), &NextRecords::new());
     let all = goals.values().zip(&snapshots).zip(&places);
     all.map(|((goal, snapshot), place)| {
-        change(*goal, snapshot, place, &known).with_context(|| named::text(&place.name()))
+        change(*goal, snapshot, place, &known).with_context(|| subject(&place.name()))
     })
     .collect()
 }
 
 fn goals(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Result<BTreeMap<TopicPartition, Goal>> {
     if let Some(file) = &args.from_file {
-        let offsets = offsets_file::read(file, &lag.group.name)?;
-        return Ok(offsets
-            .into_iter()
-            .map(|(name, offset)| (name, Goal::To(Bound::Offset(offset))))
-            .collect());
+        let rows = offsets_file::read(file, &lag.group.name)?;
+        return Ok(rows.into_iter().map(|(name, row)| (name, Goal::InFile(row))).collect());
     }
     let Some(to) = &args.to else {
         return args.skip.iter().map(|text| Ok((named::parse(text)?, Goal::BehindNextRecord))).collect();
@@ -128,11 +132,12 @@ fn change(
 ) -> anyhow::Result<Change> {
     let (start, end) = (place.ends.start.unwrap_or(0), place.ends.end.unwrap_or(0));
     let new_offset = match goal {
-        Goal::To(Bound::Offset(NO_COMMIT)) => None,
-        Goal::To(Bound::Offset(Offset(offset))) if offset > end => {
-            bail!("offset {offset} lies behind the end of the log, which is {end}")
+        Goal::InFile(Row { offset: NO_COMMIT, .. }) => None,
+        Goal::InFile(Row { offset, .. }) | Goal::To(Bound::Offset(offset)) => {
+            ensure!(offset.0 <= end, "offset {offset} lies behind the end of the log, which is {end}");
+            // Below the start, a consumer would use `auto.offset.reset`, and might skip everything.
+            Some(offset.0.max(start))
         }
-        // Below the start, a consumer would use `auto.offset.reset`, and might skip everything.
         Goal::To(bound) => Some(bound.offset(snapshot)?.0.max(start)),
         Goal::BehindNextRecord => match place.next_in(known) {
             Next::Record(offset, _) => Some(offset.next().0),

@@ -41,8 +41,6 @@ impl Progress {
                 last[index] = now.or(last[index]);
             }
         }
-        let is_known = [group.partitions.iter().all(|one| one.log_end.is_some()), true]
-            .map(|is_known| is_known && !group.partitions.is_empty());
         self.totals.push_back((at, totals));
         while self.totals.get(1).is_some_and(|(second, _)| at - *second >= WINDOW) {
             self.totals.pop_front();
@@ -50,11 +48,11 @@ impl Progress {
         let Some((since, first)) = self.totals.front().filter(|(since, _)| *since < at) else {
             return Rates::default();
         };
-        let rate = |index: usize| {
-            is_known[index]
-                .then(|| totals[index].saturating_sub(first[index]) as f64 / (at - *since).as_secs_f64())
-        };
-        let (produced_per_s, consumed_per_s) = (rate(0), rate(1));
+        let rate =
+            |index: usize| totals[index].saturating_sub(first[index]) as f64 / (at - *since).as_secs_f64();
+        let consumed_per_s = (!group.partitions.is_empty()).then(|| rate(1));
+        let knows_ends = group.partitions.iter().all(|one| one.log_end.is_some());
+        let produced_per_s = (consumed_per_s.is_some() && knows_ends).then(|| rate(0));
         let gain = consumed_per_s.zip(produced_per_s).map(|(consumed, produced)| consumed - produced);
         let caught_up_in_s = match group.waiting {
             Some(false) => Some(0.0),

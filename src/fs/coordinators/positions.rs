@@ -13,7 +13,7 @@ use crate::log::coordinators::next_records::{Next, NextRecords, Positions};
 use crate::log::coordinators::state_topic::copies;
 use crate::log::partition::{announce, look_at_all};
 use crate::units::{Offset, TopicPartition};
-use crate::view::find::cursor::{Cursor, Stop};
+use crate::view::find::cursor::Cursor;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::coordinators::files::push_json_line;
@@ -78,14 +78,11 @@ fn read_all(call: &Call<'_>, wanted: &[Positions]) -> NextRecords {
 }
 
 fn read_next(snapshot: &Snapshot, position: Offset, end: Offset) -> Result<Next, FsError> {
-    let (mut cursor, mut found) = (Cursor::new(snapshot.view().clone(), position..end), None);
-    let mut stop = Stop::Enough;
-    while found.is_none() && cursor.next < end && !matches!(stop, Stop::End | Stop::Limit) {
-        stop = cursor.read_records(&snapshot.listed_anew(), |_, mut records| {
-            found = records.next().map(|record| Next::Record(record.offset, record.timestamp));
-            if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
-    }
+    let mut found = None;
+    Cursor::new(snapshot.view().clone(), position..end).read_to_end(snapshot, |_, mut records| {
+        found = records.next().map(|record| Next::Record(record.offset, record.timestamp));
+        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
     // A consumer doesn't get past damage, so a later record is not the one that it waits for.
     let reached = match &found {
         Some(Next::Record(offset, _)) => *offset,

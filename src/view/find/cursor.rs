@@ -108,6 +108,22 @@ impl Cursor {
         })
     }
 
+    /// Like [`Self::read_records`], but goes on through all segments up to [`Self::end`].
+    pub(crate) fn read_to_end(
+        mut self,
+        snapshot: &Snapshot,
+        mut visit: impl FnMut(&Batch<'_>, Visible<'_>) -> ControlFlow<()>,
+    ) -> Result<(), ViewError> {
+        let (mut flow, mut stop) = (ControlFlow::Continue(()), Stop::Enough);
+        while flow.is_continue() && self.next < self.end && !matches!(stop, Stop::End | Stop::Limit) {
+            stop = self.read_records(&snapshot.listed_anew(), |batch, records| {
+                flow = visit(batch, records);
+                flow
+            })?;
+        }
+        Ok(())
+    }
+
     /// Continues in the current segment. `take` renders in `format`.
     pub(in crate::view) fn read_segment(
         &mut self,

@@ -12,7 +12,7 @@ use crate::log::coordinators::last_records::is_commit_of;
 use crate::log::transactions::TransactionOutcomes;
 use crate::units::{Offset, ProducerId, Timestamp};
 use crate::view::error::ViewError;
-use crate::view::find::cursor::{Cursor, Stop};
+use crate::view::find::cursor::Cursor;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::scope::Isolation;
@@ -49,16 +49,13 @@ struct CommitLine {
 /// `snapshot` is the group's partition of `__consumer_offsets`.
 pub(crate) fn commits_jsonl(snapshot: &Snapshot, group: &[u8]) -> Result<Vec<u8>, ViewError> {
     let (mut commits, mut left_out) = (VecDeque::new(), 0_u64);
-    let mut cursor = Cursor::new(snapshot.view().clone(), snapshot.start()?..snapshot.end()?);
-    let mut stop = Stop::Enough;
-    while cursor.next < cursor.end && !matches!(stop, Stop::End | Stop::Limit) {
-        stop = cursor.read_records(&snapshot.listed_anew(), |batch, records| {
-            let own = records.filter(|record| record.key.is_some_and(|key| is_commit_of(key, group)));
-            commits.extend(own.map(|record| Written::new(&batch.header, &record)));
-            left_out += commits.drain(..commits.len().saturating_sub(MAX_COMMITS)).len() as u64;
-            ControlFlow::Continue(())
-        })?;
-    }
+    let cursor = Cursor::new(snapshot.view().clone(), snapshot.start()?..snapshot.end()?);
+    cursor.read_to_end(snapshot, |batch, records| {
+        let own = records.filter(|record| record.key.is_some_and(|key| is_commit_of(key, group)));
+        commits.extend(own.map(|record| Written::new(&batch.header, &record)));
+        left_out += commits.drain(..commits.len().saturating_sub(MAX_COMMITS)).len() as u64;
+        ControlFlow::Continue(())
+    })?;
     let has_transactions = commits.iter().any(|commit| commit.transaction.is_some());
     let decided = has_transactions.then(|| snapshot.with_isolation(Isolation::ReadCommitted)).transpose()?;
     let outcomes = decided.as_ref().and_then(Snapshot::transactions).cloned().unwrap_or_default();
