@@ -9,7 +9,7 @@ use crate::decode::avro::container;
 use crate::decode::fault::Fault;
 use crate::decode::framing::Frame;
 use crate::decode::ids::{IdKind, Part, SchemaId, SchemaName};
-use crate::decode::notes::{Event, Volume};
+use crate::decode::notes::{Event, Note, Volume};
 use crate::decode::places::Miss;
 use crate::decode::plain::PlainType;
 use crate::decode::protobuf::Fields;
@@ -105,7 +105,7 @@ impl Schemas for SchemaDecoder {
         Part::BOTH.into_iter().try_for_each(of_part).map_err(|(id, miss)| {
             if miss != Miss::WouldWait {
                 let place = (&*self.schemas.topic, self.partition, None);
-                self.schemas.notes.add(place, Event::Outage(id), Volume::Quiet, || {
+                self.schemas.notes.add(place, Event::FailedRead(id), Volume::Quiet, || {
                     format!("a read of a decoded file has failed: {miss}")
                 });
             }
@@ -183,13 +183,12 @@ impl SchemaDecoder {
                     format!("{part}s with the schema {name} are shown as stored: {cause}")
                 });
             }
-            Failure::Answer(Some(Answer::Outage(cause))) => {
-                note(Event::NoSchema(id), &|| {
-                    format!(
-                        "{part}s with the schema {name} are shown as stored and lack {part}_json, but @decoded asks again: {cause}"
-                    )
-                });
-            }
+            // Without the schema's name, all schemas of an outage share one note.
+            Failure::Answer(Some(Answer::Outage(cause))) => note(Event::Outage(id), &|| {
+                format!(
+                    "some {part}s are shown as stored and lack {part}_json, but @decoded asks again: {cause}"
+                )
+            }),
             Failure::Answer(Some(Answer::Skipped)) => note(Event::NoSchema(id.skipped()), &|| {
                 format!(
                     "many {part}s begin like ids that have no schema, so new ids of that kind are not looked up"
@@ -223,8 +222,8 @@ impl TopicSchemas {
         frames.unwrap_or_default().into_iter().flatten()
     }
 
-    /// Returns why keys or values of a partition were not decoded, each with the first such record.
-    pub(crate) fn notes_of(&self, partition: PartitionId, parts: &[Part]) -> Vec<(Option<Offset>, String)> {
+    /// Returns why keys or values of a partition were not decoded.
+    pub(crate) fn notes_of(&self, partition: PartitionId, parts: &[Part]) -> Vec<Note> {
         self.notes.of(partition, parts)
     }
 }

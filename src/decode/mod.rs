@@ -50,5 +50,6 @@ pub(crate) use answers::TopicSchemas;
 pub(crate) use decoder::{SchemaDecoder, Way};
 pub(crate) use encoder::{Compared, Described, Encoder};
 pub(crate) use framing::{may_be_framed, may_have_id, may_have_prefix};
+pub(crate) use notes::Note;
 pub(crate) use plain::PlainType;
 pub(crate) use used::NamedIds;

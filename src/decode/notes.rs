@@ -19,6 +19,7 @@ const MORE: &str = "other keys or values are shown as stored for other reasons";
 pub(super) enum Event {
     NoSchema(SchemaId),
     Outage(SchemaId),
+    FailedRead(SchemaId),
     Fault(SchemaId, Fault),
     UnknownFields(SchemaId),
 }
@@ -28,6 +29,16 @@ pub(super) enum Event {
 pub(super) enum Volume {
     Quiet,
     Warning,
+}
+
+/// A reason why keys or values of a partition are not decoded.
+#[derive(Debug)]
+pub(crate) struct Note {
+    /// The first such record.
+    pub(crate) offset: Option<Offset>,
+    pub(crate) cause: String,
+    /// Whether the place of the schemas has not answered. Otherwise the records may have no schema at all.
+    pub(crate) is_outage: bool,
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +56,7 @@ struct Cause {
     records: BTreeMap<PartitionId, Option<Offset>>,
     /// Whether it concerns keys, values or both.
     parts: BTreeSet<Part>,
+    is_outage: bool,
     is_logged: bool,
 }
 
@@ -67,9 +79,13 @@ impl Notes {
         let text =
             if causes.len() < MAX_CAUSES || causes.contains_key(&text) { text } else { MORE.to_owned() };
         let cause = causes.entry(text.clone()).or_default();
-        let (Event::NoSchema(id) | Event::Outage(id) | Event::Fault(id, _) | Event::UnknownFields(id)) =
-            event;
+        let (Event::NoSchema(id)
+        | Event::Outage(id)
+        | Event::FailedRead(id)
+        | Event::Fault(id, _)
+        | Event::UnknownFields(id)) = event;
         cause.parts.insert(id.part);
+        cause.is_outage |= matches!(event, Event::Outage(_) | Event::FailedRead(_));
         cause.records.entry(partition).or_insert(offset);
         if volume == Volume::Warning && !std::mem::replace(&mut cause.is_logged, true) {
             let at = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
@@ -77,12 +93,18 @@ impl Notes {
         }
     }
 
-    pub(super) fn of(&self, partition: PartitionId, parts: &[Part]) -> Vec<(Option<Offset>, String)> {
+    pub(super) fn of(&self, partition: PartitionId, parts: &[Part]) -> Vec<Note> {
         let causes = &self.0.read().causes;
         causes
             .iter()
             .filter(|(_, cause)| parts.iter().any(|part| cause.parts.contains(part)))
-            .filter_map(|(text, cause)| Some((*cause.records.get(&partition)?, text.clone())))
+            .filter_map(|(text, cause)| {
+                Some(Note {
+                    offset: *cause.records.get(&partition)?,
+                    cause: text.clone(),
+                    is_outage: cause.is_outage,
+                })
+            })
             .collect()
     }
 }

@@ -195,6 +195,18 @@ fn an_outage_fails_decoded_files_and_leaves_the_others() {
 }
 
 #[test]
+fn an_outage_makes_a_search_incomplete_even_if_it_ignores_missing_schemas() {
+    let (data, registry) = (orders(), Registry::start());
+    registry.state().outage = Some(500);
+    let (code, output, said) = data.run(&format!(
+        "topicfs grep --ignore-missing-schemas -o {},cache_dir=$PWD/cache count data t",
+        registry.option()
+    ));
+    assert!(code == 2 && output.is_empty() && said.contains("HTTP status 500"), "{code} {said}");
+    assert!(!said.contains("binary data"), "{said}");
+}
+
+#[test]
 fn a_mount_decodes_again_after_an_outage_and_open_files_keep_their_bytes() {
     let (data, registry) = (orders(), Registry::start());
     let Some(mount) = Mounted::with(data.path("data"), &registry.option()) else { return };

@@ -40,9 +40,8 @@ const NO_HIT: u8 = 1;
 pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Result<ExitCode> {
     logging::start_without_misses(level)?;
     let request = Request::new(args)?;
-    let decoded =
-        if args.ignore_missing_schemas { Vec::new() } else { request.search.query.compared_parts() };
-    let report = Arc::new(Mutex::new(Report::new(decoded)));
+    let report = Report::new(request.search.query.compared_parts(), args.ignore_missing_schemas);
+    let report = Arc::new(Mutex::new(report));
     report_at_signal(&report)?;
     let fs = mount::open(&request.source, &request.config)?;
     fs.source.begin_scan();

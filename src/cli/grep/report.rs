@@ -12,7 +12,7 @@ use indicatif::ProgressBar;
 
 use crate::cli::messages::counted;
 use crate::cli::progress;
-use crate::decode::Part;
+use crate::decode::{Note, Part};
 use crate::log::partition::Partition;
 use crate::log::problem::{Problem, Severity};
 use crate::units::Offset;
@@ -27,10 +27,12 @@ const MAX_MESSAGES: usize = 10;
 pub(super) struct Report {
     /// The parts of records for which a missing schema is a miss.
     parts: Vec<Part>,
+    /// An outage of the registry is a miss all the same.
+    ignores_missing_schemas: bool,
     lanes: Vec<Coverage>,
     /// The numbers of misses, by topic.
     misses: BTreeMap<String, usize>,
-    has_undecoded: bool,
+    may_have_binary_data: bool,
     pub(super) bar: ProgressBar,
     all_offsets: u64,
     read_bytes: u64,
@@ -51,13 +53,14 @@ pub(super) fn name(partition: &Partition) -> String {
 }
 
 impl Report {
-    pub(super) fn new(parts: Vec<Part>) -> Self {
+    pub(super) fn new(parts: Vec<Part>, ignores_missing_schemas: bool) -> Self {
         let bar = progress::percentage();
         Self {
             parts,
+            ignores_missing_schemas,
             lanes: Vec::new(),
             misses: BTreeMap::new(),
-            has_undecoded: false,
+            may_have_binary_data: false,
             bar,
             all_offsets: 0,
             read_bytes: 0,
@@ -143,11 +146,12 @@ impl Report {
         // Hexadecimal digits and base64 are searched without a schema.
         let needs_schema = |part: &Part| !part.choose([encodings.key, encodings.value]).is_plain();
         let parts = Vec::from_iter(self.parts.iter().copied().filter(needs_schema));
-        let undecoded: Vec<_> =
+        let mut undecoded: Vec<_> =
             schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &parts)).collect();
+        undecoded.retain(|note| note.is_outage || !self.ignores_missing_schemas);
         damage.iter().for_each(|problem| self.miss_damage(lane, problem));
-        self.has_undecoded |= !undecoded.is_empty();
-        for (offset, cause) in undecoded {
+        for Note { offset, cause, is_outage } in undecoded {
+            self.may_have_binary_data |= !is_outage;
             self.miss(
                 lane,
                 offset.map_or_else(|| cause.clone(), |offset| format!("offset {offset}: {cause}")),
@@ -162,7 +166,7 @@ impl Report {
         for (topic, misses) in self.misses.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
             eprintln!("topicfs: {topic}: {} not shown", counted(misses - MAX_MESSAGES, "more message"));
         }
-        if self.has_undecoded {
+        if self.may_have_binary_data {
             eprintln!("topicfs: if this is binary data without a schema, add --ignore-missing-schemas");
         }
         let flawed = self.lanes.iter().filter(|lane| !lane.messages.is_empty());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::decode::Part;
+use crate::decode::{Note, Part};
 use crate::log::problem::{Kind, Problem};
 use crate::log::{LogError, verify};
 use crate::view::records::partition_view::PartitionView;
@@ -19,7 +19,7 @@ pub fn known(view: &PartitionView) -> Vec<Problem> {
     }
     known.extend(view.partition.notes());
     known.extend(view.problems.unsearched.lock().iter().cloned());
-    for (offset, cause) in view
+    for Note { offset, cause, .. } in view
         .renderer
         .schemas
         .iter()
