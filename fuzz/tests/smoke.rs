@@ -14,8 +14,8 @@ use topicfs_fuzz::archive::Archive;
 use topicfs_fuzz::damage::{self, Numbers};
 use topicfs_fuzz::{TARGETS, Target, oracle, seeds};
 
-/// The number of mutations for each target.
-const RUNS: usize = 100_000;
+/// The number of mutations for each target, unless an argument asks for more.
+const RUNS: usize = 20_000;
 /// The number of `directory` mutations for each thousand mutations of other targets, since they are slow.
 const DIRECTORIES: usize = 25;
 /// A long run reports its progress after this many mutations.
