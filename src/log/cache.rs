@@ -107,14 +107,14 @@ impl DiskCache {
         self.capacity.load(Ordering::Relaxed)
     }
 
-    /// Gives no more entries a name once this process has used its share. So a long scan evicts few entries of others, and its
+    /// Lets [`Self::take_share`] fail once this process has used its share. So a long scan evicts few entries of others, and its
     /// repetition finds the first ones. Loaded entries count too, or each repetition would add a share.
     pub(in crate::log) fn limit_to_share(&self) {
         self.used_share.get_or_init(AtomicU64::default);
     }
 
-    /// Counts an entry towards the share. Returns whether there was room for it.
-    fn take_share(&self, len: u64) -> bool {
+    /// Counts an entry towards the share. Returns whether there is room to save it under a name.
+    pub(in crate::log) fn take_share(&self, len: u64) -> bool {
         let add = |used: &AtomicU64| used.fetch_add(len.max(MIN_SHARE_BYTES), Ordering::Relaxed) + len;
         self.used_share.get().is_none_or(|used| add(used) <= self.capacity() / SCAN_SHARE)
     }
@@ -168,9 +168,7 @@ impl DiskCache {
     /// # Errors
     /// If no directory can take the bytes.
     pub(in crate::log) fn save(&self, folder: &Path, name: &str, bytes: &[u8]) -> io::Result<Entry> {
-        let Some(path) = self.path(folder, name).filter(|_| self.take_share(bytes.len() as u64)) else {
-            return self.set_aside(bytes, 0);
-        };
+        let Some(path) = self.path(folder, name) else { return self.set_aside(bytes, 0) };
         let written = write_file(&path, bytes).or_else(|error| {
             if error.kind() != io::ErrorKind::StorageFull {
                 return Err(error);

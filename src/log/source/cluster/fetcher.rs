@@ -117,8 +117,7 @@ impl Shared {
             Err(error) => (vec![Err(error); jobs.len()], false),
         };
         let mut before = Before { bytes: 0, room: max_bytes };
-        let (_saving, positions) =
-            (self.saving.read(), jobs.iter().map(|job| job.at.clone()).collect::<Vec<_>>());
+        let (_saving, mut new_runs) = (self.saving.read(), Vec::new());
         self.end_jobs(jobs.into_iter().zip(answers).map(|(job, answer)| {
             let next = match answer {
                 Ok(Some(fetched)) if !(is_throttled && fetched.records.is_empty()) => {
@@ -133,10 +132,11 @@ impl Shared {
                 Ok(_) => pause(&job, "the answer has no partition"),
                 Err(error) => take_error(&job, &error),
             };
+            new_runs.extend(self.new_run(&job.at));
             (job, next)
         }));
         // Meanwhile the readers go on, and the second thread sends the next request.
-        positions.iter().for_each(|at| self.save_new_run(at));
+        new_runs.into_iter().for_each(|run| self.save_new_run(run));
     }
 
     /// Chooses the wants for one answer, the urgent ones first. The others are left to the second thread.

@@ -42,7 +42,11 @@ impl OpenRun {
             return Ok(());
         }
         let bytes = self.same_batches(self.run.extent())?;
-        let entry = self.shared.save(&self.partition, &self.run, &bytes)?;
+        let entry = if self.shared.cache.take_share(bytes.len() as u64) {
+            self.shared.save(&self.partition, &self.run, &bytes)?
+        } else {
+            self.shared.cache.set_aside(&bytes, 0)?
+        };
         *self.run.stored.lock() = Stored::Cached(Arc::new(entry), 0);
         copy_from(&bytes, buffer, position)
     }

@@ -17,7 +17,7 @@ use crate::units::Offset;
 const GROWN_BYTES: u64 = 4 << 20;
 
 /// An offset to fetch from, and the state of the log for which it was chosen.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct Position {
     pub(super) partition: Arc<ClusterPartition>,
     pub(super) term: Term,

@@ -22,22 +22,43 @@ use crate::log::source::cluster::validation::{Claim, Evidence};
 /// No answer of a broker is longer.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
+/// A run whose batches are still in the memory of their answer.
+pub(super) struct NewRun {
+    partition: Arc<ClusterPartition>,
+    run: Arc<Run>,
+    bytes: Bytes,
+    /// Whether it is within this process's share of the cache.
+    has_share: bool,
+}
+
 impl Shared {
-    /// Writes the run at a position to the cache, if it is still in memory.
-    pub(super) fn save_new_run(&self, at: &Position) {
-        let Some(run) = at.partition.state.lock().runs.holding(at.from).cloned() else { return };
-        if let Stored::InMemory(bytes) = run.stored() {
+    /// Returns the run at a position, if it has batches that aren't saved yet.
+    ///
+    /// Call this before the partition's next fetch. Otherwise a later run could take the rest of the share, or a quick reader could
+    /// release this run, and the saved runs would have a gap.
+    pub(super) fn new_run(&self, at: &Position) -> Option<NewRun> {
+        let run = at.partition.state.lock().runs.holding(at.from)?.clone();
+        let Stored::InMemory(bytes) = run.stored() else { return None };
+        if bytes.is_empty() {
             // An empty run must not keep the memory of its answer.
-            let saved = if bytes.is_empty() {
-                Stored::InMemory(Bytes::new())
-            } else {
-                self.save(&at.partition, &run, &bytes).into()
-            };
-            *run.stored.lock() = saved;
+            *run.stored.lock() = Stored::InMemory(Bytes::new());
+            return None;
+        }
+        let has_share = self.cache.take_share(bytes.len() as u64);
+        Some(NewRun { partition: at.partition.clone(), run, bytes, has_share })
+    }
+
+    /// Moves the batches of a run from memory to the cache.
+    pub(super) fn save_new_run(&self, NewRun { partition, run, bytes, has_share }: NewRun) {
+        if has_share {
+            *run.stored.lock() = self.save(&partition, &run, &bytes).into();
+        } else if Arc::strong_count(&run) > 1 {
+            // Without a name, the bytes serve only this process, and only until the run is released.
+            *run.stored.lock() = self.cache.set_aside(&bytes, 0).into();
         }
     }
 
-    /// Writes the batches of a run to the cache.
+    /// Writes the batches of a run to the cache, under a name if later processes may use them.
     pub(super) fn save(&self, partition: &ClusterPartition, run: &Run, bytes: &[u8]) -> io::Result<Entry> {
         let (from, extent, fetched) = (run.from, run.extent(), run.fetched);
         // A later process asks the broker again about damage, since its disk may have been repaired.
