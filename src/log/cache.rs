@@ -107,7 +107,7 @@ impl DiskCache {
         self.capacity.load(Ordering::Relaxed)
     }
 
-    /// Lets [`Self::take_share`] fail once this process has used its share. So a long scan evicts few entries of others, and its
+    /// Limits this process to a share of the cache, which [`Self::take_share`] counts. So a long scan evicts few entries of others, and its
     /// repetition finds the first ones. Loaded entries count too, or each repetition would add a share.
     pub(in crate::log) fn limit_to_share(&self) {
         self.used_share.get_or_init(AtomicU64::default);
