@@ -3,7 +3,8 @@
 #   packaging/build tar.gz && docker build -f packaging/Dockerfile -t topicfs target/packages
 FROM busybox:stable
 ADD topicfs-*-linux.tar.gz /tmp/
-RUN mv /tmp/topicfs-*/usr/bin/topicfs /bin/topicfs && mv /tmp/topicfs-*/usr/share/doc/topicfs/copyright / && rm -r /tmp/topicfs-*
+RUN mv /tmp/topicfs-*/usr/bin/topicfs /bin/topicfs && cd /tmp/topicfs-*/usr/share/doc/topicfs \
+    && mv copyright licences.txt LICENSE-* / && cd / && rm -r /tmp/topicfs-*
 # Measurements are kept for the life of the container, by any user.
 ENV XDG_CACHE_HOME=/tmp
 CMD ["sh"]

@@ -69,10 +69,23 @@ fn all_packages_have_the_same_files() {
     );
     let tar = lines("sh", &["-c", "tar tzf \"$0\" | grep -v '/$' | sed 's,^[^/]*,,'", &file(".tar.gz")]);
     let mut rpm = lines("rpm", &["-qpl", &file(".rpm")]);
-    assert!(rpm.remove("/etc/topicfs"), "the directory for services");
+    for directory in ["/etc/topicfs", "/usr/share/doc/topicfs", "/usr/share/doc/topicfs/docs"] {
+        assert!(rpm.remove(directory), "the rpm owns {directory}");
+    }
     assert!(deb.len() > 20, "{deb:?}");
     assert_eq!(deb, tar);
     assert_eq!(deb, rpm);
+    for name in ["README.md", "docs/cluster.md", "CHANGELOG.md", "changelog.gz", "licences.txt"] {
+        assert!(deb.contains(&format!("/usr/share/doc/topicfs/{name}")), "{name} is missing");
+    }
+    // The first line of a deb's description is the summary.
+    let of_deb = lines("sh", &["-c", "dpkg-deb --field \"$0\" Description | tail -n +2", &file(".deb")]);
+    let of_rpm = lines("rpm", &["-qp", "--queryformat", "%{DESCRIPTION}", &file(".rpm")]);
+    for description in [of_deb, of_rpm] {
+        for source in ["live Kafka cluster", "data directory"] {
+            assert!(description.iter().any(|line| line.contains(source)), "{source}: {description:?}");
+        }
+    }
     let sums = format!("cd {} && sha256sum -c --strict SHA256SUMS", out.path().display());
     assert_eq!(lines("sh", &["-c", &sums]).len(), 3);
 }
