@@ -1,4 +1,4 @@
-//! topicfs shows a Kafka data directory as plain files.
+//! topicfs shows Kafka topics as plain files, from a live cluster or a data directory.
 //!
 //! The layers. Each imports only from the layers to its right, which `tests/tidy.rs` checks:
 //!

@@ -5,6 +5,7 @@ mod grep;
 mod groups;
 mod replicas;
 mod shared;
+mod topics;
 pub mod upkeep;
 mod writing;
 
@@ -23,13 +24,16 @@ pub(crate) use grep::RecordPart;
 pub use groups::GroupsArgs;
 pub(crate) use groups::ResetArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
+pub(crate) use shared::LookArgs;
 pub use shared::{OptionArgs, ReportFormat};
+pub(crate) use topics::TopicOrder;
+pub use topics::TopicsArgs;
 pub use writing::{AppendArgs, CopyArgs};
 
 /// For example `0.2.0 (commit 446b328a1b2c, features: none)`.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUILD"), ")");
 
-/// Kafka data directories as plain files.
+/// Kafka topics as plain files, from a live cluster or a data directory
 #[derive(Debug, Parser)]
 #[command(name = "topicfs", version = VERSION, propagate_version = true, max_term_width = 100, after_help = EXAMPLES)]
 pub struct TopicFs {
@@ -44,18 +48,20 @@ pub struct TopicFs {
 /// The commands of topicfs.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show a data directory as files in a directory
+    /// Show a live cluster or a data directory as files in a directory
     Mount(MountArgs),
     /// End a mount, also one whose process has died
     #[command(alias = "unmount")]
     Umount(UmountArgs),
     /// Mount sample data to try out commands
     Demo(DemoArgs),
+    /// List topics with their sizes, ages and policies, or describe one
+    Topics(TopicsArgs),
     /// List a directory without mounting
     Ls(LsArgs),
-    /// Print files without mounting
+    /// Print topics or files without mounting
     Cat(CatArgs),
-    /// Print the last lines of files without mounting
+    /// Print or follow the end of topics or files without mounting
     Tail(TailArgs),
     /// Search the keys, values and headers of all topics
     Grep(Box<GrepArgs>),
@@ -99,7 +105,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 #[command(after_help = mount_examples())]
 pub struct MountArgs {
-    /// A data directory, several separated by commas, a server.properties, a partition directory, a segment file, or a live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf. @NAME is a source in ~/.config/topicfs/config.yaml, and @ the default
+    /// A live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf. Or a data directory, several separated by commas, a server.properties, a partition directory or a segment file. @NAME is a source in ~/.config/topicfs/config.yaml, and @ the default
     pub source: String,
     /// Where to mount: an empty directory
     pub mountpoint: PathBuf,
@@ -112,7 +118,7 @@ pub struct MountArgs {
     /// Stay in the foreground and print messages on standard error
     #[arg(long, short = 'f')]
     pub foreground: bool,
-    /// Write messages to this file instead of syslog
+    /// Write messages to this file. By default they go to syslog, or without it to ~/.local/state/topicfs/mount.log
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
 }
@@ -207,9 +213,12 @@ pub struct LsArgs {
 pub struct CatArgs {
     /// As for `mount`
     pub source: String,
-    /// Paths as in a mount, also patterns such as 'orders/*/log'
+    /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
     #[arg(required = true)]
     pub paths: Vec<String>,
+    /// The argument `--pretty`.
+    #[command(flatten)]
+    pub(crate) look: LookArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -223,7 +232,7 @@ pub struct TailArgs {
     // In `tail -5 SOURCE PATH`, the number is parsed as the source. The command sorts that out.
     #[arg(value_name = "SOURCE", allow_negative_numbers = true)]
     pub source: String,
-    /// Paths as in a mount, also patterns such as 'orders/*/log'
+    /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
     #[arg(required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
     /// Print the last N lines; +N prints all lines from the Nth on
@@ -232,6 +241,12 @@ pub struct TailArgs {
     /// Print new lines as the files grow
     #[arg(short = 'f', long)]
     pub follow: bool,
+    /// Never print the names of the files
+    #[arg(short = 'q', long, alias = "silent")]
+    pub(crate) quiet: bool,
+    /// The argument `--pretty`.
+    #[command(flatten)]
+    pub(crate) look: LookArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -436,7 +451,9 @@ pub struct CheckArgs {
 
 /// `topicfs completions`
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  topicfs completions bash > /etc/bash_completion.d/topicfs")]
+#[command(
+    after_help = "Examples:\n  topicfs completions bash > ~/.local/share/bash-completion/completions/topicfs\n  topicfs completions fish > ~/.config/fish/completions/topicfs.fish\n  source <(topicfs completions zsh)     in ~/.zshrc, after compinit\n\nIn these three shells, Tab also completes named sources, topics, files, groups and options."
+)]
 pub struct CompletionsArgs {
     /// Which shell
     #[arg(value_enum)]
@@ -452,7 +469,7 @@ pub struct ManArgs {
     pub out: Option<PathBuf>,
 }
 
-/// Mount a data directory, as mount(8) asks for it
+/// Mount a live cluster or a data directory, as mount(8) asks for it
 #[derive(Debug, Parser)]
 #[command(name = "mount.topicfs", version, after_help = FSTAB_EXAMPLE)]
 pub struct HelperArgs {

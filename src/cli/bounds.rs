@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, bail};
 
-use crate::fs::names::time_names::{Clock, instant};
+use crate::fs::names::time_names::{Clock, end_of_range, instant};
 use crate::log::LogError;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
@@ -21,7 +21,11 @@ impl Bound {
     /// Parses the values of `--from` and `--to`.
     pub(super) fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> anyhow::Result<[Option<Self>; 2]> {
         let parse = |flag, text: Option<&str>| text.map(|text| Self::parse(flag, text, clock)).transpose();
-        match [parse("--from", texts[0])?, parse("--to", texts[1])?] {
+        let mut range = [parse("--from", texts[0])?, parse("--to", texts[1])?];
+        if let ([Some(from), Some(to)], [_, Some(Self::Time(end))]) = (texts, &mut range) {
+            *end = end_of_range(from, to, clock).unwrap_or(*end);
+        }
+        match range {
             [Some(Self::Offset(Offset(from))), Some(Self::Offset(Offset(to)))]
             | [Some(Self::Time(Timestamp(from))), Some(Self::Time(Timestamp(to)))]
                 if from > to =>
@@ -42,7 +46,7 @@ impl Bound {
             _ => instant(text.strip_prefix('@').unwrap_or(text), clock).map(Self::Time),
         };
         bound.ok_or_else(|| {
-            anyhow!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, last-1h or @1795391861")
+            anyhow!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861")
         })
     }
 

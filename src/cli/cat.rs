@@ -1,12 +1,12 @@
 //! `topicfs cat`: prints files without a mount.
 
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
 use super::mount::open_named;
-use super::output::Stdout;
-use super::paths::{existing_paths, report_invalid_path};
+use super::paths::{existing_paths, file_to_print, report_invalid_path};
+use super::pretty::Look;
 use crate::fs::names::walk::ReadError;
 use crate::units::printable::Printable;
 
@@ -17,20 +17,21 @@ use crate::units::printable::Printable;
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     let fs = open_named(&args.source, &args.options)?;
-    let (mut code, mut hint) = (ExitCode::SUCCESS, None);
+    let (look, mut code, mut hint) = (Look::of(args.look), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();
     for pattern in &args.paths {
-        for file in existing_paths(&fs, pattern, &mut code) {
-            let mut is_empty = true;
+        for found in existing_paths(&fs, pattern, &mut code) {
+            let Some(file) = file_to_print(&fs, &found, look, &mut code) else { continue };
+            let (mut is_empty, mut out) = (true, look.output(&fs, &file));
             let read = fs.read_whole(&file.node, |piece| {
                 is_empty &= piece.is_empty();
-                Stdout.write_all(piece)
+                out.write_all(piece)
             });
             match read {
                 Ok(()) if is_empty => {
                     fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));
                 }
-                Ok(()) if is_terminal && hint.is_none() => hint = fs.decoding_hint(&file),
+                Ok(()) if is_terminal && hint.is_none() => hint = look.schema_hint(&fs, &file),
                 Ok(()) => {}
                 Err(ReadError::Fs(error)) => code = report_invalid_path(&fs, &file.path, &error),
                 Err(ReadError::Write(error)) => return Err(error.into()),

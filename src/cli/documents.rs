@@ -1,11 +1,12 @@
-//! `topicfs completions` and `topicfs man`. Both are generated from the definition of the command line, so
-//! they are always up to date.
+//! `topicfs completions` and `topicfs man`. Both follow the definition of the command line, so they are always up to date.
+//! The scripts for bash, zsh and fish ask `completion` at each Tab.
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::CommandFactory;
+use clap_complete::Shell;
 
 use super::args::{CompletionsArgs, ManArgs, TopicFs};
 use super::output::Stdout;
@@ -16,7 +17,12 @@ use super::output::Stdout;
 /// If writing to standard output fails.
 pub fn completions(args: &CompletionsArgs) -> anyhow::Result<ExitCode> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut TopicFs::command(), "topicfs", &mut script);
+    match args.shell {
+        Shell::Bash => script.extend(include_bytes!("completion/topicfs.bash")),
+        Shell::Zsh => script.extend(include_bytes!("completion/topicfs.zsh")),
+        Shell::Fish => script.extend(include_bytes!("completion/topicfs.fish")),
+        other => clap_complete::generate(other, &mut TopicFs::command(), "topicfs", &mut script),
+    }
     Stdout.write_all(&script)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -12,8 +12,10 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar;
 use crate::fs::names::node::Node;
+use crate::log::partition::look_at_all;
 use crate::log::segment::Segment;
 use crate::log::side_by_side::Crew;
+use crate::log::source::on_demand::Detail;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Runs `topicfs index`. It measures the formats that listings show.
@@ -24,8 +26,10 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let fs = open_named(&args.source, &args.options)?;
     let mut failed = Vec::new();
     let partitions = partitions(&fs, &mut failed);
-    let bytes: u64 = partitions.iter().map(|partition| partition.bytes).sum();
-    let bar = progress::bar(bytes);
+    let mut bytes = partitions.iter().map(|partition| partition.bytes).sum();
+    // The size of a cluster's log is only known after it is fetched.
+    let is_fetched = fs.source.on_demand().is_some();
+    let bar = if is_fetched { progress::counter(partitions.len() as u64) } else { progress::bar(bytes) };
     let crew = Crew::of_all_processors();
     // First measure large segments in parallel, since the source may have only one partition. Errors are
     // ignored here. They either occur again when the whole partition is measured, or are harmless, as when a
@@ -48,7 +52,8 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
             true => index_keys(&fs, &partition.node),
             false => Ok(()),
         });
-        bar.inc(partition.bytes - partition.large.iter().map(|(_, bytes)| bytes).sum::<u64>());
+        let rest = partition.bytes - partition.large.iter().map(|(_, bytes)| bytes).sum::<u64>();
+        bar.inc(if is_fetched { 1 } else { rest });
         measured.map_err(|error| (partition.path.clone(), error))
     };
     crew.each(&partitions, measure_rest, |measured| {
@@ -59,6 +64,9 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let mut code = ExitCode::SUCCESS;
     for (path, error) in failed {
         code = report_path_error(&path, &error);
+    }
+    if is_fetched {
+        bytes = fetched_bytes(&fs);
     }
     println!("{}, {bytes} bytes measured", counted(partitions.len(), "partition"));
     Ok(code)
@@ -75,8 +83,9 @@ struct Partition {
 
 /// Lists all partitions of the source. Adds those that can't be listed to `failed`.
 fn partitions(fs: &Fs, failed: &mut Vec<(String, FsError)>) -> Vec<Partition> {
-    let mut all = Vec::new();
-    for partition in fs.source.tree().topics.values().flatten() {
+    let (mut all, tree) = (Vec::new(), fs.source.tree());
+    look_at_all(tree.topics.values().flatten().map(|partition| &**partition), Detail::Offsets);
+    for partition in tree.topics.values().flatten() {
         let path = format!("{}/{}", partition.name.topic, partition.label);
         let list = || {
             let (mut bytes, mut large) = (0, Vec::new());
@@ -95,6 +104,20 @@ fn partitions(fs: &Fs, failed: &mut Vec<(String, FsError)>) -> Vec<Partition> {
         }
     }
     all
+}
+
+/// Returns the size of all batches that a cluster has sent.
+fn fetched_bytes(fs: &Fs) -> u64 {
+    let tree = fs.source.tree();
+    let listed = tree.topics.values().flatten().filter(|partition| partition.is_listed());
+    look_at_all(listed.clone().map(|partition| &**partition), Detail::Offsets);
+    // The command has already reported the partitions that can't be read.
+    let all: Vec<_> = listed.filter_map(|partition| partition.segments().ok()).collect();
+    all.iter()
+        .flat_map(|segments| segments.iter())
+        .filter(|one| !one.is_missing())
+        .map(|one| one.len_now())
+        .sum()
 }
 
 fn measure_segment(fs: &Fs, partition: &Partition, segment: &Arc<Segment>) -> Result<(), FsError> {

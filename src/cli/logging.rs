@@ -1,9 +1,9 @@
 //! The destination of log messages: stderr, a file, or syslog for a background mount.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context;
@@ -12,6 +12,7 @@ use tracing::Metadata;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
 
+use crate::mount::sys;
 use crate::units::printable::Printable;
 
 #[doc(hidden)]
@@ -119,6 +120,29 @@ fn directives(level: Level) -> String {
 pub fn open_file(path: &Path) -> anyhow::Result<File> {
     let opened = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
     opened.with_context(|| format!("log file {}", path.display()))
+}
+
+/// Opens the log file that a user's mounts share if there is no syslog. A large one becomes `mount.log.old` first.
+pub(super) fn open_own_file() -> anyhow::Result<File> {
+    const LARGE_BYTES: u64 = 10 << 20;
+    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    // Under sudo, HOME may be that of another user, who could then no longer write the file.
+    let parent = match sys::effective_uid() {
+        0 => Some(PathBuf::from("/var/log")),
+        _ => absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state"))),
+    };
+    let directory = parent.context("there is no syslog, and HOME is not set")?.join("topicfs");
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&directory)
+        .with_context(|| directory.display().to_string())?;
+    let path = directory.join("mount.log");
+    if path.metadata().is_ok_and(|found| found.len() > LARGE_BYTES) {
+        // If that fails, the file only grows further.
+        let _ = std::fs::rename(&path, path.with_extension("log.old"));
+    }
+    open_file(&path)
 }
 
 /// Logs panics, since the stderr of a mount in the background is not visible.

@@ -143,7 +143,7 @@ fn line(Row { name, attributes }: &Row, args: &LsArgs) -> String {
 }
 
 /// Formats a size like `ls -h`: rounded up, with one decimal below 10.
-fn human(size: u64) -> String {
+pub(super) fn human(size: u64) -> String {
     let (size, mut unit) = (u128::from(size), 1024);
     if size < unit {
         return size.to_string();

@@ -49,10 +49,12 @@ pub(super) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: 
 
 /// Prints a help text, with its colours if the terminal and the environment allow them.
 pub(super) fn print_help(text: &clap::builder::StyledStr) {
-    match anstream::AutoStream::choice(&std::io::stdout()) {
-        anstream::ColorChoice::Never => result_bytes(text.to_string()),
-        _ => result_bytes(text.ansi().to_string()),
-    }
+    result_bytes(if has_colours() { text.ansi().to_string() } else { text.to_string() });
+}
+
+/// Whether standard output is a terminal with colours. `NO_COLOR` and `CLICOLOR_FORCE` override that.
+pub(super) fn has_colours() -> bool {
+    anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never
 }
 
 #[cfg(test)]

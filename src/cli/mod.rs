@@ -9,6 +9,7 @@
 //! | [`mount`] | `mount`, `umount`, and `mount.topicfs`, which mount(8) calls |
 //! | [`demo`] | `demo` |
 //! | [`ls`], [`cat`], [`tail`], [`index`] | work on the same files without a mount |
+//! | `topics` | lists topics, and describes one |
 //! | `grep` | searches the records of all topics |
 //! | [`groups`] | shows how far consumer groups are, and moves their offsets |
 //! | [`manifest`] | describes each file of a source |
@@ -24,7 +25,8 @@
 //! | [`dump`] | prints single files like kafka-dump-log |
 //! | [`verify`] | checks all files |
 //! | [`config`] | checks a configuration file |
-//! | [`documents`] | generates shell completions and manual pages |
+//! | [`documents`], `completion` | print completion scripts and manual pages; answer a shell's Tab |
+//! | `pretty`, `columns`, `local_time` | records and tables for people; the note that a time was taken as UTC |
 //! | [`progress`] | progress bars |
 //! | `readers` | tells the user who can read a mount |
 //! | `output` | standard output, which remembers a failed write |
@@ -52,6 +54,8 @@ mod bounds;
 pub mod cat;
 pub mod clean;
 mod closed;
+mod columns;
+mod completion;
 pub mod config;
 mod copy;
 pub mod demo;
@@ -62,6 +66,7 @@ pub mod dump;
 mod grep;
 pub mod groups;
 pub mod index;
+mod local_time;
 pub mod logging;
 pub mod ls;
 pub mod manifest;
@@ -71,6 +76,7 @@ mod named;
 mod output;
 mod own;
 mod paths;
+mod pretty;
 pub mod progress;
 mod readers;
 pub mod recover;
@@ -78,6 +84,7 @@ pub mod reindex;
 pub mod salvage;
 mod status;
 pub mod tail;
+mod topics;
 pub mod truncate;
 pub mod verify;
 
@@ -88,6 +95,7 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, Parser};
 
+use crate::fs::names::grammar::find_name;
 use crate::fs::names::suggest::near;
 use crate::mount::sys::{self, ClosedPipe};
 use args::{Command, HelperArgs, TopicFs};
@@ -101,6 +109,9 @@ pub fn main() -> ExitCode {
     sys::on_closed_pipe(ClosedPipe::Ends);
     sys::fail_at_file_size_limit();
     let words: Vec<OsString> = std::env::args_os().collect();
+    if let Some(typed) = completion::typed_words(&words) {
+        return completion::run(typed);
+    }
     let result = match helper_words(&words) {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
         None => TopicFs::try_parse_from(words).map(|topicfs| dispatch(&topicfs)),
@@ -126,6 +137,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Mount(args) => mount::run(args, level),
         Command::Umount(args) => mount::unmount(args),
         Command::Demo(args) => demo::run(args, level),
+        Command::Topics(args) => prepare_reading(level).and_then(|()| topics::run(args)),
         Command::Ls(args) => prepare_reading(level).and_then(|()| ls::run(args)),
         Command::Cat(args) => prepare_reading(level).and_then(|()| cat::run(args)),
         Command::Tail(args) => prepare_reading(level).and_then(|()| tail::run(args)),
@@ -200,9 +212,22 @@ fn usage(mut error: clap::Error) -> ExitCode {
 
 /// Replaces clap's guess at a mistyped command by the nearest one. For `cta`, clap would suggest `tail`.
 fn suggest_command(error: &mut clap::Error) {
+    /// The words of other Kafka tools, and our commands for their jobs.
+    const SYNONYMS: [(&str, &str); 9] = [
+        ("consume", "cat"),
+        ("read", "cat"),
+        ("produce", "append"),
+        ("send", "append"),
+        ("follow", "tail"),
+        ("list", "topics"),
+        ("describe", "topics"),
+        ("search", "grep"),
+        ("lag", "groups"),
+    ];
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return };
     let command = TopicFs::command();
-    let near = near(word, command.get_subcommands().map(clap::Command::get_name));
+    let names = command.get_subcommands().map(clap::Command::get_name);
+    let near = find_name(SYNONYMS, word).or_else(|| near(word, names));
     let near = near.map_or(ContextValue::None, |near| ContextValue::Strings(vec![near.to_owned()]));
     error.insert(ContextKind::SuggestedSubcommand, near);
 }

@@ -14,6 +14,7 @@ use super::messages::with_causes;
 use super::readers;
 use super::status::COULD_NOT_RUN;
 use super::{closed, own};
+use crate::client::Settings;
 use crate::config::{Caller, Config, MountOptions};
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
@@ -150,11 +151,27 @@ fn log_file(named: Option<&Path>, config: &Config) -> anyhow::Result<Option<std:
 fn prepare(source: &str, mountpoint: &Path, config: Config, log: Log) -> anyhow::Result<MountJob> {
     let options =
         MountpointOptions { allow_other: config.mount.allow_other, nonempty: config.mount.nonempty };
-    let mountpoint = checks::mountpoint(mountpoint, options)?;
+    let mountpoint = checks::mountpoint(mountpoint, options)
+        .map_err(|error| swapped_arguments(source, mountpoint, &error).unwrap_or_else(|| error.into()))?;
     if let Some(dead) = &mountpoint.removed_mount {
         eprintln!("topicfs: took away the dead mount of {} from {}", dead.source, dead.point.display());
     }
     Ok(MountJob { source: absolute(source)?, mountpoint: mountpoint.path, config, log })
+}
+
+/// Returns a better error if the refused mountpoint looks like a source.
+fn swapped_arguments(source: &str, mountpoint: &Path, error: &MountError) -> Option<anyhow::Error> {
+    let text = mountpoint.to_str()?;
+    let is_empty = || std::fs::read_dir(source).is_ok_and(|mut entries| entries.next().is_none());
+    let is_swapped = match error {
+        MountError::Missing(_) => names_cluster(text) || text.starts_with('@'),
+        MountError::NotADirectory(_) => names_cluster(text) || is_empty(),
+        MountError::NotEmpty(_) => is_empty(),
+        _ => false,
+    };
+    let text = if text.starts_with(CLUSTER_SCHEME) { Settings::shown_address(text) } else { text };
+    (is_swapped && !names_cluster(source))
+        .then(|| anyhow!("the source comes first, and then the mountpoint: `topicfs mount {text} {source}`"))
 }
 
 /// Makes the paths of a SOURCE absolute. A comma separates two of them, unless the whole is an existing path. The address of a
@@ -164,6 +181,10 @@ fn absolute(source: &str) -> anyhow::Result<String> {
         return Ok(source.to_owned());
     }
     let one = |path: &str| {
+        // The error about a mistyped address needs it as it was typed.
+        if path.contains(':') && !Path::new(path).exists() {
+            return Ok(path.to_owned());
+        }
         let path = std::path::absolute(path).with_context(|| format!("source {source:?}"))?;
         path.into_os_string().into_string().map_err(|path| anyhow!("source {}: not UTF-8", path.display()))
     };
@@ -252,11 +273,19 @@ fn until_unmounted(mounted: Mounted, reporter: Reporter) -> anyhow::Result<ExitC
 
 fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>)> {
     let MountJob { source, mountpoint, config, log } = job;
+    let destination = log_destination(log.file, reporter);
     let hangup = match reporter {
         Reporter::Foreground => Hangup::Unmounts,
-        Reporter::Background(_) => Hangup::Reopens(log.file.as_ref().map(LogFile::of).transpose()?),
+        Reporter::Background(_) => Hangup::Reopens(match &destination {
+            Ok(LogDestination::File(file)) => Some(LogFile::of(file)?),
+            _ => None,
+        }),
     };
-    let logs = start_logging(log, reporter)?;
+    logging::catch_panics();
+    let no_log = match destination {
+        Ok(destination) => logging::start(destination, log.level, Level::Info).map(|()| None)?,
+        Err(error) => Some(error),
+    };
     let serving = Arc::new(OnceLock::new());
     let served = serving.clone();
     let signals = Signals::take_with(hangup, move || {
@@ -293,8 +322,11 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
     if let Some(line) = readers::line(&fs, &plan.path, access) {
         eprintln!("topicfs: {line}");
     }
-    if !logs {
-        eprintln!("topicfs: syslog is not available; use --log-file FILE to keep the mount's log");
+    if let Some(error) = no_log {
+        eprintln!(
+            "topicfs: the mount keeps no log, unless you give --log-file FILE: {}",
+            with_causes(&error)
+        );
     }
     Ok((mounted, fs))
 }
@@ -314,17 +346,13 @@ pub(super) fn mount(fs: Arc<Fs>, plan: &MountPlan) -> Result<Mounted, MountError
     Ok(mounted)
 }
 
-/// Starts logging. Returns false if there is no destination for messages.
-fn start_logging(log: Log, reporter: &Reporter) -> anyhow::Result<bool> {
-    let to = match (log.file, reporter) {
-        (Some(file), _) => Some(LogDestination::File(file)),
-        (None, Reporter::Foreground) => Some(LogDestination::Stderr),
-        (None, Reporter::Background(_)) => Syslog::connect().ok().map(LogDestination::Syslog),
-    };
-    logging::catch_panics();
-    match to {
-        Some(to) => logging::start(to, log.level, Level::Info).map(|()| true),
-        None => Ok(false),
+fn log_destination(named: Option<std::fs::File>, reporter: &Reporter) -> anyhow::Result<LogDestination> {
+    match (named, reporter) {
+        (Some(file), _) => Ok(LogDestination::File(file)),
+        (None, Reporter::Foreground) => Ok(LogDestination::Stderr),
+        (None, Reporter::Background(_)) => Syslog::connect()
+            .map(LogDestination::Syslog)
+            .or_else(|_| logging::open_own_file().map(LogDestination::File)),
     }
 }
 

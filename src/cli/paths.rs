@@ -1,8 +1,10 @@
-//! Reports invalid paths on the command line.
+//! Finds the files that the command line names, and reports invalid paths.
 
 use std::process::ExitCode;
 
-use super::status::{FOUND_WRONG, report_path_error};
+use super::local_time;
+use super::pretty::Look;
+use super::status::{COULD_NOT_RUN, FOUND_WRONG, report_path_error};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
@@ -10,18 +12,38 @@ use crate::fs::names::walk::ExistingPath;
 /// Returns the paths that `pattern` names. Reports those that can't be looked up, and then sets `code`.
 pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec<ExistingPath> {
     let (found, failed) = fs.expand_readable(pattern);
+    let paths = found.iter().map(|one| &one.path).chain(failed.iter().map(|(path, _)| path));
+    paths.for_each(|path| local_time::note_path(&fs.options, path));
     for (path, error) in failed {
         *code = report_invalid_path(fs, &path, &error);
     }
     found
 }
 
+/// Returns the file to print for a path: a topic stands for its `log`. Reports a failure, and then sets `code`.
+pub(super) fn file_to_print(
+    fs: &Fs,
+    found: &ExistingPath,
+    look: Look,
+    code: &mut ExitCode,
+) -> Option<ExistingPath> {
+    let log = fs.log_in(found).map_err(|error| *code = report_path_error(&found.path, &error)).ok()?;
+    let file = log.unwrap_or_else(|| found.clone());
+    if look == Look::Plain || file.node.is_dir() {
+        return Some(file);
+    }
+    let Some(node) = file.node.as_jsonl() else {
+        eprintln!("topicfs: {}: --pretty needs a file of records", file.path);
+        *code = ExitCode::from(COULD_NOT_RUN);
+        return None;
+    };
+    Some(ExistingPath { node, ..file })
+}
+
 /// Reports an invalid path, with a suggestion if a similar one exists. Returns the exit code to end with.
 pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitCode {
     let near = match error {
-        FsError::NotFound | FsError::NotADirectory => {
-            fs.why_missing(path).or_else(|| fs.suggest(path)).or_else(|| of_all_partitions(fs, path))
-        }
+        FsError::NotFound | FsError::NotADirectory => fs.why_missing(path).or_else(|| fs.suggest(path)),
         FsError::IsADirectory => log_below(fs, path),
         _ => None,
     };
@@ -30,17 +52,8 @@ pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitC
     ExitCode::from(FOUND_WRONG)
 }
 
-/// Suggests `orders/all/log` for `orders/log`.
-fn of_all_partitions(fs: &Fs, path: &str) -> Option<String> {
-    let (topic, file) = path.trim_start_matches('/').split_once('/')?;
-    let meant = format!("{topic}/all/{file}");
-    fs.resolve(&meant).is_ok().then(|| format!("did you mean {meant}?"))
-}
-
-/// Names the log of a topic or partition, for a user who typed only the directory.
+/// Names the log of a partition or of `all`, for a user who typed only the directory.
 fn log_below(fs: &Fs, directory: &str) -> Option<String> {
-    let directory = directory.trim_end_matches('/');
-    let logs = ["log", "all/log"].map(|log| format!("{directory}/{log}"));
-    let log = logs.iter().find(|log| fs.resolve(log).is_ok())?;
-    Some(format!("did you mean {log}?"))
+    let log = format!("{}/log", directory.trim_end_matches('/'));
+    fs.resolve(&log).is_ok().then(|| format!("did you mean {log}?"))
 }

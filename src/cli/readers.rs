@@ -19,12 +19,24 @@ pub(super) struct Access {
 pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
     let accounts = Accounts::read();
     let names = |uid: u32| accounts.user(uid);
+    let own = names(crate::mount::sys::effective_uid());
+    if !fs.source.has_local_files() {
+        let line = format!("only {own} can read {}", point.display());
+        return match access.allow_other {
+            true => Some(format!(
+                "{line}: allow_other takes the rights from the source's files, and a cluster has none. Each user can mount it with their own login"
+            )),
+            false => accounts
+                .behind_root()
+                .filter(|_| own == "root")
+                .map(|_| format!("{line}; a cluster can be mounted without sudo")),
+        };
+    }
     if access.allow_other {
         let text = text_for_all(&fs.readers(), &point.display().to_string(), &accounts)?;
         let links = if access.follows_links { "; links in the source are followed" } else { "" };
         return Some(text + links);
     }
-    let own = names(crate::mount::sys::effective_uid());
     let person = accounts.behind_root().filter(|_| own == "root");
     if let Some(person) = person {
         let readers = fs.readers();

@@ -1,15 +1,17 @@
 //! `topicfs tail`: prints the last lines of files without a mount.
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::bail;
 
 use super::args::{Lines, TailArgs};
+use super::messages::counted;
 use super::mount::open_named;
 use super::output::Stdout;
-use super::paths::{existing_paths, report_invalid_path};
+use super::paths::{existing_paths, file_to_print, report_invalid_path};
+use super::pretty::Look;
 use super::status::{missing_path, report_path_error};
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::mounted::Fs;
@@ -18,10 +20,13 @@ use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
 use crate::units::printable::Printable;
+use crate::view::formats::format::Format;
 use crate::view::scope::Effort;
 
 /// How many bytes are read at once.
 const PIECE: usize = 128 * 1024;
+/// The most records that are read again to see whether values have several lines.
+const MOST_CHECKED: u64 = 1000;
 /// How often to check files for new lines: the first interval is for files that can't be watched by inotify,
 /// the second is a fallback for all others.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -34,33 +39,80 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let TailRequest { source, paths, lines } = TailRequest::of(args)?;
     let fs = open_named(source, &args.options)?;
-    let mut out = Stdout;
-    let mut code = ExitCode::SUCCESS;
-    let mut files = Vec::new();
+    let (look, mut code, mut found) = (Look::of(args.look), ExitCode::SUCCESS, Vec::new());
     for pattern in paths {
-        files.extend(existing_paths(&fs, pattern, &mut code));
+        found.extend(existing_paths(&fs, pattern, &mut code));
     }
-    let mut followed = Vec::new();
-    let titled = files.len() > 1;
-    for (index, file) in files.iter().enumerate() {
+    let (mut followed, mut hint) = (Vec::new(), None);
+    // Each record of `--pretty` names its partition.
+    let titled = found.len() > 1 && !args.quiet && look == Look::Plain;
+    for (index, found) in found.iter().enumerate() {
+        let Some(file) = file_to_print(&fs, found, look, &mut code) else { continue };
         if titled {
-            writeln!(out, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
+            writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
-        match open_at_lines(&fs, file, lines) {
-            Ok((content, start)) => match copy(&fs, (&file.node, &content), start, None, &mut out) {
-                Ok(end) => followed.push((file, content, end)),
-                Err(ReadError::Fs(error)) => code = report_path_error(&file.path, &error),
-                Err(ReadError::Write(error)) => return Err(error.into()),
-            },
-            Err(error) => code = report_invalid_path(&fs, &file.path, &error),
+        let opened = last_records(&fs, found, &file, lines).and_then(|node| open_at_lines(&fs, &node, lines));
+        let mut opened = match opened {
+            Ok((content, end)) => OpenFile { out: look.output(&fs, &file), file, content, end },
+            Err(error) => {
+                code = report_invalid_path(&fs, &file.path, &error);
+                continue;
+            }
+        };
+        match opened.print_new(&fs, None) {
+            Ok(()) => {
+                // Only one file is checked, since each may cost a round trip.
+                if followed.is_empty() && std::io::stdout().is_terminal() {
+                    hint =
+                        look.schema_hint(&fs, &opened.file).or_else(|| lines_hint(&fs, &opened.file, lines));
+                }
+                followed.push(opened);
+            }
+            Err(ReadError::Fs(error)) => code = report_path_error(&opened.file.path, &error),
+            Err(ReadError::Write(error)) => return Err(error.into()),
         }
     }
+    hint.inspect(|hint| eprintln!("topicfs: {hint}"));
     // With no readable file, `-f` would wait for ever.
     if args.follow && !followed.is_empty() {
-        follow(&fs, followed, titled, &mut out)?;
+        follow(&fs, followed, titled)?;
         code = ExitCode::FAILURE;
     }
     Ok(code)
+}
+
+/// A file that is printed up to the position `end`.
+struct OpenFile {
+    file: ExistingPath,
+    content: Content,
+    end: u64,
+    out: Box<dyn Write>,
+}
+
+impl OpenFile {
+    /// Prints the rest of the file, below a title if there are new lines.
+    fn print_new(&mut self, fs: &Fs, mut title: Option<&str>) -> Result<(), ReadError> {
+        let mut piece = Vec::new();
+        loop {
+            piece.clear();
+            fs.read_content(&self.content, self.end, PIECE, &mut piece)?;
+            if piece.is_empty() {
+                return Ok(());
+            }
+            if let Some(title) = title.take() {
+                writeln!(Stdout, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
+            }
+            fs.not_text.check(
+                &fs.call(),
+                &self.file.node,
+                &self.content,
+                self.end,
+                std::iter::once(&piece[..]),
+            );
+            self.out.write_all(&piece).map_err(ReadError::Write)?;
+            self.end += piece.len() as u64;
+        }
+    }
 }
 
 /// The parsed arguments.
@@ -87,30 +139,25 @@ impl<'a> TailRequest<'a> {
 }
 
 /// Prints new lines of the files, until the process is interrupted or none of the files can be read any more.
-fn follow(
-    fs: &Fs,
-    mut files: Vec<(&ExistingPath, Content, u64)>,
-    titled: bool,
-    out: &mut impl Write,
-) -> anyhow::Result<()> {
-    let mut last = files.last().map(|(file, ..)| file.path.clone());
-    let watches: Vec<_> = files.iter().filter_map(|(file, ..)| Watches::of(&fs.call(), &file.node)).collect();
+fn follow(fs: &Fs, mut files: Vec<OpenFile>, titled: bool) -> anyhow::Result<()> {
+    let mut last = files.last().map(|open| open.file.path.clone());
+    let watches: Vec<_> = files.iter().filter_map(|open| Watches::of(&fs.call(), &open.file.node)).collect();
     let limit = if watches.len() == files.len() { FALLBACK_INTERVAL } else { POLL_INTERVAL };
     while !files.is_empty() {
         let count = fs.signal.count();
         watches.iter().for_each(|watches| watches.watch_new_partitions(&fs.call()));
         let mut write_error = None;
-        files.retain_mut(|(file, content, end)| {
+        files.retain_mut(|open| {
             if write_error.is_some() {
                 return true;
             }
-            let is_other = titled && last.as_ref() != Some(&file.path);
-            let printed = copy(fs, (&file.node, content), *end, is_other.then_some(&file.path), out);
-            match printed {
-                Ok(new_end) if new_end > *end => (*end, last) = (new_end, Some(file.path.clone())),
-                Ok(_) => {}
+            let is_other = titled && last.as_ref() != Some(&open.file.path);
+            let (title, end) = (is_other.then(|| open.file.path.clone()), open.end);
+            match open.print_new(fs, title.as_deref()) {
+                Ok(()) if open.end > end => last = Some(open.file.path.clone()),
+                Ok(()) => {}
                 Err(ReadError::Fs(error)) => {
-                    report_path_error(&file.path, &error);
+                    report_path_error(&open.file.path, &error);
                     return false;
                 }
                 Err(ReadError::Write(error)) => write_error = Some(error),
@@ -125,18 +172,50 @@ fn follow(
     Ok(())
 }
 
+/// Returns the node to search for the last lines. `found` is what the user has named.
+///
+/// The last lines of a merged log are only known after all of it is merged, since timestamps may be out of order. That is done for
+/// the name of a local file. A topic, and any merged log of a cluster, ends with the records of `tail-N` instead.
+fn last_records(fs: &Fs, found: &ExistingPath, file: &ExistingPath, lines: Lines) -> Result<Node, FsError> {
+    let tail = match lines {
+        Lines::Last(count) if found.node.is_dir() || fs.source.read_cost().is_far() => {
+            fs.with_last_records(&file.node, count)?
+        }
+        _ => None,
+    };
+    Ok(tail.unwrap_or_else(|| file.node.clone()))
+}
+
+/// Names the file with the last records, if their values have several lines.
+fn lines_hint(fs: &Fs, file: &ExistingPath, lines: Lines) -> Option<String> {
+    let Lines::Last(count @ 1..=MOST_CHECKED) = lines else { return None };
+    let (directory, "log" | "tail" | "log.txt" | "tail.txt") = file.path.rsplit_once('/')? else {
+        return None;
+    };
+    file.node.format().filter(|format| *format == Format::Text)?;
+    let (path, mut newlines) = (format!("{directory}/tail-{count}"), 0);
+    let count_lines = |piece: &[u8]| {
+        newlines += memchr::memchr_iter(b'\n', piece).count() as u64;
+        Ok(())
+    };
+    fs.read_whole(&fs.resolve(&path).ok()?, count_lines).ok()?;
+    let records = counted(count, "record");
+    (newlines > count)
+        .then(|| format!("values have several lines, and -n counts lines; {path} has the last {records}"))
+}
+
 /// Opens a file and finds the position at which the requested lines begin.
-fn open_at_lines(fs: &Fs, file: &ExistingPath, lines: Lines) -> Result<(Content, u64), FsError> {
+fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, u64), FsError> {
     let lines = match lines {
         Lines::Last(lines) => lines,
         Lines::From(line) => {
-            let content = fs.content(0, &file.node)?;
+            let content = fs.content(0, node)?;
             let start = line_start(fs, &content, line)?;
             return Ok((content, start));
         }
     };
-    let tail = fs.with_last_lines(&file.node, lines)?;
-    let node = tail.as_ref().unwrap_or(&file.node);
+    let tail = fs.with_last_lines(node, lines)?;
+    let node = tail.as_ref().unwrap_or(node);
     let content = fs.content(0, node)?;
     let size = match &content {
         Content::Directory(_) => return Err(FsError::IsADirectory),
@@ -188,28 +267,4 @@ fn line_start(fs: &Fs, content: &Content, line: u64) -> Result<u64, FsError> {
         at += piece.len() as u64;
     }
     Ok(at)
-}
-
-/// Prints the file from position `at` to its end, below a title if there are new lines. Returns the position of the end.
-fn copy(
-    fs: &Fs,
-    (node, content): (&Node, &Content),
-    mut at: u64,
-    mut title: Option<&String>,
-    out: &mut impl Write,
-) -> Result<u64, ReadError> {
-    let mut piece = Vec::new();
-    loop {
-        piece.clear();
-        fs.read_content(content, at, PIECE, &mut piece)?;
-        if piece.is_empty() {
-            return Ok(at);
-        }
-        if let Some(title) = title.take() {
-            writeln!(out, "\n==> {} <==", Printable(title)).map_err(ReadError::Write)?;
-        }
-        fs.not_text.check(&fs.call(), node, content, at, std::iter::once(&piece[..]));
-        out.write_all(&piece).map_err(ReadError::Write)?;
-        at += piece.len() as u64;
-    }
 }

@@ -1,5 +1,7 @@
 //! Configurations of topics, sizes of replicas, and new topics.
 
+use std::collections::HashMap;
+
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
@@ -63,11 +65,7 @@ impl Cluster {
     /// # Errors
     /// Of the kind `Gone` if there is no such topic, `NotAuthorized` without the right `DescribeConfigs`.
     pub fn configs(&self, topic: &str) -> Result<Vec<Config>, ClientError> {
-        let resource = DescribeConfigsResource::default()
-            .with_resource_type(TOPIC)
-            .with_resource_name(StrBytes::from_string(topic.to_owned()))
-            .with_configuration_keys(None);
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource(topic)]);
         let configs = |answer: DescribeConfigsResponse| {
             let result = answer.results.into_iter().next().ok_or_else(unanswered)?;
             // Every broker knows all topics, so a missing one isn't a matter of time.
@@ -82,6 +80,32 @@ impl Cluster {
         };
         self.repeat(self.deadline(), |attempt| self.ask_any(&request, &attempt.limit, configs))
             .map_err(|error| error.in_request("DescribeConfigs", Some(&topic)))
+    }
+
+    /// Returns some configurations of many topics, by topic and name, in one request. Topics that the user may not ask about
+    /// are missing.
+    pub(crate) fn some_configs(
+        &self,
+        topics: &[&str],
+        names: &[&'static str],
+    ) -> Result<HashMap<String, HashMap<String, String>>, ClientError> {
+        let names: Vec<_> = names.iter().copied().map(StrBytes::from_static_str).collect();
+        let resources =
+            topics.iter().map(|topic| resource(topic).with_configuration_keys(Some(names.clone())));
+        let request = DescribeConfigsRequest::default().with_resources(resources.collect());
+        let configs = |answer: DescribeConfigsResponse| {
+            let allowed = answer.results.into_iter().filter(|result| result.error_code == 0);
+            let by_topic = allowed.map(|result| {
+                let values = result
+                    .configs
+                    .into_iter()
+                    .filter_map(|one| Some((one.name.to_string(), one.value?.to_string())));
+                (result.resource_name.to_string(), values.collect())
+            });
+            Ok(by_topic.collect())
+        };
+        self.repeat(self.deadline(), |attempt| self.ask_any(&request, &attempt.limit, configs))
+            .map_err(|error| error.in_request("DescribeConfigs", None))
     }
 
     /// The replicas on a broker, with their sizes. Replicas in offline directories are missing.
@@ -141,6 +165,14 @@ impl ConfigSource {
             other => Self::Other(other),
         }
     }
+}
+
+/// Asks for all configurations of a topic.
+fn resource(topic: &str) -> DescribeConfigsResource {
+    DescribeConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_resource_name(StrBytes::from_string(topic.to_owned()))
+        .with_configuration_keys(None)
 }
 
 fn replicas(answer: DescribeLogDirsResponse) -> Result<Vec<Replica>, ClientError> {

@@ -53,6 +53,16 @@ pub enum SettingsError {
     /// An address has no host, or a port that is no number.
     #[error("{0:?} is not the HOST:PORT of a broker")]
     Address(String),
+    /// A topic follows the brokers, as in a URL.
+    #[error(
+        "an address names only brokers; a topic is an argument of its own, as in `topicfs cat kafka://{brokers} {path}`"
+    )]
+    Path {
+        /// The part before the slash.
+        brokers: String,
+        /// The part after it.
+        path: String,
+    },
     /// The address contains more than brokers.
     #[error(
         "an address can't contain credentials: set sasl.username and sasl.password in a client.properties"
@@ -92,7 +102,16 @@ impl Settings {
     /// If the text has another form.
     pub fn from_address(address: &str) -> Result<Self, SettingsError> {
         let brokers = address.strip_prefix("kafka://").ok_or(SettingsError::NoBroker)?;
-        Self::with_bootstrap(brokers.trim_end_matches('/'))
+        Self::with_bootstrap(brokers.trim_end_matches('/')).map_err(|error| {
+            match (error, brokers.split_once('/')) {
+                (SettingsError::Address(_), Some((brokers, path)))
+                    if Self::with_bootstrap(brokers).is_ok() && !path.contains(' ') =>
+                {
+                    SettingsError::Path { brokers: brokers.to_owned(), path: path.to_owned() }
+                }
+                (error, _) => error,
+            }
+        })
     }
 
     /// Returns an address for messages, without the parts that may contain a password.

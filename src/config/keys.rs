@@ -90,7 +90,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     ),
     key("value_schema", "the schema of values that name none", Kind::Texts(schemas::OF_VALUES)),
     key("avro_json", "tagged: as kafka-avro-console-consumer prints it", choice!(AvroJson, avro_json)),
-    key("timezone", "of names in by-time/ and of times in .json", of_topic!(Zone, timezone)),
+    key("timezone", "of by-time/, --from, .json and .csv; local: your own", of_topic!(Zone, timezone)),
     key(
         "csv_formulas_as_text",
         "in .csv: a ' before values that a spreadsheet would run",
@@ -331,6 +331,17 @@ impl AnyKey {
 /// The names of all options.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     TOPIC_KEYS.iter().map(|key| key.name).chain(KEYS.iter().map(|key| key.name))
+}
+
+/// Returns the ways to go on with an option that begins with `typed`: `NAME`, `NAME=`, or after that `NAME=VALUE`.
+pub(crate) fn option_words(typed: &str) -> Vec<String> {
+    let of_topics = TOPIC_KEYS.iter().map(|key| (key.name, key.kind.syntax(), key.kind.choices()));
+    let all = of_topics.chain(KEYS.iter().map(|key| (key.name, key.kind.syntax(), key.kind.choices())));
+    let words = all.flat_map(|(name, syntax, choices)| match typed.split_once('=') {
+        Some(_) => choices.iter().map(|choice| format!("{name}={choice}")).collect(),
+        None => vec![format!("{name}{}", if syntax.is_empty() { "" } else { "=" })],
+    });
+    words.collect()
 }
 
 /// The options in the order of the help text, by group.

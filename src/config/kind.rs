@@ -11,6 +11,9 @@ use super::value::{Value, show_duration, show_size};
 use crate::log::upkeep::policy::Ratio;
 use crate::view::formats::format::Formats;
 
+/// Stands for the user's own timezone.
+const LOCAL: &str = "local";
+
 /// Gets the value from a `T`. `None` if it is not set.
 type Get<T, V> = fn(&T) -> Option<V>;
 /// Sets the value in a `T`.
@@ -98,6 +101,15 @@ impl<T> Kind<T> {
         }
     }
 
+    /// The values that completion offers.
+    pub(super) const fn choices(&self) -> &'static [&'static str] {
+        match self {
+            Self::Choice(names, ..) => names,
+            Self::Zone(..) => &[LOCAL, "UTC"],
+            _ => &[],
+        }
+    }
+
     /// Whether `syntax` shows the default, so that the help text needn't repeat it.
     pub(super) const fn syntax_shows_default(&self) -> bool {
         matches!(self, Self::Flag(..) | Self::Choice(..))
@@ -167,7 +179,7 @@ impl<T> Kind<T> {
                 let names: Vec<&str> = formats.extensions().collect();
                 format!("a list of formats, each once, of {}", names.join(", "))
             }
-            Self::Zone(..) => "a timezone such as UTC or Europe/Berlin".to_owned(),
+            Self::Zone(..) => "`local`, or a timezone such as UTC or Europe/Berlin".to_owned(),
             Self::Choice(names, ..) => alternatives(names),
             Self::Texts(texts) => texts.syntax.to_owned(),
         };
@@ -194,7 +206,7 @@ impl<T> Kind<T> {
             Self::Time(get, _) | Self::TimeLimit(get, _) => get(place).map(|time| show_duration(time).into()),
             Self::Directory(get, _) => get(place).map(|path| path.display().to_string().into()),
             Self::Formats(get, _) => get(place).map(Into::into),
-            Self::Zone(get, _) => get(place).map(|zone| zone.iana_name().unwrap_or("UTC").into()),
+            Self::Zone(get, _) => get(place).map(|zone| zone.iana_name().unwrap_or(LOCAL).into()),
             Self::Choice(_, get, _) => get(place).map(Into::into),
             Self::Texts(texts) => texts.yaml(place),
         };
@@ -244,8 +256,17 @@ fn listable(value: &Value, formats: &Formats) -> Option<Vec<String>> {
 
 /// Finds a timezone in the system's database, or else in the one that is compiled in.
 fn timezone(name: &str) -> Option<TimeZone> {
+    if name == LOCAL {
+        return local_timezone();
+    }
     let zone = TimeZone::get(name).or_else(|_| TimeZoneDatabase::bundled().get(name)).ok()?;
     (!zone.is_unknown() && zone.iana_name().is_some()).then_some(zone)
+}
+
+/// Returns the timezone of `TZ`, or else of the system. `None` if `TZ` names none.
+pub(crate) fn local_timezone() -> Option<TimeZone> {
+    // Containers often have no /etc/localtime, and their programs then use UTC.
+    TimeZone::try_system().ok().or_else(|| std::env::var_os("TZ").is_none().then_some(TimeZone::UTC))
 }
 
 /// Formats a list as "`a`, `b` or `c`".

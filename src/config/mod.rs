@@ -33,6 +33,9 @@ use crate::fs::names::suggest::near;
 use crate::fs::options::{Access, Options};
 
 pub use keys::help;
+pub(crate) use keys::option_words;
+pub(crate) use kind::local_timezone;
+pub(crate) use named::source_names;
 pub(crate) use text::read as read_text;
 pub use words::Caller;
 

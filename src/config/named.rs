@@ -43,6 +43,11 @@ pub(super) fn resolve(source: &str, config: &mut Config) -> Result<String, Confi
     Ok(Definitions::read()?.apply(name, config)? + rest)
 }
 
+/// Returns the names in the user's file, each with its `@`.
+pub(crate) fn source_names() -> Result<Vec<String>, ConfigError> {
+    Ok(Definitions::read()?.sources.keys().map(|name| format!("@{name}")).collect())
+}
+
 /// Splits `@NAME/REST` before the slash. `None` if the text is a path, or a list of paths that begins with one.
 fn split(source: &str) -> Option<(&str, &str)> {
     let named = source.strip_prefix('@')?;

@@ -303,7 +303,7 @@ fn errors_of_sections_say_where() {
         ),
         (
             "topics:\n  a:\n    timezone: Berlin\n",
-            "t.yaml:3:15: topics.a.timezone: expected a timezone such as UTC or Europe/Berlin, not `Berlin`",
+            "t.yaml:3:15: topics.a.timezone: expected `local`, or a timezone such as UTC or Europe/Berlin, not `Berlin`",
         ),
         (
             "topics:\n  a:\n    from: log-start\n    from: log-start\n",

@@ -108,7 +108,7 @@ pub(crate) fn retry_if_transactions_changed<T>(
 pub const BY_OFFSET: &str = "an offset (12345), last-N, A~N, A+N or a range (A..B, A.., ..B, A..+N), alone or with .txt, .jsonl, \
                              .tsv, .csv, .log, .dump or a format of yours; one record also with .key or .json";
 /// Describes the names that are valid in `by-time`.
-pub const BY_TIME: &str = "a date or time (2026-11-29, 2026-11-29T10:05), 10 or 13 digits, or a range of these or of last-15m \
+pub const BY_TIME: &str = "a date or time (2026-11-29, 2026-11-29T10:05, today, 10:05), 10 or 13 digits, or a range of these or of last-15m \
                            (A..B, A.., ..B, A..+90s), alone or with .txt, .jsonl, .tsv, .csv, .log, .dump or a format of yours";
 /// Describes the names that are valid in `offsets`.
 pub const OFFSETS: &str = "earliest, latest, high-watermark, last-stable, max-timestamp, epoch-N, a time (2026-11-29T10:05, last-15m, \

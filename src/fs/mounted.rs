@@ -15,10 +15,10 @@ use crate::fs::content::not_text::NotText;
 use crate::fs::error::FsError;
 use crate::fs::metadata;
 use crate::fs::metrics::topics::Topics;
-use crate::fs::names::Names;
 use crate::fs::names::grammar::ViewName;
 use crate::fs::names::lookup::Resolver;
 use crate::fs::names::node::{Node, PartitionKey};
+use crate::fs::names::{Names, all};
 use crate::fs::open_files::OpenFiles;
 use crate::fs::open_files::waiting::Waiting;
 use crate::fs::open_files::watches::Watches;
@@ -212,6 +212,9 @@ impl Fs {
         let (parent, name) = (self.names.inodes.get(lookup.parent).ok()?, lookup.name.to_string_lossy());
         match &*parent {
             Node::Root => self.source.data_directory_of(&name, None),
+            Node::Topic(topic) if all::shortcut(&self.call(), &parent, &name).is_some() => {
+                self.source.data_directory_of_all(topic)
+            }
             Node::Topic(topic) => self.source.data_directory_of(topic, Some(ViewName::parse(&name).label)),
             node => self.call().data_directory_of(node),
         }

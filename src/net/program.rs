@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::fs::MemfdFlags;
@@ -15,6 +16,21 @@ use super::sys;
 const MAX_OUTPUT_BYTES: u64 = 1024 * 1024;
 /// The standard library can't wait for a process with a time limit.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+static ARE_PROMPTS_FORBIDDEN: AtomicBool = AtomicBool::new(false);
+
+/// From now on, refuses to start programs that may ask for a password.
+pub(crate) fn forbid_prompts() {
+    ARE_PROMPTS_FORBIDDEN.store(true, Ordering::Relaxed);
+}
+
+/// Fails after [`forbid_prompts`].
+pub(super) fn check_may_prompt() -> io::Result<()> {
+    match ARE_PROMPTS_FORBIDDEN.load(Ordering::Relaxed) {
+        true => Err(io::Error::other("it is not started, since it may ask for a password")),
+        false => Ok(()),
+    }
+}
 
 /// Keeps the output of a program in memory. A pipe would stay open as long as any process that the program leaves behind.
 #[derive(Debug)]
@@ -30,6 +46,7 @@ pub(crate) fn command(program: &str) -> Command {
 
 /// Returns the standard output of a program that succeeds. Its messages go to the user's terminal.
 pub(crate) fn output(command: &mut Command, deadline: Instant) -> io::Result<Vec<u8>> {
+    check_may_prompt()?;
     let captured = Captured::new()?;
     match captured.wait_for(command.stdout(captured.stdio()?).spawn()?, deadline)? {
         status if status.success() => captured.bytes(),

@@ -68,6 +68,7 @@ impl Ssh {
         if self.run(&["-Ocheck"], deadline).is_ok() {
             return Ok(None);
         }
+        program::check_may_prompt()?;
         self.run(&[&MASTER[..], &[&own]].concat(), deadline)?;
         Ok(Some(own))
     }

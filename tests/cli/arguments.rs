@@ -57,14 +57,12 @@ fn directories_and_forgotten_words_get_a_suggestion() {
         )
     };
     for (words, code, said) in [
-        ("cat data orders", 1, "orders: is a directory; did you mean orders/all/log?".to_owned()),
-        ("tail -5 data orders/", 1, "orders: is a directory; did you mean orders/all/log?".to_owned()),
-        ("tail data orders/1", 1, "orders/1: is a directory; did you mean orders/1/log?".to_owned()),
         (
-            "cat data orders/log",
+            "cat data orders/lgo",
             1,
-            "orders/log: no such file or directory; did you mean orders/all/log?".to_owned(),
+            "orders/lgo: no such file or directory; did you mean orders/log?".to_owned(),
         ),
+        ("tail data orders/1", 1, "orders/1: is a directory; did you mean orders/1/log?".to_owned()),
         ("cat data orders/1/segments", 1, "orders/1/segments: is a directory".to_owned()),
         ("cat data/orders-0", 2, needs("cat")),
         ("tail orders/0/log", 2, needs("tail")),

@@ -122,7 +122,8 @@ fn a_closed_pipe_is_not_reported_as_an_error() {
 
 #[test]
 fn documents_are_generated() {
-    for shell in ["bash", "zsh", "fish"] {
+    // `completion.rs` runs the scripts of the other shells.
+    for shell in ["elvish", "powershell"] {
         let output = topicfs(&["completions", shell]).output().unwrap();
         assert!(output.status.success() && lossy(&output.stdout).contains("umount"), "{shell}");
     }

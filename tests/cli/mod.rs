@@ -2,8 +2,10 @@
 
 mod arguments;
 mod commands;
+mod completion;
 pub mod cookbook;
 mod demo;
+mod everyday;
 mod first_release;
 mod lost_output;
 mod packages;

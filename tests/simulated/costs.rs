@@ -98,6 +98,24 @@ fn the_overview_takes_few_requests_and_no_records() {
 }
 
 #[test]
+fn the_description_of_a_topic_takes_few_requests_and_no_records() {
+    let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
+    let numbers = "jq -c '[.partitions, .records, ([.histogram[].records] | add)]'";
+    let script = format!("set -o pipefail; topicfs topics --json {} t | {numbers}", cluster.spec());
+    let (output, traffic) = run_cheaply(&cluster, directory.path(), &script);
+    assert_eq!((output.as_str(), traffic.batch_bytes), ("[1000,3000,3000]\n", 0));
+}
+
+#[test]
+fn the_tail_of_a_topic_fetches_only_its_end() {
+    let (cluster, directory) = (SimulatedCluster::start(2, 0), tempfile::tempdir().unwrap());
+    (0..2).for_each(|partition| drop(cluster.fill(partition, 0..400, 10_000)));
+    let script = format!("topicfs tail -3 -o cache_dir=$PWD/cache {} t", cluster.spec());
+    let (output, traffic) = run_cheaply(&cluster, directory.path(), &script);
+    assert!(output.lines().count() == 3 && traffic.batch_bytes <= SPARE_BYTES, "{traffic:?}");
+}
+
+#[test]
 fn a_walk_takes_few_requests_and_no_records() {
     let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };

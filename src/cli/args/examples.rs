@@ -44,10 +44,12 @@ exit status 0, all records are on disk.";
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  topicfs demo                                     try it on sample data
-  topicfs mount /var/lib/kafka/data /mnt/k         then ls, cat, grep, tail -f, jq ...
+  topicfs topics kafka://localhost:9092                  what is there
+  topicfs tail -f --pretty kafka://localhost:9092 orders the last records, and new ones
+  topicfs mount kafka://localhost:9092 /mnt/k            then ls, cat, grep, tail -f, jq ...
+  topicfs mount /var/lib/kafka/data /mnt/k               the same from a disk, without a broker
   topicfs umount /mnt/k
-  topicfs tail /var/lib/kafka/data orders/0/log    the same without mounting
+  topicfs demo                                           try it on sample data
 
 Exit status of all commands:
   0  success
@@ -56,16 +58,29 @@ Exit status of all commands:
 
 pub(super) const TAIL_EXAMPLES: &str = "\
 Examples:
-  topicfs tail data orders/0/log
+  topicfs tail -5 --pretty kafka://localhost:9092 orders
+  topicfs tail -f -n 0 data orders                 only new records, from all partitions
   topicfs tail -5 data orders/0/log.jsonl
-  topicfs tail -f -n 0 data 'orders/*/log'         only new records, from all partitions";
+  topicfs tail -qf data orders/log.jsonl payments/log.jsonl | jq .value";
+
+pub(super) const TOPICS_EXAMPLES: &str = "\
+Examples:
+  topicfs topics kafka://localhost:9092
+  topicfs topics --sort size data 'app-*'
+  topicfs topics data orders                       also partitions, and records over time
+  topicfs topics --json data | jq -r 'select(.records == 0) | .topic'
+
+RECORDS counts offsets, so it includes the markers of transactions and what compaction has removed. `-` means unknown.
+The exit status is 1 if no topic matches, or if a partition can't be read.";
 
 pub(super) const CAT_EXAMPLES: &str = "\
 Examples:
-  topicfs cat data orders/0/log | grep 4711
+  topicfs cat kafka://localhost:9092 orders | grep 4711
+  topicfs cat --pretty data orders/by-key/order-4711.jsonl
+  topicfs cat -o timezone=local data orders/by-time/10:00..10:05.txt
   topicfs cat data orders/0/tail-10.jsonl          the last ten records with key, headers and time
-  topicfs cat data orders/all/by-time/last-10m.txt the last ten minutes of all partitions
-  topicfs cat data orders/all/follow.jsonl         new records as they arrive; ^C ends it
+  topicfs cat data orders/by-time/last-10m.txt     the last ten minutes of all partitions
+  topicfs cat data orders/follow.jsonl             new records as they arrive; ^C ends it
   topicfs cat -o isolation=read_committed data orders/0/log.jsonl | jq .value";
 
 pub(super) const GROUPS_EXAMPLES: &str = "\
@@ -139,6 +154,7 @@ pub(super) fn mount_examples() -> String {
     format!(
         "\
 Examples:
+  topicfs mount kafka://localhost:9092 /mnt/k
   topicfs mount /var/lib/kafka/data /mnt/k
   topicfs mount -o isolation=read_committed,up_to=high-watermark data-a,data-b /mnt/k
   topicfs mount --config topicfs.yaml /etc/kafka/server.properties /mnt/k
@@ -152,7 +168,7 @@ Options for -o and, in YAML, for --config (the default is the first value, or in
 For /etc/fstab:
   config=FILE, log_file=FILE  like --config and --log-file
 
-SIZE is 64MiB, 2G or bytes, TIME is 10s or 500ms, F:F.. is txt:jsonl, ZONE is Europe/Berlin.
+SIZE is 64MiB, 2G or bytes, TIME is 10s or 500ms, F:F.. is txt:jsonl, ZONE is Europe/Berlin or local.
 A comma in a value is `\\,`.
 
 A YAML file can also set options for some topics only, and define formats with format strings of kcat. This adds

@@ -36,6 +36,7 @@ impl Source {
             name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
         let clock = Clock::now(config.options.of_topic(&topic).timezone);
         let [from, to] = Bound::parse_range([args.from.as_deref(), args.to.as_deref()], &clock)?;
+        crate::cli::local_time::note_bounds(&config.options, &topic, args.from.iter().chain(&args.to));
         let isolation = config.options.chosen_for(&topic).isolation.unwrap_or(Isolation::ReadCommitted);
         let source = Self { fs: mount::open(spec, config)?, topic, partition, isolation, from, to };
         source.fs.source.begin_scan();

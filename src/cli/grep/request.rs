@@ -9,6 +9,8 @@ use jiff::tz::TimeZone;
 
 use crate::cli::args::{GrepArgs, RecordPart};
 use crate::cli::bounds::Bound;
+use crate::cli::local_time;
+use crate::cli::messages::has_colours;
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::fs::names::time_names::Clock;
@@ -54,6 +56,8 @@ impl<'a> Request<'a> {
         let search = search(args, &patterns, &config.options.formats)?;
         let request = Self { args, source, config, names: words.collect(), search, is_on_terminal, now };
         request.bounds(&request.config.options.of_topic("").timezone)?;
+        let topic = request.names.first().and_then(|name| name.split('/').next()).unwrap_or_default();
+        local_time::note_bounds(&request.config.options, topic, args.from.iter().chain(&args.to));
         Ok(request)
     }
 
@@ -117,7 +121,7 @@ fn output(args: &GrepArgs, formats: &Formats) -> anyhow::Result<Output> {
 
 pub(super) fn lines(args: &GrepArgs) -> Lines {
     let has_colours = match args.color {
-        ColorChoice::Auto => anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never,
+        ColorChoice::Auto => has_colours(),
         choice => choice == ColorChoice::Always,
     };
     Lines { has_colours, only_matching: args.only_matching }

@@ -2,14 +2,12 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `columns` | aligns a table; prints durations |
 //! | `look` | gets the groups, and says which may be missing |
 //! | `rates` | how fast a group's partitions are written and read |
 //! | `summary` | `--summary` and `--watch` |
 //! | `offsets_file` | reads the CSV of kafka-consumer-groups |
 //! | `plan`, `reset` | choose new offsets; show and commit them |
 
-mod columns;
 mod look;
 mod offsets_file;
 mod plan;

@@ -85,6 +85,7 @@ fn goals(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Result<BTreeMap<T
     let now = jiff::Timestamp::now();
     let goal = |name: TopicPartition| {
         let clock = Clock { now: now.to_zoned_datetime(fs.of_topic(&name.topic).options.timezone.clone()) };
+        crate::cli::local_time::note_bounds(&fs.options, &name.topic, [to]);
         Ok((name, Goal::To(Bound::parse("--to", to, &clock)?)))
     };
     partitions(fs, &args.topics, lag)?.into_iter().map(goal).collect()

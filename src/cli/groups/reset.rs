@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail, ensure};
 
-use super::columns::{self, cell};
 use super::plan::{self, Change, NO_COMMIT};
 use crate::cli::args::GroupsArgs;
+use crate::cli::columns::{self, cell};
 use crate::cli::messages::{counted, result_bytes};
 use crate::cli::named;
 use crate::cli::output::Stdout;

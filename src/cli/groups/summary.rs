@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::columns::{self, cell, duration};
 use super::look::{look, print_gaps};
 use super::rates::{Progress, Rates};
 use crate::cli::args::GroupsArgs;
+use crate::cli::columns::{self, cell, duration};
 use crate::cli::messages::{counted, result_bytes, with_causes};
 use crate::cli::output;
 use crate::fs::coordinators::GroupsNow;

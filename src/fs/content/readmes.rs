@@ -26,12 +26,13 @@ become records. Everything else is read-only.
 pub const README: &str = "\
 Try this (orders is a topic, 0 a partition):
 
-  tail -n 5 orders/0/log              the last values, one per line
-  cat orders/0/tail-5.jsonl           the last five records with key, headers and time
+  cat orders/tail-5.jsonl             the last five records with key, headers and time
+  tail -n 5 orders/0/log              the last values of one partition, one per line
+  cat orders/follow                   print new records as they arrive
+  cat orders/by-key/order-4711.jsonl  all records with a key
+  cat orders/by-time/last-10m.txt     the last ten minutes of all partitions, in order of time
   grep 4711 orders/*/log              search all partitions
   grep -r --include=log 4711 .        search all topics; without --include, grep meets each record several times
-  tail -f orders/0/log                print new records as they arrive
-  cat orders/all/by-time/last-10m.txt the last ten minutes of all partitions, in order of time
 
 In the root:
   topics.tsv            one line per partition: topic, partition, start offset, end offset, bytes, time of the last batch (UTC).
@@ -52,6 +53,7 @@ In a topic:
   info  info.json       partitions, sizes, number of records, configuration
   groups.tsv            the groups that read the topic, and how far behind they are
   all/                  not listed: all partitions merged by time, with log, tail, tail-5.jsonl, follow, by-time/ and by-key/
+  log  follow  ..       not listed: the names of all/ work here too
   0@committed/          not listed: the partition as a read_committed consumer sees it
   0@decoded/            not listed: Avro and Protobuf as JSON; all@decoded/ too
   schemas/              not listed: the schemas that the topic's records use
@@ -81,6 +83,21 @@ Files of records have these extensions. They all work by name, also where ls doe
 
 by-offset/, by-key/, by-time/ and offsets/ have a README.txt of their own.
 ";
+
+/// Adapts the text of `README.txt` to a live cluster, which has no files of a broker.
+pub(super) fn of_cluster(text: &str) -> String {
+    const ABSENT: [&str; 3] = ["  by-segment/", "  segments/", "  dump/"];
+    let lines = text.split_inclusive('\n').filter(|line| !ABSENT.iter().any(|name| line.starts_with(name)));
+    lines
+        .collect::<String>()
+        .replace("a Kafka data directory", "a live Kafka cluster")
+        .replace(" and, unless the source is a live cluster, commits.jsonl", "")
+        .replace("mkdir notes  mkdir notes/1 ", "mkdir notes                ")
+        .replace(
+            "create a topic with one partition; add the next partition",
+            "create a topic, if mounted with -o allow_create",
+        )
+}
 
 /// Returns the text of `.ignore`. It leaves only the file `searched` of each partition, and hides files with these
 /// `extensions` everywhere.
@@ -169,14 +186,15 @@ ls shows the days that may have records. All other names work when you open them
 
   last-10m.txt          the last ten minutes: w d h m s ms, as in 1h30m
   last-1h..last-30m.txt from one hour ago to half an hour ago
+  10:00..10:05.txt      five minutes of today;  today.txt  yesterday.txt  yesterdayT10:00..10:05.txt
   2026-11-29/           a day: a directory with one file per hour
   2026-11-29.jsonl      a day in one file;  2026-11.jsonl  a month;  2026.jsonl  a year
   2026-11-29T10.txt     an hour;  2026-11-29T10:05  a minute;  2026-11-29T10:05:07  a second
   2026-11-29T10Z  2026-11-29T10+02:00
-                        times with an offset from UTC; others are in the time zone of the mount (option timezone, UTC by default)
+                        times with an offset from UTC; others are in the time zone of the mount (UTC, unless mounted with -o timezone=local)
   1795391861  1795391861357
                         seconds since 1970 (10 digits), milliseconds (13 digits)
-  2026-11-29T10..2026-11-29T11:30.jsonl
+  2026-11-29T10..2026-11-30T11:30.jsonl  2026-11-29T10..11:30.jsonl
                         a range; the end is not part of it
   2026-11-29T10...txt   from then on: the range 2026-11-29T10.. and the extension .txt;  ..2026-11-29.txt  up to then
   2026-11-29T10..+90s.jsonl

@@ -19,7 +19,9 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
     Ok(match node {
         Node::Readme => {
             let begin = if call.is_writable { readmes::FOR_APPENDING } else { readmes::READ_ONLY };
-            [begin, readmes::README].concat().into_bytes()
+            let text = [begin, readmes::README].concat();
+            if call.source.services().brokers.is_some() { readmes::of_cluster(&text) } else { text }
+                .into_bytes()
         }
         Node::Ignore => ignore_file(call),
         Node::ControlFile(file) => files::control_file(fs, *file),

@@ -24,6 +24,16 @@ use crate::view::formats::format::Format;
 /// The directories in `all/` by name.
 const DIRECTORIES: [(&str, AllItem); 2] = [("by-time", AllItem::ByTime), ("by-key", AllItem::ByKey)];
 
+/// Returns the key of `all/` if `parent` is a topic and `name` belongs to `all/`. So `orders/log` is `orders/all/log`.
+pub(crate) fn shortcut(call: &Call<'_>, parent: &Node, name: &str) -> Option<AllKey> {
+    let Node::Topic(topic) = parent else { return None };
+    let is_of_all = find_name(DIRECTORIES, name).is_some()
+        || call.follow_format(name).is_some()
+        || call.growing_format(name, [(); 2]).is_some()
+        || HeadOrTail::parse(name, call.formats()).is_some();
+    is_of_all.then(|| AllKey { topic: topic.clone(), isolation: call.isolation_of(topic), is_decoded: false })
+}
+
 /// Returns the node for a name in `all/`.
 pub(super) fn child(call: &Call<'_>, tails: &Tails, key: &AllKey, name: &str) -> Result<Node, FsError> {
     if let Some(item) = find_name(DIRECTORIES, name) {
@@ -152,6 +162,9 @@ pub(super) fn period_child(
     {
         return follow_node(key, Follow { format, since });
     }
+    if times.1 == Unit::Records {
+        return Err(FsError::NotFound);
+    }
     named_time(call, key, part_named(call, &key.topic, times, name)?)
 }
 
@@ -161,7 +174,8 @@ fn named_time(call: &Call<'_>, key: &AllKey, named: ByTime) -> Result<Node, FsEr
     let ByTime { period, unit, utc_offset, format } = named;
     let Some(format) = format else {
         return match unit {
-            Unit::Records => Err(FsError::NotFound),
+            // A period without an end has `follow`.
+            Unit::Records if since(period).is_none() => Err(FsError::NotFound),
             _ => Ok(Node::OfAll(key.clone(), AllItem::Times { period, unit, utc_offset })),
         };
     };
@@ -186,6 +200,9 @@ pub(super) fn period_names(
     times: PeriodDirectory,
 ) -> Result<Vec<(OsString, Node)>, FsError> {
     let (period, unit, utc_offset) = times;
+    if unit == Unit::Records {
+        return Ok(Vec::new());
+    }
     let snapshots = call.snapshots(key)?;
     let clock = call.clock(&key.topic, utc_offset);
     let found = parts_of(period, unit, &clock, &snapshots)?;

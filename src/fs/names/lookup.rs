@@ -92,7 +92,13 @@ impl Resolver<'_> {
                 node.ok_or(FsError::NotFound)
             }
             Node::Coordinator(node) => coordinators::child(self.call, node, name.as_bytes()),
-            Node::Topic(topic) => topic_child(self.call, topic, text?),
+            Node::Topic(topic) => {
+                let text = text?;
+                match all::shortcut(self.call, parent, text) {
+                    Some(key) => all::child(self.call, &self.names.tails, &key, text),
+                    None => topic_child(self.call, topic, text),
+                }
+            }
             Node::Schemas(topic) => schemas::child(self.call, topic, text?),
             Node::Partition(key) => self.partition_child(key, text?),
             Node::Of(key, Item::ByOffset) => self.by_offset_child(key, text?, None),
@@ -280,6 +286,9 @@ pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> O
         Node::Root if find_name(IN_ROOT, name).is_some() => find_name(IN_ROOT, name)?.is_dir(),
         Node::Root if find_name(coordinators::IN_ROOT, name).is_some() => false,
         Node::Topic(_) if find_name(IN_TOPIC, name).is_some() || name == TOPIC_GROUPS => false,
+        Node::Topic(_) if all::shortcut(call, parent, name).is_some() => {
+            find_name(IN_PARTITION, name).is_some()
+        }
         Node::Topic(topic)
             if ["all", SCHEMAS].contains(&name)
                 || ViewName::parse(name).label != name
@@ -362,7 +371,7 @@ mod tests {
 
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
-        let unlisted = "all schemas 0@committed 0@decoded groups @topicfs follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
+        let unlisted = "all schemas 0@committed 0@decoded groups @topicfs log by-key by-time today follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
         let listed = fs.list_sorted(directory).unwrap().into_iter().take(16).map(|entry| entry.name);
         let mut count = 0;
         for name in listed.chain(unlisted.split(' ').map(OsString::from)) {

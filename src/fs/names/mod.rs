@@ -13,10 +13,11 @@
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
+//! | `records` | the files of records that commands read for a topic, a partition or `--pretty` |
 //! | `absent` | says why a file is missing or empty |
 
 mod absent;
-mod all;
+pub(super) mod all;
 pub mod by_key;
 pub(crate) mod by_time;
 pub(super) mod current;
@@ -31,6 +32,7 @@ pub mod listing;
 pub mod lookup;
 pub mod node;
 pub(super) mod offsets;
+mod records;
 pub(super) mod source_files;
 pub mod suggest;
 pub(crate) mod tails;

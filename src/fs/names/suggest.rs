@@ -7,8 +7,19 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 
 /// Names that work but are not listed. Some of them are familiar from other tools.
-const UNLISTED: [&str; 8] =
-    ["all", "follow", "follow.jsonl", "log.jsonl", "log.csv", "tail-10", "tail-10.jsonl", "head-10.jsonl"];
+pub(crate) const UNLISTED: [&str; 11] = [
+    "all",
+    "log",
+    "by-key",
+    "by-time",
+    "follow",
+    "follow.jsonl",
+    "log.jsonl",
+    "log.csv",
+    "tail-10",
+    "tail-10.jsonl",
+    "head-10.jsonl",
+];
 
 impl Fs {
     /// Returns a hint for a user who typed `path`; `None` if no existing name is similar.

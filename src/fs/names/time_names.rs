@@ -5,8 +5,10 @@
 //! | `2026`, `2026-11`, `2026-11-29` | a year, a month, a day |
 //! | `2026-11-29T10`, `2026-11-29T10:05`, `2026-11-29T10:05:07`, `2026-11-29T10:05:07.123` | an hour, a minute, a second, a millisecond |
 //! | `2026-11-29T10Z`, `2026-11-29T10:05+05:30`, `2026-11-29-08` | the same with an offset from UTC; without one, the configured time zone applies |
+//! | `today`, `yesterday`, `yesterdayT10:05`, `10:05` | these days in place of a date; a time without a date is today |
 //! | `1795391861`, `1795391861357` | a second since 1970 (10 digits), a millisecond (13 digits) |
 //! | `A..B`, `A..`, `..B` | from the start of A to the start of B, which is excluded |
+//! | `2026-11-29T10:00..10:05`, `23:50..00:10`, `2026-11-29T10..12` | an end without a date is the next such time from A on |
 //! | `A..+90s`, `A..+1h30m` | this time span from the start of A on |
 //! | `last-15m`, `-15m` | from 15 minutes ago until now; as an end of a range: 15 minutes ago. `w`, `d`, `h`, `m`, `s`, `ms` |
 //!
@@ -104,7 +106,7 @@ impl ByTime {
             ("", _) => Period::ALL.to,
             (_, Some(_)) if from.is_empty() => return None,
             (_, Some(length)) => later(start, length, clock)?,
-            (_, None) => instant(to, clock)?,
+            (_, None) => end_of_range(from, to, clock)?,
         };
         let period = Period { from: start, to: end.max(start) };
         Some(Self { period, unit: Unit::Records, utc_offset: None, format })
@@ -114,6 +116,25 @@ impl ByTime {
 /// Parses a point in time: the start of a period, seconds or milliseconds since 1970, or `last-15m`.
 pub fn instant(text: &str, clock: &Clock) -> Option<Timestamp> {
     ago(text, clock).or_else(|| named(text, clock).map(|named| named.period.from))
+}
+
+/// Parses the end of a range that begins with `from`. A time without a date has the date and the offset from UTC of the
+/// beginning, or the next date if it is earlier in the day.
+pub(crate) fn end_of_range(from: &str, to: &str, clock: &Clock) -> Option<Timestamp> {
+    let after_start = || {
+        let mut reader = Reader { rest: from };
+        let start = reader.prefix(clock).filter(|start| start.may_have_zone)?;
+        let zone = reader.utc_offset()?;
+        let on = |date| {
+            let mut reader = Reader { rest: to };
+            // `10:00..2026` and `10:00..1795391861` fail here, since more digits follow those of the hour.
+            let end = reader.time(date)?;
+            Some(period_of(&end, reader.utc_offset()?.or(zone), clock)?.period.from)
+        };
+        let (date, start) = (start.start.date(), instant(from, clock)?);
+        on(date).filter(|end| *end >= start).or_else(|| on(date.tomorrow().ok()?))
+    };
+    after_start().or_else(|| instant(to, clock))
 }
 
 /// Parses `last-15m` or `-15m`, and returns that point in time.
@@ -180,11 +201,11 @@ fn named(text: &str, clock: &Clock) -> Option<NamedPeriod> {
         return Some(NamedPeriod { period, unit: Unit::Records, utc_offset: None });
     }
     let mut reader = Reader { rest: text };
-    let prefix = reader.prefix()?;
-    let utc_offset = if prefix.may_have_zone { reader.utc_offset()? } else { None };
-    if !reader.rest.is_empty() {
-        return None;
-    }
+    let prefix = reader.prefix(clock).filter(|prefix| prefix.may_have_zone || reader.rest.is_empty())?;
+    period_of(&prefix, reader.utc_offset()?, clock)
+}
+
+fn period_of(prefix: &Prefix, utc_offset: Option<i32>, clock: &Clock) -> Option<NamedPeriod> {
     let zone = match utc_offset {
         Some(seconds) => UtcOffset::from_seconds(seconds).ok()?.to_time_zone(),
         None => clock.zone().clone(),
@@ -216,34 +237,52 @@ struct Prefix {
     may_have_zone: bool,
 }
 
+impl Prefix {
+    fn of_days(first: Date, length: Span, unit: Unit) -> Self {
+        let (start, may_have_zone) = (first.to_datetime(Time::midnight()), unit == Unit::Hours);
+        Self { start, length, length_ms: None, unit, may_have_zone }
+    }
+}
+
 /// The rest of a name that is being parsed.
 struct Reader<'a> {
     rest: &'a str,
 }
 
 impl Reader<'_> {
-    fn prefix(&mut self) -> Option<Prefix> {
+    fn prefix(&mut self, clock: &Clock) -> Option<Prefix> {
+        let today = clock.now.date();
+        if self.rest.get(2..3) == Some(":") {
+            return self.time(today);
+        }
+        if self.skip("today") {
+            return self.day(today);
+        }
+        if self.skip("yesterday") {
+            return self.day(today.yesterday().ok()?);
+        }
         let mut date = (self.number(4)?, 1, 1);
         let calendar = |date: (i16, i16, i16)| {
             Date::new(date.0, i8::try_from(date.1).ok()?, i8::try_from(date.2).ok()?).ok()
         };
-        let of = |date: Date, length: Span, unit: Unit| {
-            let (start, may_have_zone) = (date.to_datetime(Time::midnight()), unit == Unit::Hours);
-            Some(Prefix { start, length, length_ms: None, unit, may_have_zone })
-        };
         if !self.skip("-") {
-            return of(calendar(date)?, Span::new().years(1), Unit::Days);
+            return Some(Prefix::of_days(calendar(date)?, Span::new().years(1), Unit::Days));
         }
         date.1 = self.number(2)?;
         if !self.skip("-") {
-            return of(calendar(date)?, Span::new().months(1), Unit::Days);
+            return Some(Prefix::of_days(calendar(date)?, Span::new().months(1), Unit::Days));
         }
         date.2 = self.number(2)?;
-        let date = calendar(date)?;
-        if !self.skip("T") {
-            return of(date, Span::new().days(1), Unit::Hours);
+        self.day(calendar(date)?)
+    }
+
+    /// Parses the time that may follow a date.
+    fn day(&mut self, date: Date) -> Option<Prefix> {
+        if self.skip("T") {
+            self.time(date)
+        } else {
+            Some(Prefix::of_days(date, Span::new().days(1), Unit::Hours))
         }
-        self.time(date)
     }
 
     fn time(&mut self, date: Date) -> Option<Prefix> {
@@ -270,13 +309,13 @@ impl Reader<'_> {
         Some(Prefix { start, length, length_ms, unit: Unit::Records, may_have_zone: true })
     }
 
-    /// Parses `Z`, `+05`, `+05:30`, `-0800`, or nothing (`Some(None)`).
+    /// Parses the end of a name: `Z`, `+05`, `+05:30`, `-0800`, or nothing (`Some(None)`).
     fn utc_offset(&mut self) -> Option<Option<i32>> {
         if self.rest.is_empty() {
             return Some(None);
         }
         if self.skip("Z") {
-            return Some(Some(0));
+            return self.rest.is_empty().then_some(Some(0));
         }
         let sign = if self.skip("+") {
             1
@@ -288,7 +327,8 @@ impl Reader<'_> {
         let hours = i32::from(self.number(2)?);
         let has_minutes = self.skip(":") || !self.rest.is_empty();
         let minutes = if has_minutes { i32::from(self.number(2)?) } else { 0 };
-        (hours <= 18 && minutes < 60).then_some(Some(sign * (hours * 3600 + minutes * 60)))
+        (hours <= 18 && minutes < 60 && self.rest.is_empty())
+            .then_some(Some(sign * (hours * 3600 + minutes * 60)))
     }
 
     fn skip(&mut self, text: &str) -> bool {
@@ -378,6 +418,29 @@ mod tests {
         }
         assert_eq!(period_in("UTC", "9999-12-30").1.0, END_OF_CALENDAR_MS - 86_400_000);
         assert_eq!(period_in("UTC", "9999-12-30T21").1.0, END_OF_CALENDAR_MS - 86_400_000 - 2 * 3_600_000);
+    }
+
+    #[test]
+    fn dates_may_be_left_out() {
+        for (name, from, to) in [
+            ("today", "2026-11-28T23:00Z", "2026-11-29T23:00Z"),
+            ("yesterday", "2026-11-27T23:00Z", "2026-11-28T23:00Z"),
+            ("yesterdayT10", "2026-11-28T09:00Z", "2026-11-28T10:00Z"),
+            ("yesterday..today", "2026-11-27T23:00Z", "2026-11-28T23:00Z"),
+            ("10:05", "2026-11-29T09:05Z", "2026-11-29T09:06Z"),
+            ("10:00..10:05", "2026-11-29T09:00Z", "2026-11-29T09:05Z"),
+            ("10:00..10:00", "2026-11-29T09:00Z", "2026-11-29T09:00Z"),
+            ("last-1h..13:00", "2026-11-29T11:30:15.25Z", "2026-11-29T12:00Z"),
+            ("2026-07-01T10..12", "2026-07-01T08:00Z", "2026-07-01T10:00Z"),
+            ("2026-07-01T10..2027", "2026-07-01T08:00Z", "2026-12-31T23:00Z"),
+            ("2026-07-01T10:00Z..10:05:30", "2026-07-01T10:00Z", "2026-07-01T10:05:30Z"),
+            ("2026-12-31T23:50..00:10", "2026-12-31T22:50Z", "2026-12-31T23:10Z"),
+            ("2026-10-24T22:00..06:00", "2026-10-24T20:00Z", "2026-10-25T05:00Z"),
+        ] {
+            assert_eq!(period_in("Europe/Berlin", name), (at(from), at(to)), "{name}");
+        }
+        // It is already the next day there.
+        assert_eq!(period_in("Pacific/Auckland", "today").0, at("2026-11-29T11:00Z"));
     }
 
     #[test]
@@ -473,6 +536,11 @@ mod tests {
             "last-99999999999999999999h..",
             "2026-11-29T10:05:07,5",
             "noon",
+            "todays",
+            "24:00",
+            "10:00Zx",
+            "10..11",
+            "2026..11",
             "2026-W10",
             "2026-333",
         ] {

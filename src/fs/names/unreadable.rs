@@ -13,8 +13,8 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::README;
-use crate::fs::names::lookup;
 use crate::fs::names::node::{AllItem, Item, Node, PartitionKey, UnreadableName};
+use crate::fs::names::{all, lookup};
 use crate::log::LogError;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -39,7 +39,7 @@ pub(crate) fn stand_in(
     match parent {
         Node::Partition(key) | Node::Of(key, _) => Ok(Node::Of(key.clone(), Item::Unreadable(name))),
         Node::All(key) | Node::OfAll(key, _) => Ok(Node::OfAll(key.clone(), AllItem::Unreadable(name))),
-        _ => Err(error),
+        _ => Ok(Node::OfAll(all::shortcut(call, parent, &text).ok_or(error)?, AllItem::Unreadable(name))),
     }
 }
 

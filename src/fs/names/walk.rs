@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use crate::decode::places::without_waiting;
 use crate::fs::attributes::{Attributes, estimates, stat};
+use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
@@ -13,8 +14,8 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::inodes::Entry;
-use crate::fs::names::node::{Item, Node, Records, RecordsKind};
-use crate::fs::names::{listing, unreadable};
+use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
+use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::schemas;
 use crate::log::coordinators::next_records::NextRecords;
@@ -268,21 +269,15 @@ impl Fs {
     /// Returns advice for a file that shows the bytes of values with a schema. `None` for all other files.
     pub(crate) fn decoding_hint(&self, file: &ExistingPath) -> Option<String> {
         let (call, node) = (self.call(), &file.node);
-        let (is_bare, selections) = match node {
-            Node::Of(key, Item::Record(offset, form, _)) => {
-                (*form == RecordForm::Value, vec![(key.clone(), *offset..offset.next())])
-            }
-            _ => (false, estimates::selections(&call, node).ok()?),
-        };
+        let is_bare = matches!(node, Node::Of(_, Item::Record(_, RecordForm::Value, _)));
         let is_decoded = node.is_decoded() || call.of_topic(node.topic()?).options.value != Encoding::Text;
         let shows_bytes =
             is_bare || !is_decoded && matches!(node.format()?, Format::Text | Format::Tsv | Format::Csv);
-        let has_records = |(key, offsets): &(_, Range<Offset>)| {
-            call.snapshot(key)
-                .is_ok_and(|log| log.end().is_ok_and(|end| offsets.start < end.min(offsets.end)))
-        };
-        let (key, offsets) = selections.into_iter().filter(|_| shows_bytes).find(has_records)?;
+        let (key, offsets) = shows_bytes.then(|| first_with_records(&call, node))??;
         let mut names: Vec<_> = components(&file.path).map(str::to_owned).collect();
+        if all::shortcut(&call, &Node::Topic(key.topic.clone()), names.get(1)?).is_some() {
+            names.insert(1, "all".to_owned());
+        }
         let view = names.get_mut(1)?;
         *view = ViewName { is_decoded: true, ..ViewName::parse(view) }.to_string();
         let decoded = names.join("/") + if is_bare { ".txt" } else { "" };
@@ -293,6 +288,25 @@ impl Fs {
             ),
         })
     }
+
+    /// Says what is missing if the values of a file name a schema that is not found.
+    pub(crate) fn missing_schema(&self, node: &Node) -> Option<String> {
+        let call = self.call();
+        let (key, offsets) = first_with_records(&call, node)?;
+        let cause = schemas::language_at(&call, &key, offsets)?.err()?;
+        Some(format!("the values seem to be Avro or Protobuf. They need {cause}"))
+    }
+}
+
+/// Returns the first partition that has records in a file, and their offsets.
+fn first_with_records(call: &Call<'_>, node: &Node) -> Option<(PartitionKey, Range<Offset>)> {
+    let selections = match node {
+        Node::Of(key, Item::Record(offset, ..)) => vec![(key.clone(), *offset..offset.next())],
+        _ => estimates::selections(call, node).ok()?,
+    };
+    selections.into_iter().find(|(key, offsets)| {
+        call.snapshot(key).is_ok_and(|log| log.end().is_ok_and(|end| offsets.start < end.min(offsets.end)))
+    })
 }
 
 /// Why a file could not be copied out.

@@ -20,6 +20,8 @@ pub struct Services<'a> {
     pub coordinators: Option<&'a Cluster>,
     /// Reaches the brokers that take new records.
     pub appends: Option<&'a Cluster>,
+    /// Reports the replicas of partitions, and the configurations of many topics at once.
+    pub brokers: Option<&'a Cluster>,
     /// Counts the requests over the network.
     pub traffic: Option<Traffic>,
 }
@@ -61,12 +63,16 @@ impl<'a> Services<'a> {
             configs: Some(Arc::new(cluster.clone())),
             coordinators: Some(cluster),
             appends: Some(cluster),
+            brokers: Some(cluster),
             traffic: Some(cluster.traffic()),
         }
     }
 
     pub(in crate::log) const fn is_empty(&self) -> bool {
-        matches!(self, Self { configs: None, coordinators: None, appends: None, traffic: None })
+        matches!(
+            self,
+            Self { configs: None, coordinators: None, appends: None, brokers: None, traffic: None }
+        )
     }
 }
 

@@ -82,10 +82,11 @@ pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogE
         return not_a_source(Path::new("...:...@..."), &reason);
     }
     let reason = match source.kind() {
-        std::io::ErrorKind::NotFound if is_broker(path) => {
-            format!("no such file or directory; a live cluster is {CLUSTER_SCHEME}{}", path.display())
+        std::io::ErrorKind::NotFound => {
+            let meant =
+                path.to_str().and_then(cluster_meant).map(|meant| format!("; a live cluster is {meant}"));
+            format!("no such file or directory{}", meant.unwrap_or_default())
         }
-        std::io::ErrorKind::NotFound => "no such file or directory".to_owned(),
         std::io::ErrorKind::PermissionDenied => {
             "permission denied: mount as the broker's user or as root, or give this user read access"
                 .to_owned()
@@ -100,8 +101,25 @@ fn has_credentials(path: &Path) -> bool {
     path.to_string_lossy().rsplit_once('@').is_some_and(|(user, _)| user.contains(':'))
 }
 
-/// Whether the user has given the address of a broker instead of a path.
-fn is_broker(path: &Path) -> bool {
-    let port = path.to_str().and_then(|path| path.rsplit_once(':')).map(|(_, port)| port.parse::<u16>());
-    path.components().count() == 1 && port.is_some_and(|port| port.is_ok())
+/// Returns the arguments for a broker's address that the user has written as for other tools: `HOST:PORT`, `kafka:HOST:PORT`,
+/// `SASL_SSL://HOST:PORT`.
+fn cluster_meant(text: &str) -> Option<String> {
+    let has_port = |address: &str| {
+        !address.contains('/')
+            && address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+    };
+    let (scheme, rest) = text.split_once(':')?;
+    let (scheme, address) = (scheme.to_uppercase(), rest.trim_matches('/'));
+    match scheme.as_str() {
+        // In `kafka:9092`, kafka is the host.
+        "KAFKA" | "PLAINTEXT" if !address.is_empty() && address.parse::<u16>().is_err() => {
+            Some(format!("{CLUSTER_SCHEME}{address}"))
+        }
+        "SSL" | "SASL_SSL" | "SASL_PLAINTEXT" => {
+            Some(format!("{CLUSTER_SCHEME}{address} -X security.protocol={scheme}"))
+        }
+        // Listeners may have any name.
+        _ if rest.starts_with("//") => has_port(address).then(|| format!("{CLUSTER_SCHEME}{address}")),
+        _ => has_port(text).then(|| format!("{CLUSTER_SCHEME}{text}")),
+    }
 }

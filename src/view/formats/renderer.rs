@@ -246,12 +246,12 @@ impl Renderer {
                 }
                 if format == Format::Csv {
                     key.push(u8::from(self.formulas_as_text));
-                    key.extend_from_slice(self.timezone.iana_name().unwrap_or_default().as_bytes());
+                    key.extend_from_slice(identity(&self.timezone).as_bytes());
                 }
             }
             Some(template) => {
                 key.extend_from_slice(&[VERSION, u8::MAX, u8::MAX]);
-                for text in [self.timezone.iana_name().unwrap_or_default(), template.text()] {
+                for text in [&identity(&self.timezone), template.text()] {
                     key.extend_from_slice(&(text.len() as u64).to_be_bytes());
                     key.extend_from_slice(text.as_bytes());
                 }
@@ -262,6 +262,18 @@ impl Renderer {
     }
 }
 
+/// Returns a text that differs between timezones. One from `TZ` or `/etc/localtime` may have no name, so its rules stand for it.
+fn identity(zone: &TimeZone) -> String {
+    /// Two changes a year for a century.
+    const CHANGES: usize = 200;
+    let rules = || {
+        let changes = zone.following(Timestamp::UNIX_EPOCH).take(CHANGES);
+        let changes = changes.map(|change| format!("{}{}", change.timestamp(), change.offset()));
+        changes.chain([zone.to_offset(Timestamp::UNIX_EPOCH).to_string()]).collect()
+    };
+    zone.iana_name().map_or_else(rules, str::to_owned)
+}
+
 /// Returns the beginning that all lines of a partition share.
 fn json_prefix(name: &TopicPartition) -> Vec<u8> {
     let mut out = b"{\"topic\":".to_vec();
@@ -270,4 +282,20 @@ fn json_prefix(name: &TopicPartition) -> Vec<u8> {
     push_integer(i64::from(name.partition), &mut out);
     out.extend_from_slice(b",\"offset\":");
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timezones_without_a_name_have_different_fingerprints() {
+        let name = TopicPartition { topic: "t".into(), partition: 0 };
+        let fingerprint = |rule| {
+            let timezone = TimeZone::posix(rule).unwrap();
+            Renderer::new(&name, Rendering { timezone, ..Rendering::default() }).fingerprint(Format::Csv)
+        };
+        let all = ["EST5", "CET-1", "CET-1CEST,M3.5.0,M10.5.0/3"].map(fingerprint);
+        assert_eq!(BTreeSet::from(all).len(), all.len());
+    }
 }

@@ -23,15 +23,15 @@ use crate::view::scope::Scope;
 /// The values for one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PartitionRow {
-    partition: i32,
+    pub(crate) partition: i32,
     /// The directory name in the mount, such as `0` or `0.delete`.
     label: String,
-    start_offset: Option<i64>,
-    end_offset: Option<i64>,
-    bytes: Option<u64>,
+    pub(crate) start_offset: Option<i64>,
+    pub(crate) end_offset: Option<i64>,
+    pub(crate) bytes: Option<u64>,
     /// The number of records, if the whole partition is measured.
     records: Option<u64>,
-    last_timestamp: Option<i64>,
+    pub(crate) last_timestamp: Option<i64>,
     /// Why the partition can't be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unreadable: Option<String>,

@@ -18,7 +18,7 @@ use crate::view::search::query::Query;
 
 /// The colours of ripgrep, as parameters of the escape sequence SGR.
 pub(crate) const PATH_COLOUR: &str = "35";
-const TIME_COLOUR: &str = "32";
+pub(crate) const TIME_COLOUR: &str = "32";
 const MATCH_COLOUR: &str = "1;31";
 
 /// The look of lines.
@@ -141,7 +141,8 @@ impl Field {
     }
 }
 
-fn push_escaped(text: &[u8], out: &mut Vec<u8>) {
+/// Appends bytes as one line that a terminal only displays.
+pub(crate) fn push_escaped(text: &[u8], out: &mut Vec<u8>) {
     // Without an early exit, the compiler checks many bytes at once.
     if text.iter().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~')) {
         return out.extend_from_slice(text);

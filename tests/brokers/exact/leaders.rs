@@ -152,6 +152,7 @@ fn assert_ends_stale(reader: &mut Reader, expected: &str) {
 
 pub(super) fn an_offline_partition_makes_a_pattern_fail(cluster: &Cluster) {
     cluster.run("create", &["offline", "1,3,1"]);
+    cluster.run("create", &["weak", "1:3"]);
     (0..3).for_each(|partition| cluster.produce("offline", partition, &lines(&format!("in {partition}"), 2)));
     cluster.stop("3");
     let client = Client::new(cluster.source(), "2s");
@@ -161,4 +162,15 @@ pub(super) fn an_offline_partition_makes_a_pattern_fail(cluster: &Cluster) {
         assert_eq!(output, others);
     }
     assert_ne!(client.bash("cat $m/offline/all/log").0, 0);
+
+    // A broker may still name the old leader for a moment.
+    wait_until("`topics` names the partition", || {
+        let (code, table, errors) = client.bash(&format!("topicfs topics {} 'offlin?'", cluster.source()));
+        assert_eq!(code, 1, "{table}{errors}");
+        table.ends_with("  offline: 1\n") && errors.contains("offline/1: it is offline")
+    });
+    wait_until("`topics` names the partition that has lost a replica", || {
+        let (code, table, _) = client.bash(&format!("topicfs topics {} 'wea?'", cluster.source()));
+        code == 0 && table.ends_with("  under-replicated: 0\n")
+    });
 }

@@ -26,7 +26,8 @@ const PROPERTIES: &str = "broker.session.timeout.ms=20000\nlog.cleaner.backoff.m
 type Case = (&'static str, fn(&Cluster));
 
 /// These leave all brokers running, and only one of them uses the relays.
-const HARMLESS: [Case; 4] = [
+const HARMLESS: [Case; 5] = [
+    ("overview", topics::the_overview_agrees_with_a_consumer),
     ("clean elections", leaders::clean_elections_disturb_no_reader),
     ("frozen leader", leaders::a_frozen_leader_only_delays_readers),
     ("added partitions", topics::readers_of_all_partitions_get_those_that_are_added),

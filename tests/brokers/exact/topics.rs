@@ -101,3 +101,29 @@ pub(super) fn a_period_has_its_late_records_or_says_what_was_not_searched(cluste
     let without_time = |message: &str| message.split_once(' ').map(|(_, rest)| rest.to_owned());
     assert_eq!(without_time(&later_errors), without_time(&errors));
 }
+
+pub(super) fn the_overview_agrees_with_a_consumer(cluster: &Cluster) {
+    cluster.run("create", &["glance", "1,2,3", "retention.ms=-1", "retention.bytes=1048576000"]);
+    // The driver's records are of 2023, and kcat's of today.
+    cluster.run("produce", &["glance", "5"]);
+    (0..3).for_each(|partition| cluster.produce("glance", partition, &lines("new", partition)));
+    let timed: String = (0..3).map(|partition| cluster.consume_as("glance", partition, "%T\n")).collect();
+    let times: Vec<i64> = timed.lines().map(|line| line.parse().unwrap()).collect();
+    let client = Client::new(cluster.source(), "1m");
+    let (code, json, errors) = client.bash(&format!("topicfs topics --json {} glance", cluster.source()));
+    assert_eq!(code, 0, "{errors}");
+    let topic: serde_json::Value = serde_json::from_str(&json).unwrap();
+    let facts = ["partitions", "records", "newest_timestamp", "policy", "retention_ms", "retention_bytes"]
+        .map(|name| &topic[name]);
+    assert_eq!(
+        serde_json::json!(facts),
+        serde_json::json!([3, times.len(), times.iter().max(), "delete", -1, 1_048_576_000])
+    );
+    let bars = topic["histogram"].as_array().unwrap();
+    let borders: Vec<_> = bars.iter().map(|bar| bar["from"].as_i64().unwrap()).chain([i64::MAX]).collect();
+    let expected =
+        borders.windows(2).map(|pair| times.iter().filter(|time| (pair[0]..pair[1]).contains(time)).count());
+    let counts: Vec<_> = bars.iter().map(|bar| bar["records"].as_u64().unwrap() as usize).collect();
+    assert_eq!(counts, expected.collect::<Vec<_>>());
+    assert_eq!((counts[0], counts.iter().sum()), (5, times.len()));
+}

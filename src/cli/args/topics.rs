@@ -1,0 +1,35 @@
+//! The arguments of `topicfs topics`.
+
+use clap::{Args, ValueEnum};
+
+use super::examples::TOPICS_EXAMPLES;
+use super::shared::OptionArgs;
+
+/// `topicfs topics`
+#[derive(Debug, Args)]
+#[command(after_help = TOPICS_EXAMPLES)]
+pub struct TopicsArgs {
+    /// As for `mount`
+    pub(crate) source: String,
+    /// A pattern such as 'orders*'. The name of a topic adds its partitions, and its records over time
+    #[arg(value_name = "PATTERN")]
+    pub(crate) topic: Option<String>,
+    /// The order of the topics
+    #[arg(long, value_enum, value_name = "ORDER", default_value = "name")]
+    pub(crate) sort: TopicOrder,
+    /// Print a JSON object for each topic
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// The arguments `-o` and `--config`.
+    #[command(flatten)]
+    pub(crate) options: OptionArgs,
+}
+
+/// A value of `--sort`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum TopicOrder {
+    /// By name
+    Name,
+    /// The largest first; by records where sizes are unknown
+    Size,
+}

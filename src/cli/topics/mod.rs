@@ -1,0 +1,137 @@
+//! `topicfs topics`: one line for each topic, or a description of one.
+//!
+//! | module | content |
+//! |---|---|
+//! | `facts` | collects the values of all topics, in a few round trips |
+//! | `histogram` | counts a topic's records over time |
+//! | `tables` | the text for people |
+
+mod facts;
+mod histogram;
+mod tables;
+
+use std::cmp::Reverse;
+use std::process::ExitCode;
+
+use anyhow::anyhow;
+use serde::Serialize;
+
+use super::args::{TopicOrder, TopicsArgs};
+use super::messages::{counted, result_bytes};
+use super::mount::open_named;
+use super::status::FOUND_WRONG;
+use crate::fs::mounted::Fs;
+use crate::fs::names::suggest::near;
+use crate::fs::options::topic_options::TopicPattern;
+use crate::log::problem::Kind;
+use crate::view::reports::coordinators::files::push_json_line;
+use facts::{PartitionFacts, TopicFacts};
+use histogram::Bar;
+
+/// The most unreadable partitions whose causes are named.
+const MAX_CAUSES: usize = 3;
+
+/// The JSON object of a topic that the user has named.
+#[derive(Serialize)]
+struct Description<'a> {
+    #[serde(flatten)]
+    topic: &'a TopicFacts,
+    by_partition: &'a [PartitionFacts],
+    histogram: Option<Vec<Bar>>,
+}
+
+/// Runs `topicfs topics`.
+pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
+    let text = args.topic.as_deref().map_or("*", |text| text.trim_end_matches('/'));
+    let pattern = TopicPattern::parse(text).map_err(|message| anyhow!("{text}: {message}"))?;
+    let fs = open_named(&args.source, &args.options)?;
+    let tree = fs.source.tree();
+    let names: Vec<_> = tree.topics.keys().map(String::as_str).filter(|name| pattern.matches(name)).collect();
+    let mut topics = facts::of_topics(&fs, &tree, &names);
+    if args.sort == TopicOrder::Size {
+        topics.sort_by_key(|topic| Reverse((topic.bytes, topic.records)));
+    }
+    let mut faults = unreadable(&topics);
+    faults.extend(
+        tree.notes
+            .iter()
+            .filter(|note| note.kind == Kind::Unreadable)
+            .map(|note| format!("{}: {}", note.file.display(), note.cause)),
+    );
+    match &topics[..] {
+        [] if args.topic.is_none() => {
+            eprintln!("topicfs: the source has no topic, or none that this user may see");
+        }
+        [] => {
+            let near = near(text, tree.topics.keys().map(String::as_str))
+                .map(|near| format!("; did you mean {near}?"));
+            faults.push(format!("{text}: the source has no such topic{}", near.unwrap_or_default()));
+        }
+        [topic] if topic.topic == text => faults
+            .extend(describe(&fs, topic, args).err().map(|error| format!("{text}: no histogram: {error}"))),
+        _ if args.json => topics.iter().for_each(print_json),
+        _ => result_bytes(tables::topics(&topics)),
+    }
+    note_missing_rights(&fs, &topics);
+    faults.iter().for_each(|fault| eprintln!("topicfs: {fault}"));
+    Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
+}
+
+/// Prints a topic with its partitions and its histogram. The error concerns only the histogram.
+fn describe(fs: &Fs, topic: &TopicFacts, args: &TopicsArgs) -> anyhow::Result<()> {
+    if args.json {
+        let bars = histogram::of(fs, topic);
+        let histogram = bars.as_ref().ok().cloned();
+        print_json(&Description { topic, by_partition: &topic.by_partition, histogram });
+        return bars.map(drop);
+    }
+    // The tables come first, since the histogram may have to read a whole log on disk.
+    result_bytes(format!(
+        "{}\n{}",
+        tables::topics(std::slice::from_ref(topic)),
+        tables::partitions(&topic.by_partition)
+    ));
+    let bars = histogram::of(fs, topic)?;
+    if !bars.is_empty() {
+        result_bytes(format!("\n{}", tables::histogram(&bars, &fs.of_topic(&topic.topic).options.timezone)));
+    }
+    Ok(())
+}
+
+fn print_json(object: &impl Serialize) {
+    let mut line = Vec::new();
+    push_json_line(object, &mut line);
+    result_bytes(line);
+}
+
+/// Names the first partitions that can't be read, and counts the others.
+fn unreadable(topics: &[TopicFacts]) -> Vec<String> {
+    let mut all = topics.iter().flat_map(|topic| {
+        let cause = |one: &PartitionFacts| {
+            Some(format!("{}/{}: {}", topic.topic, one.partition, one.unreadable.as_ref()?))
+        };
+        topic.by_partition.iter().filter_map(cause)
+    });
+    let mut named: Vec<_> = all.by_ref().take(MAX_CAUSES).collect();
+    named.extend(
+        Some(all.count())
+            .filter(|more| *more > 0)
+            .map(|more| format!("{} can't be read", counted(more, "more partition"))),
+    );
+    named
+}
+
+/// Says why a cluster has left whole columns unknown.
+fn note_missing_rights(fs: &Fs, topics: &[TopicFacts]) {
+    let lacks = |has: fn(&TopicFacts) -> bool| !topics.is_empty() && !topics.iter().any(has);
+    let rights = [
+        lacks(|topic| topic.by_partition.iter().any(|one| one.bytes.is_some() || one.unreadable.is_some()))
+            .then_some("sizes need the right DESCRIBE on the cluster"),
+        lacks(|topic| topic.policy.is_some())
+            .then_some("policies need the right DESCRIBE_CONFIGS on the topics"),
+    ];
+    let rights: Vec<_> = rights.into_iter().flatten().collect();
+    if fs.source.services().brokers.is_some() && !rights.is_empty() {
+        eprintln!("topicfs: `-` is unknown: {}", rights.join("; "));
+    }
+}
