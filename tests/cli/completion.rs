@@ -97,14 +97,12 @@ fn fish_completes() {
 fn a_silent_cluster_gives_no_words_and_no_login_is_started() {
     let (silent, scratch) = (TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
     let source = format!("kafka://{}", silent.local_addr().unwrap());
-    let token =
-        "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=OAUTHBEARER -o 'token_command=touch asked'";
     // Without its own limit, the completion would wait for an hour. This ssh has no master, and notes any attempt to log in.
     let script = format!(
         r#"echo '#!/bin/sh
         case "$*" in *-Ocheck*) ;; *) touch '$PWD'/asked ;; esac; exit 1' >ssh; chmod +x ssh; PATH=$PWD:$PATH
         topicfs __complete cat -o cluster_timeout=1h {source} '' && topicfs __complete cat -o ssh=me@bastion {source} '' &&
-        topicfs __complete cat {token} {source} '' && test ! -e asked"#
+        test ! -e asked"#
     );
     assert_eq!(bash(scratch.path(), &script), (0, String::new(), String::new()));
 }

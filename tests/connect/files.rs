@@ -393,6 +393,12 @@ impl Lab {
             &["-o", &format!("token_command=echo {} # my-secret", token(2)), &google],
             "refuses the token",
         );
+        // The program may ask for a password, so Tab doesn't start it.
+        let noting = ["-o", "token_command=touch asked; cat token", &google];
+        assert_eq!(self.user.topicfs().args(["__complete", "cat"]).args(noting).arg("").succeed(), "");
+        assert!(!self.user.home().join("asked").exists());
+        self.user.reads(&noting);
+        assert!(self.user.home().join("asked").exists());
         // A file that came from somebody else starts no program.
         self.refuses("SASL", &format!("{oauth}token_command=cat token"), "there is no token");
         let command = "token_command=cat token # my-secret";
