@@ -17,6 +17,12 @@ pub(super) fn lines(rows: &[Vec<String>]) -> Vec<String> {
     rows.iter().map(|row| line(row).trim_end().to_owned()).collect()
 }
 
+/// Returns the text of rows below a header.
+pub(super) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let header = header.iter().copied().map(str::to_owned).collect();
+    lines(&std::iter::once(header).chain(rows).collect::<Vec<_>>()).join("\n") + "\n"
+}
+
 /// An unknown value is `-`.
 pub(super) fn cell(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())

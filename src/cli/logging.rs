@@ -125,13 +125,11 @@ pub fn open_file(path: &Path) -> anyhow::Result<File> {
 /// Opens the log file that a user's mounts share if there is no syslog. A large one becomes `mount.log.old` first.
 pub(super) fn open_own_file() -> anyhow::Result<File> {
     const LARGE_BYTES: u64 = 10 << 20;
-    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    // Under sudo, HOME may be that of another user, who could then no longer write the file.
-    let parent = match sys::effective_uid() {
-        0 => Some(PathBuf::from("/var/log")),
-        _ => absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state"))),
+    // sudo may keep the caller's HOME. A log of root in there would block the caller's own mounts from logging.
+    let directory = match sys::effective_uid() {
+        0 => PathBuf::from("/var/log/topicfs"),
+        _ => super::directories::state().context("there is no syslog, and HOME is not set")?,
     };
-    let directory = parent.context("there is no syslog, and HOME is not set")?.join("topicfs");
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)

@@ -27,6 +27,7 @@
 //! | [`config`] | checks a configuration file |
 //! | [`documents`], `completion` | print completion scripts and manual pages; answer a shell's Tab |
 //! | `pretty`, `columns`, `local_time` | records and tables for people; the note that a time was taken as UTC |
+//! | `directories` | the user's directories for the cache and for state |
 //! | [`progress`] | progress bars |
 //! | `readers` | tells the user who can read a mount |
 //! | `output` | standard output, which remembers a failed write |
@@ -61,6 +62,7 @@ mod copy;
 pub mod demo;
 mod destination;
 pub mod diff;
+mod directories;
 pub mod documents;
 pub mod dump;
 mod grep;

@@ -139,9 +139,7 @@ pub(super) fn default_cache_dir() -> Option<PathBuf> {
     if sys::effective_uid() == 0 {
         return Some(PathBuf::from("/var/cache/topicfs"));
     }
-    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let parent = absolute("XDG_CACHE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".cache")))?;
-    Some(parent.join("topicfs"))
+    super::directories::cache()
 }
 
 fn log_file(named: Option<&Path>, config: &Config) -> anyhow::Result<Option<std::fs::File>> {

@@ -51,9 +51,13 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
         if titled {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
-        let opened = last_records(&fs, found, &file, lines).and_then(|node| open_at_lines(&fs, &node, lines));
-        let mut opened = match opened {
-            Ok((content, end)) => OpenFile { out: look.output(&fs, &file), file, content, end },
+        let opened = last_records(&fs, found, &file, lines)
+            .and_then(|node| Ok((open_at_lines(&fs, &node, lines)?, node)));
+        let (shown, mut opened) = match opened {
+            Ok(((content, end), node)) => (
+                ExistingPath { path: file.path.clone(), node },
+                OpenFile { out: look.output(&fs, &file), file, content, end },
+            ),
             Err(error) => {
                 code = report_invalid_path(&fs, &file.path, &error);
                 continue;
@@ -63,8 +67,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             Ok(()) => {
                 // Only one file is checked, since each may cost a round trip.
                 if followed.is_empty() && std::io::stdout().is_terminal() {
-                    hint =
-                        look.schema_hint(&fs, &opened.file).or_else(|| lines_hint(&fs, &opened.file, lines));
+                    hint = look.schema_hint(&fs, &shown).or_else(|| lines_hint(&fs, &shown, lines));
                 }
                 followed.push(opened);
             }
@@ -172,16 +175,17 @@ fn follow(fs: &Fs, mut files: Vec<OpenFile>, titled: bool) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Returns the node to search for the last lines. `found` is what the user has named.
+/// Returns a file that ends like `file`, and begins shortly before the requested lines. `found` is what the user has named.
 ///
-/// The last lines of a merged log are only known after all of it is merged, since timestamps may be out of order. That is done for
-/// the name of a local file. A topic, and any merged log of a cluster, ends with the records of `tail-N` instead.
+/// Timestamps may be out of order, so the exact last lines of a merged log need a merge of the whole topic. We only do that if the
+/// user names `log` of a local source. A topic's name, and a cluster's merged log, give the records of `tail-N` instead.
 fn last_records(fs: &Fs, found: &ExistingPath, file: &ExistingPath, lines: Lines) -> Result<Node, FsError> {
-    let tail = match lines {
-        Lines::Last(count) if found.node.is_dir() || fs.source.read_cost().is_far() => {
+    let tail = match (lines, &file.node) {
+        (Lines::From(_), _) => None,
+        (Lines::Last(count), Node::OfAll(..)) if found.node.is_dir() || fs.source.read_cost().is_far() => {
             fs.with_last_records(&file.node, count)?
         }
-        _ => None,
+        (Lines::Last(count), node) => fs.with_last_lines(node, count)?,
     };
     Ok(tail.unwrap_or_else(|| file.node.clone()))
 }
@@ -214,8 +218,6 @@ fn open_at_lines(fs: &Fs, node: &Node, lines: Lines) -> Result<(Content, u64), F
             return Ok((content, start));
         }
     };
-    let tail = fs.with_last_lines(node, lines)?;
-    let node = tail.as_ref().unwrap_or(node);
     let content = fs.content(0, node)?;
     let size = match &content {
         Content::Directory(_) => return Err(FsError::IsADirectory),

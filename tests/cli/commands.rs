@@ -122,7 +122,10 @@ fn a_closed_pipe_is_not_reported_as_an_error() {
 
 #[test]
 fn documents_are_generated() {
-    // `completion.rs` runs the scripts of the other shells.
+    // These scripts ask the program for the commands. `completion.rs` runs them.
+    for shell in ["bash", "zsh", "fish"] {
+        assert!(topicfs(&["completions", shell]).succeed().contains("__complete"), "{shell}");
+    }
     for shell in ["elvish", "powershell"] {
         let output = topicfs(&["completions", shell]).output().unwrap();
         assert!(output.status.success() && lossy(&output.stdout).contains("umount"), "{shell}");

@@ -48,9 +48,9 @@ fn a_topic_has_the_unlisted_names_of_all() {
 fn a_topic_is_followed_from_a_time_on() {
     let data = sample::data();
     let Some(mount) = Mounted::new(data.path().join("data")) else { return };
-    let expected =
-        output(mount.point(), "ls -A orders/by-time/2026-11-28T23..; cat orders/by-time/2026-11-28T23...txt");
+    let expected = output(mount.point(), "cat orders/by-time/2026-11-28T23...txt");
     assert!(expected.starts_with('{') && expected.lines().count() > 3, "{expected}");
+    assert_ne!(bash(mount.point(), "ls orders/by-time/2026-11-28T23..").0, 0, "it must not look empty");
     let follower = Reader::start(&["cat"], &mount.path("orders/by-time/2026-11-28T23../follow"));
     wait_until("the records of the last hour are printed", || follower.has_printed(expected.as_bytes()));
 }
@@ -65,6 +65,25 @@ fn pretty_records_name_a_missing_schema() {
         );
         assert!(!on_terminal(data.path(), &format!("topicfs {command}")).contains("topicfs:"), "{command}");
     }
+}
+
+#[test]
+fn a_topic_of_leftovers_does_not_look_empty() {
+    let data = made_by(
+        "mkdir data; echo x | topicfs append --create data t/0; mv data/t-0 data/t-0.0123456789abcdef0123456789abcdef-delete",
+    );
+    let json = output(data.path(), "topicfs topics --json data");
+    assert!(json.contains(r#""partitions":0,"records":null,"bytes":null"#), "{json}");
+}
+
+#[test]
+fn tail_gives_advice_for_the_records_that_it_shows() {
+    let data = sample::data();
+    output(
+        data.path(),
+        "mkdir new; topicfs copy --create data sensors/0 new t; echo text | topicfs append new t/0",
+    );
+    assert_eq!(on_terminal(data.path(), "topicfs tail -1 new t/0/log"), "text\n");
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub(super) enum Names {
 }
 
 impl Names {
-    /// Returns the names in the directory of `typed`. Those of directories end with a slash.
+    /// Returns the paths in the directory that `typed` names before its last slash. A subdirectory ends with a slash.
     pub(super) fn find(self, source: &str, options: &OptionArgs, typed: &str) -> Option<Vec<String>> {
         let fs = open_named(source, options).ok()?;
         let directory = &typed[..typed.rfind('/').map_or(0, |slash| slash + 1)];

@@ -116,10 +116,8 @@ impl StateFile {
 }
 
 fn directory() -> io::Result<PathBuf> {
-    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let parent =
-        absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
-    let directory = parent.ok_or_else(|| io::Error::other("HOME is not set"))?.join("topicfs/copies");
+    let parent = crate::cli::directories::state().ok_or_else(|| io::Error::other("HOME is not set"))?;
+    let directory = parent.join("copies");
     DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
     Ok(directory)
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::look::{look, print_gaps};
 use super::rates::{Progress, Rates};
 use crate::cli::args::GroupsArgs;
-use crate::cli::columns::{self, cell, duration};
+use crate::cli::columns::{cell, duration, table};
 use crate::cli::messages::{counted, result_bytes, with_causes};
 use crate::cli::output;
 use crate::fs::coordinators::GroupsNow;
@@ -101,9 +101,7 @@ fn print_rows(rows: &[Row<'_>], args: &GroupsArgs, most: usize) {
         let header =
             [&["GROUP", "STATE", "MEMBERS", "LAG", "WAITING", "AGE"], of_rates, &["OLDEST-UNREAD", "NOTE"]]
                 .concat();
-        let header = header.into_iter().map(str::to_owned).collect();
-        let table: Vec<_> = std::iter::once(header).chain(rows.iter().take(most).map(cells)).collect();
-        result_bytes(columns::lines(&table).join("\n") + "\n");
+        result_bytes(table(&header, rows.iter().take(most).map(cells)));
         if rows.len() > most {
             println!("and {}", counted(rows.len() - most, "more group"));
         }

@@ -32,8 +32,9 @@ pub(super) struct TopicFacts {
     pub(super) policy: Option<String>,
     pub(super) retention_ms: Option<i64>,
     pub(super) retention_bytes: Option<i64>,
-    /// The partitions without a leader. Only a live cluster tells them, and the next ones.
+    /// The partitions without a leader. Only a live cluster reports them.
     pub(super) offline: Option<Vec<PartitionId>>,
+    /// The partitions that have a leader, and a replica that is not in sync.
     pub(super) under_replicated: Option<Vec<PartitionId>>,
     #[serde(skip)]
     pub(super) by_partition: Vec<PartitionFacts>,
@@ -96,19 +97,21 @@ pub(super) fn of_topics(fs: &Fs, tree: &Tree, names: &[&str]) -> Vec<TopicFacts>
 
 fn of_topic(name: &str, partitions: Vec<PartitionFacts>, configs: &Configs) -> TopicFacts {
     let number = |name| configs.get(name).and_then(|value| value.trim().parse().ok());
+    // A topic may have only leftovers, whose records and bytes are not counted.
+    let counted = Some(&partitions).filter(|partitions| !partitions.is_empty());
     let select = |is_selected: fn(&Replication) -> bool| {
-        let all = partitions
-            .iter()
-            .map(|one| Some(is_selected(one.replication.as_ref()?).then_some(one.partition)));
+        let all =
+            counted?.iter().map(|one| Some(is_selected(one.replication.as_ref()?).then_some(one.partition)));
         all.collect::<Option<Vec<_>>>().map(|all| all.into_iter().flatten().collect())
     };
-    let is_whole = partitions.iter().all(|one| one.records.is_some());
+    let records =
+        counted.and_then(|all| all.iter().try_fold(0, |sum: i64, one| sum.checked_add(one.records?)));
     TopicFacts {
         topic: name.to_owned(),
         partitions: partitions.len(),
-        records: partitions.iter().try_fold(0, |sum: i64, one| sum.checked_add(one.records?)),
-        bytes: partitions.iter().map(|one| one.bytes).sum(),
-        newest_timestamp: partitions.iter().filter_map(|one| one.newest_timestamp).max().filter(|_| is_whole),
+        records,
+        bytes: counted.and_then(|all| all.iter().map(|one| one.bytes).sum()),
+        newest_timestamp: records.and(partitions.iter().filter_map(|one| one.newest_timestamp).max()),
         policy: configs.get(CLEANUP_POLICY).map(|policy| policy.replace(' ', "")),
         retention_ms: number(RETENTION_MS),
         retention_bytes: number(RETENTION_BYTES),

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::facts::TopicFacts;
 use crate::cli::bounds::Bound;
 use crate::fs::mounted::Fs;
+use crate::log::append::now;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
 use crate::units::Timestamp;
@@ -53,7 +54,7 @@ pub(super) fn of(fs: &Fs, topic: &TopicFacts) -> anyhow::Result<Vec<Bar>> {
     let firsts = snapshots.iter().map(|one| one.next_time(Timestamp(0))).collect::<Result<Vec<_>, _>>()?;
     let Some(oldest) = firsts.into_iter().flatten().min() else { return Ok(Vec::new()) };
     // A wrong clock of one producer must not squeeze all other records into one period.
-    let now = jiff::Timestamp::now().as_millisecond();
+    let now = now().0;
     let newest = topic.newest_timestamp.map_or(now, |newest| newest.min(now));
     let borders = borders(oldest.0, newest, &fs.of_topic(&topic.topic).options.timezone);
     // All questions are sent before the first answer is awaited.

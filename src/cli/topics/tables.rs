@@ -4,7 +4,7 @@ use jiff::tz::TimeZone;
 
 use super::facts::{PartitionFacts, TopicFacts};
 use super::histogram::Bar;
-use crate::cli::columns::{cell, duration, lines};
+use crate::cli::columns::{cell, duration, table};
 use crate::cli::ls::human;
 use crate::log::append::now;
 
@@ -73,11 +73,6 @@ pub(super) fn histogram(bars: &[Bar], zone: &TimeZone) -> String {
     table(&["FROM", "RECORDS"], bars.iter().map(row))
 }
 
-fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
-    let header = header.iter().copied().map(str::to_owned).collect();
-    lines(&std::iter::once(header).chain(rows).collect::<Vec<_>>()).join("\n") + "\n"
-}
-
 fn age(timestamp: Option<i64>) -> String {
     cell(timestamp.map(|timestamp| match now().0.saturating_sub(timestamp) / 1000 {
         // The clocks of two machines always differ a little.
@@ -94,7 +89,12 @@ fn retention(topic: &TopicFacts) -> Option<String> {
     let by_time = Some(topic.retention_ms?).filter(|ms| *ms >= 0).map(|ms| duration(ms / 1000));
     let by_size = topic.retention_bytes.and_then(|bytes| u64::try_from(bytes).ok()).map(human);
     let limits: Vec<_> = by_time.into_iter().chain(by_size).collect();
-    Some(if limits.is_empty() { "forever".to_owned() } else { limits.join(",") })
+    // An unknown limit by size may still delete records.
+    if limits.is_empty() {
+        topic.retention_bytes.map(|_| "forever".to_owned())
+    } else {
+        Some(limits.join(","))
+    }
 }
 
 fn note(state: &str, partitions: &[i32]) -> Option<String> {

@@ -200,8 +200,11 @@ pub(super) fn period_names(
     times: PeriodDirectory,
 ) -> Result<Vec<(OsString, Node)>, FsError> {
     let (period, unit, utc_offset) = times;
+    // The directory only exists for its `follow`. An empty listing would pass for a period without records.
     if unit == Unit::Records {
-        return Ok(Vec::new());
+        return Err(FsError::refused(
+            "only a partition lists the records of a period; add .txt or .jsonl to the name",
+        ));
     }
     let snapshots = call.snapshots(key)?;
     let clock = call.clock(&key.topic, utc_offset);

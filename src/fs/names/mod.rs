@@ -13,7 +13,7 @@
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
-//! | `records` | the files of records that commands read for a topic, a partition or `--pretty` |
+//! | `records` | the files of records that commands read for a topic, or with `--pretty` |
 //! | `absent` | says why a file is missing or empty |
 
 mod absent;

@@ -8,7 +8,7 @@
 //! | `today`, `yesterday`, `yesterdayT10:05`, `10:05` | these days in place of a date; a time without a date is today |
 //! | `1795391861`, `1795391861357` | a second since 1970 (10 digits), a millisecond (13 digits) |
 //! | `A..B`, `A..`, `..B` | from the start of A to the start of B, which is excluded |
-//! | `2026-11-29T10:00..10:05`, `23:50..00:10`, `2026-11-29T10..12` | an end without a date is the next such time from A on |
+//! | `2026-11-29T10:00..10:05`, `23:50..00:10`, `2026-11-29T10..12` | an end without a date is the next such time after a start that names a day; otherwise it is today |
 //! | `A..+90s`, `A..+1h30m` | this time span from the start of A on |
 //! | `last-15m`, `-15m` | from 15 minutes ago until now; as an end of a range: 15 minutes ago. `w`, `d`, `h`, `m`, `s`, `ms` |
 //!
@@ -253,7 +253,8 @@ impl Reader<'_> {
     fn prefix(&mut self, clock: &Clock) -> Option<Prefix> {
         let today = clock.now.date();
         if self.rest.get(2..3) == Some(":") {
-            return self.time(today);
+            // People type `10:00-10:05` for a range. It must not pass for 10:00 with an offset from UTC.
+            return self.time(today).filter(|_| !self.rest.starts_with('-'));
         }
         if self.skip("today") {
             return self.day(today);
@@ -540,6 +541,8 @@ mod tests {
             "24:00",
             "10:00Zx",
             "10..11",
+            "10:00-10:05",
+            "09:00-11",
             "2026..11",
             "2026-W10",
             "2026-333",

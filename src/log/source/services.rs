@@ -21,7 +21,7 @@ pub struct Services<'a> {
     /// Reaches the brokers that take new records.
     pub appends: Option<&'a Cluster>,
     /// Reports the replicas of partitions, and the configurations of many topics at once.
-    pub brokers: Option<&'a Cluster>,
+    pub(crate) brokers: Option<&'a Cluster>,
     /// Counts the requests over the network.
     pub traffic: Option<Traffic>,
 }
