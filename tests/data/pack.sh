@@ -1,6 +1,6 @@
 #!/bin/bash
-# pack.sh FIXTURES [OUT]: packs the folders kafka-*, damage and tiered of FIXTURES (what make/make.sh and
-# make/old/cases.sh write) as OUT/FOLDER.tar.zst; OUT is this directory unless given.
+# pack.sh FIXTURES [OUT]: packs those of the folders kafka-*, aiven, damage and tiered that FIXTURES has (what the
+# scripts in make/ write) as OUT/FOLDER.tar.zst; OUT is this directory unless given.
 # The same files always give the same archives: sorted names, owner 0, one date, plain modes.
 # Where a case has data.tar.gz in place of data/, it is unpacked first: GNU sparse entries are not for every
 # reader of tar files, and zeros cost nothing under zstd.
@@ -15,7 +15,8 @@ stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 
 cd "$fixtures"
-for folder in kafka-* damage tiered; do
+for folder in kafka-* aiven damage tiered; do
+    [ -d "$folder" ] || continue
     cp -r --sparse=always "$folder" "$stage/"
     chmod -R u+rwX "$stage/$folder"
     find "$stage/$folder" -name data.tar.gz | while read -r packed; do

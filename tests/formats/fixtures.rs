@@ -46,6 +46,7 @@ fn counts_are_the_documented_ones() {
         }
     }
     counts.insert("damage".to_owned(), [fixtures::damage_cases().len(), 0, 0]);
+    counts.insert("aiven".to_owned(), [4, 0, 0]);
     assert_eq!(counts, documented());
 }
 
@@ -55,7 +56,7 @@ fn every_file_is_unpacked() {
         let list = fs::read_dir(dir).expect("directory").map(|entry| entry.expect("entry").path());
         list.map(|path| if path.is_dir() { count(&path) } else { 1 }).sum()
     }
-    assert_eq!(count(fixtures::dir()), 9812);
+    assert_eq!(count(fixtures::dir()), 10031);
 }
 
 /// The offsets that `kafka-dump-log` printed for a partition's logs, without control records.
