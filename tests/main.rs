@@ -10,6 +10,7 @@
 )]
 
 mod append;
+mod archives;
 mod brokers;
 mod changes;
 mod cli;

@@ -105,7 +105,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 #[command(after_help = mount_examples())]
 pub struct MountArgs {
-    /// A live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf. Or a data directory, several separated by commas, a server.properties, a partition directory or a segment file. @NAME is a source in ~/.config/topicfs/config.yaml, and @ the default
+    /// A live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf. Or a data directory, several separated by commas, a server.properties, a partition directory, a segment file, a tar file or s3://BUCKET/PREFIX. @NAME is a source in ~/.config/topicfs/config.yaml, and @ the default
     pub source: String,
     /// Where to mount: an empty directory
     pub mountpoint: PathBuf,
@@ -335,7 +335,7 @@ pub struct SalvageArgs {
     /// How the report is printed
     #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
     pub format: ReportFormat,
-    /// Options as after `mount -o`: follow_symlinks, max_batch_bytes and max_decoded_bytes
+    /// Options as after `mount -o`, such as follow_symlinks, max_batch_bytes, s3.endpoint and tiered_key
     #[arg(long = "option", value_name = "OPT,..")]
     pub options: Vec<String>,
     /// A YAML file with the same options
@@ -366,7 +366,7 @@ pub struct VerifyArgs {
 #[command(after_help = DUMP_EXAMPLES)]
 #[group(id = "dumped", multiple = true, required = true)]
 pub struct DumpArgs {
-    /// Files of a data directory, of a backup or of a bucket
+    /// Files of a data directory, of a tar file (FILE.tar/PATH) or of a bucket (s3://BUCKET/KEY)
     #[arg(value_name = "FILE", group = "dumped")]
     pub paths: Vec<PathBuf>,
     /// More files, separated by commas
@@ -402,6 +402,9 @@ pub struct DumpArgs {
     /// The decoder for an internal topic.
     #[command(flatten)]
     pub decoders: DecoderArgs,
+    /// The options for reaching a bucket.
+    #[command(flatten)]
+    pub options: OptionArgs,
 }
 
 /// The decoders for internal topics, which kafka-dump-log has too.

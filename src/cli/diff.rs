@@ -19,6 +19,7 @@ use crate::log::derived::epochs::Epochs;
 use crate::log::diff::exchange::PredictedTruncation;
 use crate::log::diff::{Comparison, Copy, Count, Divergence};
 use crate::log::partition::Partition;
+use crate::log::side_by_side::Crew;
 use crate::units::LeaderEpoch;
 use crate::units::printable::{Printable, escape_json};
 
@@ -33,7 +34,7 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;
     let open = |spec: &str| {
         let (spec, config) = args.options.resolve(spec, &common)?;
-        anyhow::Ok(config.into_owned().options.open_source(&spec)?)
+        anyhow::Ok(super::mount::open_catalog(&spec, &mut config.into_owned().options)?)
     };
     let sources = [open(&args.a)?, open(&args.b)?];
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
@@ -45,9 +46,13 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let pairs = if are_alone { pair(&a, &b) } else { pairs(&a, &b) };
     let bar = progress::counter(pairs.len() as u64);
     let mut code = 0;
-    for (name, pair) in pairs {
+    let crew = if sources.iter().any(Catalog::has_far_files) { Crew::FOR_REQUESTS } else { Crew::of(1) };
+    let compare = |(name, pair): &Pair<'_>| {
         bar.set_message(name.clone());
-        match report(&name, pair, args.format, specs.each_ref().map(String::as_str)) {
+        (name.clone(), report(name, *pair, args.format, specs.each_ref().map(String::as_str)))
+    };
+    crew.each(&pairs, compare, |(name, compared)| {
+        match compared {
             Ok((text, are_equal)) => {
                 bar.suspend(|| Stdout.write_all(text.as_bytes()))?;
                 code = code.max(if are_equal { 0 } else { FOUND_WRONG });
@@ -58,7 +63,8 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
             }
         }
         bar.inc(1);
-    }
+        std::io::Result::Ok(())
+    })?;
     bar.finish_and_clear();
     Ok(ExitCode::from(code))
 }

@@ -8,11 +8,14 @@ use std::sync::Arc;
 use anyhow::bail;
 
 use super::args::{DecoderArgs, DumpArgs};
+use super::mount::archive_access;
 use super::output::Stdout;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::client::Settings;
+use crate::config::Caller;
 use crate::format::batch::Limits;
 use crate::format::schema::InternalTopic;
+use crate::log::archive::{self, Archives};
 use crate::log::files;
 use crate::log::segment::beside::{self, MAX_INDEX_BYTES, SiblingFiles};
 use crate::log::source::CLUSTER_HAS_NO_FILES;
@@ -55,10 +58,16 @@ pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let options = DumpOptions::of(args)?;
     let mut out = Stdout;
     let mut outcome = Outcome::default();
+    let (access, mut archives) =
+        (archive_access(&args.options.load(Caller::Person)?.options), Archives::default());
     for path in args.paths.iter().chain(&args.files) {
         if let Some(address) = path.to_str().filter(|path| path.starts_with(CLUSTER_SCHEME)) {
             let shown = Settings::shown_address(address);
             bail!("{shown}: {CLUSTER_HAS_NO_FILES}; `topicfs cat SOURCE TOPIC/0/log.dump` dumps its batches");
+        }
+        // A tar file itself is no file that Kafka's tool knows.
+        if !path.exists() {
+            archives.attach(path, &access)?;
         }
         let name = Printable(path.file_name().unwrap_or_default().display()).to_string();
         let result = match Kind::of(&name) {
@@ -151,7 +160,7 @@ fn shown_path(path: &Path) -> String {
     let text = Printable(path.display()).to_string();
     let mut shown = String::with_capacity(text.len());
     for part in text.chars() {
-        if part != '/' || !shown.ends_with('/') {
+        if part != '/' || !shown.ends_with('/') || archive::is_bucket(path) {
             shown.push(part);
         }
     }
@@ -165,7 +174,7 @@ fn unknown(path: &Path, outcome: &mut Outcome, out: &mut impl Write) -> Result<(
     let mut line = Vec::new();
     push_dumping(&shown_path(path), &mut line);
     out.write_all(&line).map_err(Failure::Write)?;
-    std::fs::metadata(path).map_err(Failure::Read)?;
+    files::stat(path).map_err(Failure::Read)?;
     outcome.has_failed = true;
     eprintln!("Ignoring unknown file {}", shown_path(path));
     Ok(())
@@ -179,7 +188,7 @@ fn log(
     outcome: &mut Outcome,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let (file, metadata) = files::open_with_metadata(&beside::real(path)).map_err(Failure::Read)?;
+    let (file, metadata) = files::open_with_stat(&beside::real(path)).map_err(Failure::Read)?;
     let mut piece = Vec::with_capacity(2 * PIECE);
     push_dumping(&shown_path(path), &mut piece);
     kind::push_heading(name, kind, &mut piece);

@@ -4,14 +4,15 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use super::args::{ManifestArgs, ManifestFormat};
-use super::mount::default_cache_dir;
+use super::mount::archive_access;
 use super::output::Stdout;
 use super::progress;
 use super::status::FOUND_WRONG;
 use crate::config::Caller;
+use crate::log::archive::Archives;
+use crate::log::files::tiered::keys::Keys;
 use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::manifest::{self, Entry, Examination, Item, Links};
-use crate::log::side_by_side::Crew;
 use crate::units::printable::escape_lines;
 use crate::view::reports::manifest::Form;
 
@@ -28,24 +29,32 @@ struct Line {
 /// If the command can't run. The text says what would work.
 pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;
-    let mut options = common.options.clone();
-    options.cache_dir = options.cache_dir.or_else(default_cache_dir);
-    let unpacked = UnpackedFiles::new(options.unpack_room());
+    let options = &common.options;
+    let unpacked = UnpackedFiles::new(archive_access(options).room);
     let limits = options.of_source().limits;
     let links = if options.follow_symlinks { Links::Followed } else { Links::Listed };
-    let mut items = Vec::new();
+    let (mut items, mut archives, mut keys) = (Vec::new(), Archives::default(), Vec::new());
     for source in &args.sources {
-        let (source, _) = args.options.resolve(source, &common)?;
+        let (source, config) = args.options.resolve(source, &common)?;
+        let access = archive_access(&config.options);
+        manifest::attach(&source, &mut archives, &access)?;
+        keys.extend(access.options.keys);
         items.extend(manifest::paths(&source)?.iter().flat_map(|path| manifest::list(path, links)));
     }
+    keys.dedup();
+    unpacked.tiered.use_keys(Keys::read(&keys)?);
     let bar = progress::bar(items.iter().map(|item| item.len).sum());
     let form = form_of(args.format);
     let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
+    for problem in archives.problems() {
+        eprintln!("topicfs: {}: {}", problem.file.display(), problem.cause);
+        code = ExitCode::from(FOUND_WRONG);
+    }
     let how = Examination { depth: form.depth(), limits, unpacked: &unpacked };
     let examine = |item: &Item| manifest::examine(item, how, &|bytes| bar.inc(bytes));
     let printed = out.write_all(form.head().as_bytes()).and_then(|()| {
-        Crew::of_all_processors().each(
+        archives.crew().each(
             &items,
             |item| line(form, &examine(item)),
             |line| {

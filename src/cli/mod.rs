@@ -114,6 +114,7 @@ pub fn main() -> ExitCode {
     if let Some(typed) = completion::typed_words(&words) {
         return completion::run(typed);
     }
+    crate::log::archive::show_progress(progress::of_archive);
     let result = match helper_words(&words) {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
         None => TopicFs::try_parse_from(words).map(|topicfs| dispatch(&topicfs)),

@@ -18,9 +18,13 @@ use crate::client::Settings;
 use crate::config::{Caller, Config, MountOptions};
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
+use crate::fs::options::Options;
 use crate::fuse::{Adapter, forget, touch};
+use crate::log::LogError;
 use crate::log::append::appender::AppendError;
 use crate::log::append::remote::RemoteCluster;
+use crate::log::archive::{self, Access};
+use crate::log::catalog::Catalog;
 use crate::log::source::cluster::{CLUSTER_SCHEME, names_cluster, registry_of};
 use crate::mount::MountError;
 use crate::mount::background::{self, Process, Reporter};
@@ -113,7 +117,7 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
 /// If the source can't be read, or contains no Kafka data.
 pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
     let mut config = config.clone();
-    match config.options.open_source(source) {
+    match open_catalog(source, &mut config.options) {
         Ok(catalog) => {
             let text = config.to_yaml();
             config.options.cache_dir = config.options.cache_dir.or_else(default_cache_dir);
@@ -126,6 +130,18 @@ pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
             Err(error.into())
         }
     }
+}
+
+/// Opens a SOURCE for a command that needs no file system.
+pub(super) fn open_catalog(source: &str, options: &mut Options) -> Result<Catalog, LogError> {
+    options.open_source(source, &archive_access(options))
+}
+
+/// Returns the access to archives, with the user's cache directory as the default.
+pub(super) fn archive_access(options: &Options) -> Access {
+    let mut access = options.archive_access();
+    access.room.directories.splice(..0, default_cache_dir().filter(|_| options.cache_dir.is_none()));
+    access
 }
 
 /// Like [`open`], for a SOURCE and options as the user has typed them.
@@ -162,7 +178,7 @@ fn swapped_arguments(source: &str, mountpoint: &Path, error: &MountError) -> Opt
     let text = mountpoint.to_str()?;
     let is_empty = || std::fs::read_dir(source).is_ok_and(|mut entries| entries.next().is_none());
     let is_swapped = match error {
-        MountError::Missing(_) => names_cluster(text) || text.starts_with('@'),
+        MountError::Missing(_) => names_cluster(text) || archive::is_bucket(text) || text.starts_with('@'),
         MountError::NotADirectory(_) => names_cluster(text) || is_empty(),
         MountError::NotEmpty(_) => is_empty(),
         _ => false,
@@ -180,7 +196,8 @@ fn absolute(source: &str) -> anyhow::Result<String> {
     }
     let one = |path: &str| {
         // The error about a mistyped address needs it as it was typed.
-        if path.contains(':') && !Path::new(path).exists() {
+        let is_in_file = || Path::new(path).ancestors().any(Path::is_file);
+        if path.contains(':') && !Path::new(path).exists() && !is_in_file() {
             return Ok(path.to_owned());
         }
         let path = std::path::absolute(path).with_context(|| format!("source {source:?}"))?;
@@ -203,7 +220,8 @@ fn source_paths(source: &str) -> Vec<PathBuf> {
 
 fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
     let client = &job.config.options.client;
-    if names_cluster(&job.source) || matches!(registry_of(&job.source, client), Ok(Some(_))) {
+    let has_bucket = job.source.split(',').any(archive::is_bucket);
+    if names_cluster(&job.source) || has_bucket || matches!(registry_of(&job.source, client), Ok(Some(_))) {
         client.log_in()?;
     }
     match background::split().context("going to the background")? {

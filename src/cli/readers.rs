@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::fs::attributes::rights::{Readers, User};
 use crate::fs::mounted::Fs;
+use crate::log::files::attached;
 
 /// The options that decide who can read a mount.
 #[derive(Debug, Clone, Copy)]
@@ -31,6 +32,16 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
                 .filter(|_| own == "root")
                 .map(|_| format!("{line}; a cluster can be mounted without sudo")),
         };
+    }
+    if !fs.source.archives.is_empty() {
+        let is_tar = fs.source.paths().into_iter().all(|path| attached::tar_around(path).is_some());
+        let who = match is_tar {
+            true => "all who may read the tar file".to_owned(),
+            false => format!(
+                "only {own}: allow_other works for directories or for tar files, and not for buckets or a mix"
+            ),
+        };
+        return access.allow_other.then(|| format!("{} can be read by {who}", point.display()));
     }
     if access.allow_other {
         let text = text_for_all(&fs.readers(), &point.display().to_string(), &accounts)?;

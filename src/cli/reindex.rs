@@ -13,9 +13,9 @@ use crate::log::LogError;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::batches::scan::too_large::TooLarge;
-use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::disk::SystemDisk;
+use crate::log::metadata::Cluster;
 use crate::log::problem::Kind;
 use crate::log::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes};
 use crate::units::TopicPartition;
@@ -52,7 +52,7 @@ struct Results {
 }
 
 fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Results) -> anyhow::Result<()> {
-    let source = Catalog::open(&args.source, config.options.of_source())?;
+    let source = super::mount::open_catalog(&args.source, &mut config.options.clone())?;
     let partitions = named::partitions(&source, &args.partitions);
     // These directories may be partitions, or hold some.
     for note in source.tree().notes.iter().filter(|note| note.kind == Kind::Unreadable) {
@@ -67,7 +67,8 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
     }
     named::check(&args.partitions, &partitions.keys())?;
     own::create_empty_directory("into", out, &source.directories())?;
-    let configs = Configs::new(&args.source, config);
+    let configs =
+        Configs { options: &config.options, cluster: Cluster::of(&source, config.options.of_source()) };
     let bar = progress::counter(partitions.len() as u64);
     for (text, partition) in &partitions {
         bar.set_message(text.clone());

@@ -27,7 +27,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let (spec, config) =
         Config::load_for(&args.source, args.config.as_deref(), &args.options, Caller::Person)?;
     let mut config = config.options;
-    let source = config.open_source(&spec)?;
+    let source = super::mount::open_catalog(&spec, &mut config)?;
     if !source.has_local_files() {
         bail!("{}: a live cluster has no files to salvage; copy records from a mount of it", args.source);
     }
@@ -39,7 +39,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     if writing == Writing::Files {
         plan.create(&args.out)?;
     }
-    let partitions = copy_all(&plan, &options)?;
+    let partitions = copy_all(&plan, &options, source.archives.crew())?;
     let report = plan.finish(partitions, &options)?;
     let text = match args.format {
         ReportFormat::Text => text_of(&report, writing),
@@ -50,7 +50,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Copies all partitions, several in parallel. The first error stops it.
-fn copy_all(plan: &Plan, options: &salvage::Options) -> Result<Vec<PartitionReport>, LogError> {
+fn copy_all(plan: &Plan, options: &salvage::Options, crew: Crew) -> Result<Vec<PartitionReport>, LogError> {
     let bar = progress::bar(bytes_of(plan)?);
     let has_failed = AtomicBool::new(false);
     let copy_one = |job: &Job| {
@@ -65,7 +65,7 @@ fn copy_all(plan: &Plan, options: &salvage::Options) -> Result<Vec<PartitionRepo
         report.map(Some)
     };
     let mut reports = Vec::new();
-    let copied = Crew::of_all_processors().each(&plan.jobs, copy_one, |report| {
+    let copied = crew.each(&plan.jobs, copy_one, |report| {
         reports.extend(report?);
         Ok(())
     });

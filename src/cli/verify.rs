@@ -8,13 +8,13 @@ use serde::Serialize;
 
 use super::args::{ReportFormat, VerifyArgs};
 use super::messages::counted;
+use super::mount::archive_access;
 use super::output::Stdout;
 use super::progress;
 use super::status::FOUND_WRONG;
 use crate::config::Caller;
 use crate::log::catalog::Catalog;
 use crate::log::problem::{Problem, Severity};
-use crate::log::side_by_side::Crew;
 use crate::log::verify::sources::Sources;
 use crate::log::verify::{self, Counts, Plan, Report};
 use crate::units::printable::escape_json;
@@ -57,7 +57,7 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
             options = config.options.of_source();
         }
         let cluster = config.options.cluster_settings(&spec)?;
-        specs.push((spec, cluster));
+        specs.push((spec, cluster, archive_access(&config.options)));
     }
     let sources = Sources::open(specs, options)?;
     let mut total = Counts::default();
@@ -84,7 +84,7 @@ fn check(
 ) -> io::Result<()> {
     let plan = Plan::new(source);
     let bar = if args.quiet { ProgressBar::hidden() } else { progress::bar(plan.bytes().unwrap_or(0)) };
-    let threads = Crew::of_all_processors().threads;
+    let threads = source.archives.crew().threads;
     let mut result = Ok(());
     plan.run(threads, &|bytes| bar.inc(bytes), &mut |report| {
         if result.is_ok() && !report.problems.is_empty() {

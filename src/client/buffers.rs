@@ -13,7 +13,9 @@ thread_local! {
 
 /// Makes the current thread keep the memory of its answers until it ends.
 pub(crate) fn reuse_buffers() {
-    KEPT.with_borrow_mut(|kept| *kept = Some(Bytes::new()));
+    KEPT.with_borrow_mut(|kept| {
+        kept.get_or_insert_default();
+    });
 }
 
 /// Returns a buffer of any length and content: the kept one, if nothing refers to its answer any more.

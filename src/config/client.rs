@@ -81,9 +81,10 @@ pub(super) const SSH: Texts<Config> = Texts {
     },
 };
 
-/// Makes the paths of the client's file and of the folder of schemas absolute. Relative ones start from `directory`.
+/// Makes the paths of the client's file, of the folder of schemas and of keys absolute. Relative ones start from `directory`.
 pub(super) fn anchor_paths(config: &mut Config, directory: &Path) {
-    for path in [&mut config.options.client.file, &mut config.options.schemas].into_iter().flatten() {
+    let options = &mut config.options;
+    for path in options.client.file.iter_mut().chain(&mut options.schemas).chain(&mut options.archives.keys) {
         *path = anchored(path, directory);
     }
 }

@@ -6,13 +6,14 @@
 use std::fmt::Write as _;
 
 use super::kind::Kind;
-use super::{Config, client, schemas};
+use super::{Config, archives, client, schemas};
 use crate::decode::AvroJson;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
 use crate::fs::options::{
     ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Partitioner, Passthrough,
     TimestampType, UpTo,
 };
+use crate::net::s3::Addressing;
 use crate::view::formats::encoding::Encoding;
 
 /// An option that is stored in a `T`.
@@ -254,7 +255,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "cluster_timeout",
-        "how long to wait for a live cluster; else request.timeout.ms or 30s",
+        "how long to wait for a cluster or bucket; else request.timeout.ms or 30s",
         optional!(TimeLimit, options.cluster_timeout),
     ),
     key("client_config", "a client's file; the same as --command-config", Kind::Texts(client::FILE)),
@@ -269,8 +270,49 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "reach a broker at another HOST:PORT; can be repeated",
         Kind::Texts(client::CONNECT_TO),
     ),
-    key("proxy", "reach the cluster through a SOCKS proxy", Kind::Texts(client::PROXY)),
-    key("ssh", "reach the cluster through this host, with your own ssh", Kind::Texts(client::SSH)),
+    key("proxy", "reach the source through a SOCKS proxy", Kind::Texts(client::PROXY)),
+    key("ssh", "reach the source through this host, with your own ssh", Kind::Texts(client::SSH)),
+    key(
+        "s3.endpoint",
+        "the server of s3://, if it isn't AWS; else AWS_ENDPOINT_URL",
+        Kind::Texts(archives::ENDPOINT),
+    ),
+    key(
+        "s3.region",
+        "the bucket's region; else AWS_REGION, or the server is asked",
+        Kind::Texts(archives::REGION),
+    ),
+    key(
+        "s3.profile",
+        "the AWS profile with the credentials; else AWS's usual places",
+        Kind::Texts(archives::PROFILE),
+    ),
+    key(
+        "s3.anonymous",
+        "read a public bucket without credentials",
+        of_mount!(Flag, options.archives.s3.is_anonymous),
+    ),
+    key(
+        "s3.addressing_style",
+        "the bucket's name is in a URL's path, or in its host",
+        Kind::Choice(
+            Addressing::NAMES,
+            |config| Some(config.options.archives.s3.addressing.name()),
+            |config, name| {
+                Addressing::from_name(name).map(|choice| config.options.archives.s3.addressing = choice)
+            },
+        ),
+    ),
+    key(
+        "s3.list_interval",
+        "how often a bucket in use is listed again",
+        of_mount!(Time, options.archives.list_interval),
+    ),
+    key(
+        "tiered_key",
+        "a private key for Aiven's encrypted segments; can be repeated",
+        Kind::Texts(archives::TIERED_KEY),
+    ),
     key(
         "schema_registry",
         "a schema registry; else schema.registry.url of the client's file",
@@ -362,6 +404,18 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Reaching a cluster",
         &["client_config", "client_property", "token_command", "connect_to", "proxy", "ssh"],
+    ),
+    (
+        "Buckets and tiered storage",
+        &[
+            "s3.endpoint",
+            "s3.region",
+            "s3.profile",
+            "s3.anonymous",
+            "s3.addressing_style",
+            "s3.list_interval",
+            "tiered_key",
+        ],
     ),
     (
         "Avro and Protobuf",

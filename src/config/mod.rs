@@ -9,6 +9,7 @@
 //! | `keys` | the tables: name, kind of value and field of each option |
 //! | `kind` | the kinds of values |
 //! | `client` | the options that say how a cluster is reached |
+//! | `archives` | the options for buckets and encrypted segments |
 //! | `named` | `@prod` and `@`, from the user's own file |
 //! | `text` | reads the text of a file, and recognizes files of other programs |
 //! | `value` | values as users write them: `64MiB`, `10s`, lists |
@@ -17,6 +18,7 @@
 //!
 //! This module opens no file except the given configuration file, and for a named source the user's own.
 
+mod archives;
 mod client;
 mod keys;
 mod kind;

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use super::client::{anchored, home};
 use super::{Config, ConfigError, suggestion, text, yaml};
+use crate::log::archive::is_bucket;
 use crate::log::source::cluster::CLUSTER_SCHEME;
 
 const DEFAULT_VARIABLE: &str = "TOPICFS_SOURCE";
@@ -89,9 +90,11 @@ impl Definitions {
             return Ok(source.clone());
         }
         let directory = self.path.parent().unwrap_or(&self.path);
-        let paths =
-            source.split(',').map(|path| anchored(Path::new(path.trim()), directory).display().to_string());
-        Ok(paths.collect::<Vec<_>>().join(","))
+        let whole = |path: &str| match is_bucket(path) {
+            true => path.to_owned(),
+            false => anchored(Path::new(path), directory).display().to_string(),
+        };
+        Ok(source.split(',').map(str::trim).map(whole).collect::<Vec<_>>().join(","))
     }
 }
 

@@ -313,7 +313,7 @@ pub enum Packing {
     Gzip,
     /// Compressed with zstd (RFC 8878).
     Zstd,
-    /// Encrypted by Aiven's plugin for tiered storage. Such files can't be read.
+    /// Encrypted by Aiven's plugin for tiered storage. Such files are not unpacked as a whole.
     Encrypted,
 }
 

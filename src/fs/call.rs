@@ -18,7 +18,7 @@ use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::names::grammar;
 use crate::fs::names::node::{AllKey, Node, PartitionKey};
 use crate::fs::names::time_names::Clock;
-use crate::fs::options::Options;
+use crate::fs::options::{Listing, Options};
 
 use crate::fs::views::{OfTopic, Views};
 use crate::log::catalog::{Catalog, Tree};
@@ -113,7 +113,10 @@ impl Call<'_> {
     /// Prepares a loop over all partitions of a topic: a cluster is asked for their offsets in one round trip.
     pub(super) fn look_at_topic(&self, topic: &Arc<str>) {
         if self.listed.whole_topic.replace(Some(topic.clone())).as_ref() != Some(topic) {
-            look_at_all(self.tree().numbered(topic).map(|partition| &**partition), Detail::Offsets);
+            // `stat` comes here too, and must read nothing of a bucket.
+            let tree = self.tree();
+            let partitions = tree.numbered(topic).filter(|partition| !partition.has_far_files());
+            look_at_all(partitions.map(|partition| &**partition), Detail::Offsets);
         }
     }
 
@@ -245,6 +248,11 @@ impl Call<'_> {
     /// Whether `by-key` lists the keys of a topic.
     pub(super) fn lists_keys(&self, topic: &str) -> bool {
         self.of_topic(topic).options.by_key_listed
+    }
+
+    /// Whether `by-time` lists days. In a bucket that reads a range of the log for each, so it takes `listing=full`.
+    pub(super) fn lists_days(&self, topic: &str) -> bool {
+        !self.source.has_far_files() || self.of_topic(topic).options.listing == Listing::Full
     }
 
     /// Whether a partition has append files.

@@ -244,10 +244,11 @@ fn errno_of(error: &io::Error) -> i32 {
         Some(errno @ (libc::EACCES | libc::EPERM | libc::ENOMEM | libc::EMFILE | libc::ENFILE)) => errno,
         Some(libc::ENOENT) => libc::ESTALE,
         Some(_) => libc::EIO,
-        // Errors of a live cluster and failed allocations have only a kind.
+        // Errors of a live cluster, of an archive and of failed allocations have only a kind.
         None => match error.kind() {
             io::ErrorKind::PermissionDenied => libc::EACCES,
             io::ErrorKind::TimedOut => libc::ETIMEDOUT,
+            io::ErrorKind::StaleNetworkFileHandle => libc::ESTALE,
             io::ErrorKind::OutOfMemory => libc::ENOMEM,
             _ => libc::EIO,
         },

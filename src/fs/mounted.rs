@@ -82,7 +82,7 @@ impl Fs {
     /// # Errors
     /// If the source can't be opened, see [`Catalog::open`].
     pub fn open(spec: &str, mut options: Options, config_text: String) -> Result<Self, LogError> {
-        let source = options.open_source(spec)?;
+        let source = options.open_source(spec, &options.archive_access())?;
         source.unpack_in(options.unpack_room());
         Ok(Self::of(source, options, config_text))
     }

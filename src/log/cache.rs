@@ -3,7 +3,7 @@
 //! | content | where | option for the limit |
 //! |---|---|---|
 //! | measurements and key indexes, see [`sidecar`](super::sidecar) | files in `CACHE` | `cache_limit` |
-//! | the batches of clusters | files below `CACHE/clusters`, or parts of a temporary file | `unpack_limit` |
+//! | the batches of clusters, ranges of objects, unpacked tar files | files below `CACHE/clusters`, or parts of a temporary file | `unpack_limit` |
 //!
 //! Each content has its own [`DiskCache`], so that a large download doesn't evict all measurements. Later processes find the entries
 //! that have a name. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced, so
@@ -14,7 +14,8 @@ pub(in crate::log) mod room;
 
 use std::collections::VecDeque;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io;
+use std::io::{self, Read};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,10 +24,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{AtFlags, CWD, FallocateFlags, fallocate, fstatvfs, linkat};
 
 use crate::client::{share_buffer, take_buffer};
-use crate::log::cache::eviction::{Content, EXTENSION};
+use crate::format::crc32c::Crc32c;
+use crate::log::cache::eviction::{Content, EXTENSION, WITH_HOLES};
 use crate::log::cache::room::{Room, create_temporary, nameless_in};
 use crate::log::files::disk::DiskFile;
 use crate::log::files::read_full;
@@ -158,6 +160,19 @@ impl DiskCache {
         Some((Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) }, bytes))
     }
 
+    /// Like [`Self::load`], for a caller that knows the length and the CRC-32C of the bytes. `None` if they differ.
+    pub(in crate::log) fn find(&self, folder: &Path, name: &str, len: u64, checksum: u32) -> Option<Entry> {
+        let path = self.path(folder, name)?;
+        let (mut file, _) = open_file(&path).ok().filter(|(_, own)| *own == len)?;
+        // Small pieces stay in the processor's cache.
+        let (mut piece, mut sum) = (vec![0; WRITE_BYTES as usize], Crc32c::new());
+        while let read @ 1.. = file.read(&mut piece).ok()? {
+            sum = sum.and(&piece[..read]);
+        }
+        let place = (sum.value() == checksum).then(|| self.keep_open(file, len))?;
+        Some(Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) })
+    }
+
     /// Deletes a named entry.
     pub(in crate::log) fn remove(&self, folder: &Path, name: &str) {
         self.path(folder, name).inspect(|path| drop(fs::remove_file(path)));
@@ -209,6 +224,50 @@ impl DiskCache {
         written.inspect_err(|_| drop(fs::remove_file(&temporary)))
     }
 
+    /// Opens a file that [`Self::keep_whole`] has named.
+    pub(in crate::log) fn open_whole(&self, name: &str) -> Option<File> {
+        Some(open_file(&self.path(Path::new(WITH_HOLES), name)?).ok()?.0)
+    }
+
+    /// Returns the most bytes that one file may take. Like the whole cache, it leaves half of the free space to others.
+    pub(in crate::log) fn room_for_one(&self) -> u64 {
+        let free = self.create_nameless().ok().and_then(|file| eviction::free_in(fstatvfs(file)));
+        let limit = self.room.lock().limit_bytes;
+        // Older entries can make room, too.
+        free.map_or(limit, |free| limit.min(free / 2)).max(self.root().map_or(0, |_| self.capacity()))
+    }
+
+    /// Creates a file that vanishes when it is closed, unless [`Self::keep_whole`] names it.
+    ///
+    /// # Errors
+    /// If no directory can take it.
+    pub(in crate::log) fn create_nameless(&self) -> io::Result<File> {
+        nameless_in(&self.room.lock().directories)
+    }
+
+    /// Syncs a file of [`Self::create_nameless`] and names it, if that is possible. It replaces an older one.
+    pub(in crate::log) fn keep_whole(&self, file: &File, name: &str) {
+        let Some(path) = self.path(Path::new(WITH_HOLES), name) else { return };
+        let link = || {
+            file.sync_data()?;
+            let _ = fs::remove_file(&path);
+            DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(&path))?;
+            io::Result::Ok(linkat(
+                CWD,
+                format!("/proc/self/fd/{}", file.as_raw_fd()),
+                CWD,
+                &path,
+                AtFlags::SYMLINK_FOLLOW,
+            )?)
+        };
+        match link() {
+            Ok(()) => self.trim(),
+            Err(error) => {
+                tracing::debug!(path = %path.display(), %error, "an entry of the cache gets no name");
+            }
+        }
+    }
+
     /// Keeps bytes without a name. The entry can grow to `room` bytes by [`Self::append`].
     ///
     /// # Errors
@@ -241,7 +300,7 @@ impl DiskCache {
         let mut spool = self.spool.lock();
         let (file, position) = match spool.take().filter(|(_, position)| *position < SPOOL_BYTES) {
             Some(current) => current,
-            None => (Arc::new(nameless_in(&self.room.lock().directories)?), 0),
+            None => (Arc::new(self.create_nameless()?), 0),
         };
         *spool = Some((file.clone(), position + reserved));
         Ok(Place { file, position, reserved })

@@ -14,16 +14,18 @@ use crate::client::Settings;
 use crate::format::batch::Limits;
 use crate::format::names::{self, Kind, PartitionDir};
 use crate::log::LogError;
+use crate::log::archive::{Access, Archives};
 use crate::log::files::pool::FilePool;
 use crate::log::files::real;
+use crate::log::files::tiered::keys::Keys;
 use crate::log::files::unpacked::Room;
 use crate::log::listed::{Listings, SharedSource};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::segment::SegmentUid;
 use crate::log::source::cluster::{ClusterSource, settings_of};
-use crate::log::source::local::LocalSource;
 use crate::log::source::local::roots::Root;
+use crate::log::source::local::{LocalSource, layouts};
 use crate::log::source::on_demand::OnDemand;
 use crate::log::source::services::Services;
 use crate::log::source::spec::{expand, not_a_source, split_spec};
@@ -43,11 +45,13 @@ const OPEN_FILES: usize = 256;
 pub struct Catalog {
     /// SOURCE, as the user wrote it.
     pub spec: String,
-    /// The directories and files that the user named.
+    /// The directories and files that the user named. The directories in an archive stand in its place.
     pub(in crate::log) parts: Vec<String>,
     sources: Vec<Arc<SharedSource>>,
-    /// The sources that are on this machine.
+    /// The sources that have files.
     local: Vec<Arc<LocalSource>>,
+    /// The tar files and buckets that these lie in.
+    pub(crate) archives: Archives,
     pool: Arc<FilePool>,
     listings: Arc<Listings>,
     limits: Limits,
@@ -165,13 +169,24 @@ fn paths_of(parts: &[String]) -> Result<Vec<PathBuf>, LogError> {
     Ok(paths)
 }
 
+/// Returns the directories that a part of SOURCE stands for if it lies in one of the archives, or else the part itself.
+pub(in crate::log) fn parts_in(part: String, archives: &Archives) -> Result<Vec<String>, LogError> {
+    if !archives.has(Path::new(&part)) {
+        return Ok(vec![part]);
+    }
+    let text = |root: PathBuf| {
+        root.to_str().map(str::to_owned).ok_or_else(|| not_a_source(&root, "the name is not UTF-8"))
+    };
+    layouts::roots_in(Path::new(&part))?.into_iter().map(text).collect()
+}
+
 impl Catalog {
-    /// Opens a SOURCE: a live cluster, or directories and files of this machine, separated by commas.
+    /// Opens a SOURCE: a live cluster, or directories, files and buckets, separated by commas.
     ///
     /// # Errors
     /// [`LogError::NotASource`] with the reason, or the I/O error.
     pub fn open(spec: &str, options: SourceOptions) -> Result<Self, LogError> {
-        Self::open_with(spec, settings_of(spec, options.cluster_timeout)?, options)
+        Self::open_with(spec, settings_of(spec, options.cluster_timeout)?, options, &Access::default())
     }
 
     /// Opens a SOURCE whose settings are known. `cluster` is `None` if it names directories or files.
@@ -179,20 +194,27 @@ impl Catalog {
         spec: &str,
         cluster: Option<Settings>,
         options: SourceOptions,
+        access: &Access,
     ) -> Result<Self, LogError> {
         if let Some(settings) = cluster {
             let source = Arc::new(ClusterSource::open(settings, options.limits)?);
             let name = source.path().clone();
             return Ok(Self::of(spec, vec![(source, name)], options.limits));
         }
-        let parts = split_spec(spec);
+        let (mut parts, mut archives) = (Vec::new(), Archives::default());
+        for part in split_spec(spec) {
+            archives.attach(Path::new(&part), access)?;
+            parts.extend(parts_in(part, &archives)?);
+        }
         let paths = paths_of(&parts)?;
-        let several = paths.len() > 1;
-        let roots = paths.into_iter().map(|path| Root::open(path, several, options));
-        Ok(Self::of_roots(spec, parts, roots.collect::<Result<_, _>>()?, options))
+        // An archive may have loose segments beside data directories.
+        let several = |path: &Path| paths.len() > 1 && !archives.has(path);
+        let roots = paths.iter().map(|path| Root::open(path.clone(), several(path), options));
+        Self::of_roots(spec, parts, roots.collect::<Result<_, _>>()?, options).with(archives, access)
     }
 
-    /// Opens directories and files of any kind as one source. One that is named twice counts once.
+    /// Opens directories and files of any kind as one source. One that is named twice counts once. Their archives must be
+    /// attached.
     pub(in crate::log) fn open_together(
         parts: Vec<String>,
         options: SourceOptions,
@@ -201,6 +223,12 @@ impl Catalog {
         paths.retain(|path| seen.insert(real(path)));
         let roots = paths.into_iter().map(|path| Root::open(path, false, options));
         Ok(Self::of_roots(&parts.join(","), parts, roots.collect::<Result<_, _>>()?, options))
+    }
+
+    /// Keeps the archives of the sources attached, and reads the keys for encrypted segments.
+    pub(in crate::log) fn with(self, archives: Archives, access: &Access) -> Result<Self, LogError> {
+        self.pool.unpacked.tiered.use_keys(Keys::read(&access.options.keys)?);
+        Ok(Self { archives, ..self })
     }
 
     fn of_roots(spec: &str, parts: Vec<String>, roots: Vec<Root>, options: SourceOptions) -> Self {
@@ -222,6 +250,7 @@ impl Catalog {
             parts: Vec::new(),
             sources: sources.into_iter().map(share).collect(),
             local: Vec::new(),
+            archives: Archives::default(),
             pool: Arc::new(FilePool::new(NonZeroUsize::MIN)),
             listings,
             limits,
@@ -246,9 +275,16 @@ impl Catalog {
         self.local.iter().map(|source| &**source.path()).collect()
     }
 
-    /// Whether SOURCE named directories or files. Only these have owners and permissions.
+    /// Whether SOURCE named directories or files, also in an archive.
     pub(crate) fn has_local_files(&self) -> bool {
         !self.local.is_empty()
+    }
+
+    /// Whether some partition may have [files that are read over the network](Partition::has_far_files).
+    pub(crate) fn has_far_files(&self) -> bool {
+        self.sources
+            .iter()
+            .any(|shared| shared.source.read_cost().is_far() && !shared.source.makes_segments())
     }
 
     /// The directories and files that SOURCE named, as absolute paths without links.
@@ -265,8 +301,8 @@ impl Catalog {
     pub fn watch_data_directories(&self, watch: &Watch) -> Vec<Arc<Watched>> {
         let tree = self.tree();
         let watched = |path| match tree.remote_device(path) {
-            Some(_) => watch.watch_remote(path),
-            None => watch.watch(path),
+            None if !self.archives.has(path) => watch.watch(path),
+            _ => watch.watch_remote(path),
         };
         self.data_directories().map(watched).collect()
     }
@@ -366,6 +402,7 @@ impl Catalog {
     /// Closes files and ends watches that were unused for `idle`.
     pub fn close_idle(&self, idle: Duration) {
         self.sources.iter().for_each(|shared| shared.source.expire(idle));
+        self.archives.close_idle(idle);
         Touches::expire(idle);
     }
 
@@ -375,7 +412,7 @@ impl Catalog {
     }
 
     fn merge(&self, lists: &[Arc<PartitionList>], old: Option<&Tree>) -> Tree {
-        let mut tree = Tree::default();
+        let mut tree = Tree { notes: self.archives.problems(), ..Tree::default() };
         let mut known: HashMap<&Path, &Arc<Partition>> = HashMap::new();
         for partition in old.into_iter().flat_map(|tree| tree.topics.values().flatten()) {
             known.insert(partition.origin.path(), partition);

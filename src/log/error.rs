@@ -40,11 +40,16 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Adds the path and the action to an I/O error. A missing file becomes [`LogError::Stale`].
+    /// Adds the path and the action to an I/O error. A missing or replaced file becomes [`LogError::Stale`].
     pub fn io(path: &Path, action: &'static str, source: io::Error) -> Self {
-        if source.kind() == io::ErrorKind::NotFound {
+        if source.kind() == io::ErrorKind::NotFound || is_replaced(&source) {
             return Self::Stale { path: path.to_owned() };
         }
         Self::Io { path: path.to_owned(), action, source }
     }
+}
+
+/// Whether an archive has found that its bytes have changed. The `ESTALE` of NFS has a number, and means that a disk has failed.
+fn is_replaced(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::StaleNetworkFileHandle && error.raw_os_error().is_none()
 }

@@ -7,21 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fmt;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::format::batch::{BadMessages, Batch, BatchError, Decoder, Limits};
 use crate::format::file_kind::FileKind;
 use crate::format::names::{FileState, PackedSegment, Packing};
 use crate::log::LogError;
+use crate::log::archive::{Access, Archives};
 use crate::log::batches::heads;
 use crate::log::batches::scan::{Damage, Scanner, Start, Step, Tail};
 use crate::log::files::hashing::{HashedFile, Sum};
 use crate::log::files::memory;
 use crate::log::files::unpacked::UnpackedFiles;
-use crate::log::files::{self, FileId, ReadAt, name_of};
+use crate::log::files::{self, OpenFile, ReadAt, name_of};
 use crate::log::segment::file_state::may_be_written;
 use crate::log::source::SegmentId;
+use crate::log::source::local::layouts;
 use crate::log::source::spec;
 use crate::units::{LeaderEpoch, Offset, Position, ProducerId, Timestamp};
 
@@ -151,16 +153,31 @@ pub fn paths(spec: &str) -> Result<Vec<PathBuf>, LogError> {
         spec::expand(&part, &mut paths)?;
     }
     for path in &paths {
-        std::fs::metadata(path).map_err(|error| spec::not_openable(path, &error))?;
+        files::stat(path).map_err(|error| spec::not_openable(path, &error))?;
     }
     if paths.is_empty() { Err(spec::not_a_source(Path::new(spec), "SOURCE is empty")) } else { Ok(paths) }
+}
+
+/// Attaches the archives that SOURCE names, so that their members are listed. A tar file without segments stays one file.
+///
+/// # Errors
+/// If an archive can't be opened.
+pub(crate) fn attach(spec: &str, archives: &mut Archives, access: &Access) -> Result<(), LogError> {
+    for part in spec::split_spec(spec) {
+        let (path, before) = (Path::new(&part), archives.clone());
+        archives.attach(path, access)?;
+        if path.is_file() && layouts::roots_in(path).is_err() {
+            *archives = before;
+        }
+    }
+    Ok(())
 }
 
 /// Returns all files at and below `path`: directory by directory, sorted by name. `links` says what to do with partition directories
 /// that are symbolic links.
 pub fn list(path: &Path, links: Links) -> Vec<Item> {
     let mut items = Vec::new();
-    match std::fs::metadata(path) {
+    match files::stat(path) {
         Ok(meta) if meta.is_dir() => list_directory(path, links, &mut items),
         Ok(meta) => items.push(item(path, meta.len(), FileKind::of_name(name_of(path)))),
         Err(error) => items.push(unlistable(path, &error)),
@@ -189,7 +206,7 @@ fn list_directory(directory: &Path, links: Links, items: &mut Vec<Item>) {
     let begun = items.len();
     for name in names {
         let path = directory.join(name);
-        let meta = match std::fs::symlink_metadata(&path) {
+        let meta = match files::lstat(&path) {
             Ok(meta) => meta,
             // A broker has deleted the file meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -198,7 +215,7 @@ fn list_directory(directory: &Path, links: Links, items: &mut Vec<Item>) {
                 continue;
             }
         };
-        let is_followed = meta.is_symlink() && links == Links::Followed && path.is_dir();
+        let is_followed = meta.is_symlink() && links == Links::Followed && files::is_dir(&path);
         if meta.is_dir() || is_followed {
             list_directory(&path, Links::Listed, items);
         } else if meta.is_symlink() {
@@ -258,7 +275,7 @@ pub fn examine(item: &Item, how: Examination<'_>, progress: &dyn Fn(u64)) -> Ent
         path: item.path.clone(),
         kind: item.kind,
         len: item.len,
-        modified: modified(&item.path),
+        modified: files::lstat(&item.path).ok().and_then(|stat| since_1970(stat.state.modified)),
         sha256: None,
         contents: None,
         error: item.listing_error.clone(),
@@ -272,26 +289,32 @@ pub fn examine(item: &Item, how: Examination<'_>, progress: &dyn Fn(u64)) -> Ent
     entry
 }
 
-fn modified(path: &Path) -> Option<(i64, u32)> {
-    let meta = std::fs::symlink_metadata(path).ok()?;
-    Some((meta.mtime(), u32::try_from(meta.mtime_nsec()).ok()?))
+fn since_1970(time: SystemTime) -> Option<(i64, u32)> {
+    const SECOND: i128 = 1_000_000_000;
+    let nanoseconds = match time.duration_since(UNIX_EPOCH) {
+        Ok(after) => i128::try_from(after.as_nanos()).ok()?,
+        Err(before) => -i128::try_from(before.duration().as_nanos()).ok()?,
+    };
+    Some((nanoseconds.div_euclid(SECOND).try_into().ok()?, nanoseconds.rem_euclid(SECOND).try_into().ok()?))
 }
 
 fn read(item: &Item, how: Examination<'_>, progress: &dyn Fn(u64), entry: &mut Entry) -> io::Result<()> {
     let Examination { depth, limits, unpacked } = how;
-    let (file, meta) = files::open_with_metadata(&item.path)?;
+    let (file, meta) = files::open_with_stat(&item.path)?;
     entry.len = meta.len();
-    entry.modified = u32::try_from(meta.mtime_nsec()).ok().map(|nanos| (meta.mtime(), nanos));
+    entry.modified = since_1970(meta.state.modified);
     if item.kind.word == "other" && heads::begins_with_batch(&file, limits) {
         entry.kind.word = "renamed-segment";
     }
     let hashed = HashedFile::new(&file, entry.len, progress);
-    if depth == Depth::Contents && matches!(entry.kind.word, "segment" | "renamed-segment") {
+    let is_summarised = depth == Depth::Contents && matches!(entry.kind.word, "segment" | "renamed-segment");
+    let is_packed = item.packing().is_some() || is_summarised && files::tiered::is_transformed(&item.path);
+    if is_summarised && !is_packed {
         entry.contents = Some(contents(&hashed, item, entry.len, limits)?);
     }
     entry.sha256 = Some(hashed.finish()?);
-    if let Some(packing) = item.packing().filter(|_| depth == Depth::Contents) {
-        entry.contents = Some(packed_contents(item, FileId::of(&meta).into(), packing, limits, unpacked)?);
+    if depth == Depth::Contents && is_packed {
+        entry.contents = Some(packed_contents(item, meta.id.into(), limits, unpacked)?);
     }
     Ok(())
 }
@@ -321,16 +344,18 @@ fn contents(file: impl ReadAt, item: &Item, len: u64, limits: Limits) -> io::Res
     Ok(contents)
 }
 
-/// Reads the contents of a compressed segment, as far as it can be unpacked.
+/// Reads the contents of a compressed or encrypted segment, as far as it can be unpacked.
 fn packed_contents(
     item: &Item,
     id: SegmentId,
-    packing: Packing,
     limits: Limits,
     unpacked: &UnpackedFiles,
 ) -> io::Result<Contents> {
-    let file = unpacked.get(&item.path, id, packing)?;
-    let len = file.metadata()?.len();
+    let file = match unpacked.tiered.log(&item.path, id)? {
+        Some(chunked) => chunked,
+        None => unpacked.get(&item.path, id, item.packing().unwrap_or(Packing::Zstd))?,
+    };
+    let len = file.state()?.len;
     let mut contents = contents(file, item, len, limits)?;
     if let Some(problem) = unpacked.problem(id) {
         contents.add_damage(Position(len), 0, problem);

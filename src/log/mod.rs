@@ -7,6 +7,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
+//! | [`archive`] | opens tar files and buckets |
 //! | [`catalog`] | the topics and partitions of all sources that the user named |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
@@ -37,6 +38,7 @@
 //! | [`upkeep`] | retention, compaction, truncation and rebuilding of indexes |
 
 pub mod append;
+pub mod archive;
 pub(crate) mod background;
 pub mod batches;
 pub mod bounded;

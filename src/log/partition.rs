@@ -1,5 +1,6 @@
 //! One replica of a partition: its segments now, its first and last offsets, and the batch that holds an offset.
 
+mod by_time;
 mod fetching;
 
 pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, look_at_all};
@@ -231,6 +232,9 @@ impl Partition {
         for pair in segments.windows(2) {
             pair[0].set_next_segment_offset(pair[1].min_offset());
         }
+        if self.has_far_files() {
+            Segment::check_when_opened(&segments);
+        }
         let present: HashSet<SegmentId> = files.iter().map(|file| file.id).collect();
         let kept: HashSet<SegmentUid> = segments.iter().map(|segment| segment.uid).collect();
         for gone in old.iter().filter(|old| !present.contains(&old.id) && !old.is_missing()) {
@@ -394,6 +398,11 @@ impl Partition {
         self.shared.source.read_cost().max(least)
     }
 
+    /// Whether the segments are a broker's files that are read over the network, as in a bucket.
+    pub(crate) fn has_far_files(&self) -> bool {
+        self.read_cost().is_far() && !self.makes_segments()
+    }
+
     /// See [`Source::makes_segments`](crate::log::source::Source::makes_segments).
     pub fn makes_segments(&self) -> bool {
         self.shared.source.makes_segments()
@@ -445,13 +454,18 @@ impl Partition {
     /// Returns the checkpointed high watermark, limited to the offsets between log start and log end, as Kafka does. `None`
     /// without a checkpoint.
     pub fn high_watermark(&self) -> Option<Offset> {
-        let stored = self.shared.source.bound(&self.info, Bound::HighWatermark)?.offset?;
+        let stored = self.stored_high_watermark()?;
         let Ok(segments) = self.segments() else { return Some(stored) };
         let at_most = match self.is_within(&segments, stored) {
             Ok(false) => self.log_end_of(&segments).unwrap_or(stored),
             Ok(true) | Err(_) => stored,
         };
         Some(self.log_start_of(&segments).map_or(at_most, |start| at_most.max(start)))
+    }
+
+    /// Returns the high watermark as the checkpoint has it.
+    pub(crate) fn stored_high_watermark(&self) -> Option<Offset> {
+        self.shared.source.bound(&self.info, Bound::HighWatermark)?.offset
     }
 
     /// Like [`Self::high_watermark`], but also for a live cluster, whose logs end there.
@@ -476,6 +490,7 @@ impl Partition {
     /// # Errors
     /// If a segment can't be opened.
     pub fn first_to_read(segments: &[Arc<Segment>], target: Offset) -> Result<usize, LogError> {
+        segments.get(Self::floor(segments, target)).map_or(Ok(()), |segment| segment.check_bounds())?;
         let mut at = Self::floor(segments, target);
         while at > 0
             && let Some(segment) = segments.get(at)

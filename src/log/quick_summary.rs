@@ -43,7 +43,11 @@ fn look(partition: &Partition) -> Result<QuickSummary, LogError> {
     let segments = partition.segments()?;
     let mut ends = Vec::new();
     for segment in segments.iter().rev().take(MAX_SEGMENTS) {
-        let end = if segment.is_local() { segment.end_within(MAX_BYTES)? } else { None };
+        let end = if segment.is_local() || segment.is_read_by_range() {
+            segment.end_within(MAX_BYTES)?
+        } else {
+            None
+        };
         let is_last = end.as_ref().is_none_or(|end| end.last_timestamp.is_some());
         ends.push(end);
         if is_last {

@@ -14,6 +14,9 @@ pub struct Crew {
 }
 
 impl Crew {
+    /// For items that wait for the network.
+    pub(crate) const FOR_REQUESTS: Self = Self { threads: 32, waiting: 256 };
+
     /// Uses this many threads, for items with small results.
     pub const fn of(threads: usize) -> Self {
         Self { threads, waiting: 64 }

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustls::ClientConfig;
 use ureq::config::Config;
@@ -16,18 +16,21 @@ use ureq::unversioned::transport::{
     Buffers, ConnectProxyConnector, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout,
     Transport, TransportAdapter,
 };
-use ureq::{Agent, Proxy, ProxyProtocol};
+use ureq::{Agent, Body, Proxy, ProxyProtocol};
 
 use super::proxy::ProxySetting;
 use super::route::Route;
 use super::secret::Secret;
-use super::ssh::Ssh;
+use super::socket::Socket;
 use super::tls;
 
 /// The largest answer with credentials, and its error. Tokens have a few kilobytes.
 const TOKEN_LIMIT: Limit = (1 << 20, "the answer is larger than 1 MiB");
 /// The largest answer with a document, such as a schema.
 const DOCUMENT_LIMIT: Limit = (16 << 20, "the answer is larger than 16 MiB");
+
+/// The most connections that a [`Session`] keeps open while it doesn't use them.
+const KEPT_CONNECTIONS: usize = 32;
 
 type Limit = (u64, &'static str);
 
@@ -37,6 +40,18 @@ pub(crate) struct Endpoint {
     tls: Option<Arc<ClientConfig>>,
     proxy: Option<ProxySetting>,
     route: Route,
+}
+
+/// Sends many requests to one server, from any number of threads.
+#[derive(Debug)]
+pub(super) struct Session(Agent);
+
+#[derive(Debug, Clone, Copy)]
+enum TimeLimit {
+    /// For a connection that serves one request.
+    Deadline(Instant),
+    /// For each read and write. A large answer on a slow link may take any time.
+    Patience(Duration),
 }
 
 /// A request has got no answer that can be used.
@@ -100,13 +115,12 @@ impl Endpoint {
 
     /// Identifies the server: its URL, and the tunnel or redirect through which it is reached.
     pub(crate) fn identity(&self) -> String {
-        let Route { redirects, proxy, ssh } = &self.route;
-        format!(
-            "{} {redirects:?} {:?} {:?}",
-            self.uri,
-            proxy.as_ref().map(ToString::to_string),
-            ssh.as_ref().map(Ssh::destination)
-        )
+        format!("{} {}", self.uri, self.route.identity())
+    }
+
+    /// Returns a client that keeps its connections. A request fails if the server is silent for `patience`.
+    pub(super) fn session(&self, patience: Duration) -> Result<Session, &'static str> {
+        self.agent(TimeLimit::Patience(patience)).map(Session)
     }
 
     /// Sends a request for this URL.
@@ -124,7 +138,7 @@ impl Endpoint {
         (limit, too_large): Limit,
         deadline: Instant,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        let agent = self.agent(deadline)?;
+        let agent = self.agent(TimeLimit::Deadline(deadline)).map_err(HttpError::Lasting)?;
         let answer =
             if request.method() == "GET" { agent.run(request.map(drop)) } else { agent.run(request) };
         let (head, mut body) = answer?.into_parts();
@@ -134,21 +148,30 @@ impl Endpoint {
         }
     }
 
-    fn agent(&self, deadline: Instant) -> Result<Agent, HttpError> {
+    fn agent(&self, limit: TimeLimit) -> Result<Agent, &'static str> {
         let parse = |setting: &ProxySetting| {
             let proxy =
                 Proxy::new(setting.url.reveal()).ok().filter(|proxy| proxy.protocol() == ProxyProtocol::Http);
-            proxy.ok_or(HttpError::Lasting("expected a proxy of the form http://HOST:PORT"))
+            proxy.ok_or("expected a proxy of the form http://HOST:PORT")
         };
         let config = Agent::config_builder()
             .proxy(self.proxy.as_ref().map(parse).transpose()?)
             .max_redirects(0)
+            .max_idle_connections(KEPT_CONNECTIONS)
+            .max_idle_connections_per_host(KEPT_CONNECTIONS)
             .http_status_as_error(false)
             .user_agent("topicfs");
         let connector = ConnectProxyConnector::default()
-            .chain(RouteConnector { route: self.route.clone(), deadline })
+            .chain(RouteConnector { route: self.route.clone(), limit })
             .chain(TlsConnector(self.tls.clone()));
         Ok(Agent::with_parts(config.build(), ().chain(connector), NoResolver))
+    }
+}
+
+impl Session {
+    /// Returns as soon as the headers of the answer have arrived.
+    pub(super) fn send(&self, request: Request<()>) -> Result<Response<Body>, HttpError> {
+        Ok(self.0.run(request)?)
     }
 }
 
@@ -193,11 +216,11 @@ impl Resolver for NoResolver {
     }
 }
 
-/// Opens the connection to the server or to its HTTP proxy. The socket keeps the deadline of the whole request.
+/// Opens the connection to the server or to its HTTP proxy. The socket keeps the time limit.
 #[derive(Debug)]
 struct RouteConnector {
     route: Route,
-    deadline: Instant,
+    limit: TimeLimit,
 }
 
 impl<In: Transport> Connector<In> for RouteConnector {
@@ -213,8 +236,15 @@ impl<In: Transport> Connector<In> for RouteConnector {
         }
         let port = details.uri.port_u16().unwrap_or(if details.needs_tls() { 443 } else { 80 });
         let address = format!("{}:{port}", details.uri.host().unwrap_or_default());
-        let socket = self.route.connect(&address, self.deadline)?;
-        Ok(Some(Either::B(Buffered::new(socket, details).boxed())))
+        let socket = match self.limit {
+            TimeLimit::Deadline(deadline) => self.route.connect(&address, deadline)?,
+            TimeLimit::Patience(patience) => {
+                let mut socket = self.route.connect(&address, Instant::now() + patience)?;
+                socket.set_patience(patience);
+                socket
+            }
+        };
+        Ok(Some(Either::B(Buffered::new(socket, |socket| Socket::is_open(socket), details).boxed())))
     }
 }
 
@@ -236,23 +266,25 @@ impl<In: Transport> Connector<In> for TlsConnector {
         };
         let socket = TransportAdapter::new(plain.boxed(), details.current_time.clone());
         let stream = tls::handshake(socket, details.uri.host().unwrap_or_default(), config)?;
-        Ok(Some(Either::B(Buffered::new(stream, details).boxed())))
+        Ok(Some(Either::B(Buffered::new(stream, |stream| stream.sock.get_mut().is_open(), details).boxed())))
     }
 }
 
-/// A stream in the form that `ureq` needs. It serves one request.
+/// A stream in the form that `ureq` needs.
 struct Buffered<S> {
     stream: S,
+    /// Tells whether the stream can serve another request.
+    is_open: fn(&mut S) -> bool,
     buffers: LazyBuffers,
     is_tls: bool,
 }
 
 impl<S> Buffered<S> {
-    fn new(stream: S, details: &ConnectionDetails<'_>) -> Self {
+    fn new(stream: S, is_open: fn(&mut S) -> bool, details: &ConnectionDetails<'_>) -> Self {
         let buffers =
             LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
         // `TlsConnector` always follows `RouteConnector`.
-        Self { stream, buffers, is_tls: details.needs_tls() }
+        Self { stream, is_open, buffers, is_tls: details.needs_tls() }
     }
 }
 
@@ -273,7 +305,7 @@ impl<S: Read + Write + Send + Sync + 'static> Transport for Buffered<S> {
     }
 
     fn is_open(&mut self) -> bool {
-        false
+        (self.is_open)(&mut self.stream)
     }
 
     fn is_tls(&self) -> bool {

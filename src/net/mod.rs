@@ -5,6 +5,7 @@
 //! | `http` | requests with `ureq` |
 //! | `proxy` | the HTTP proxy that the environment names for a host |
 //! | `aws` | AWS credentials, and signatures with them |
+//! | `s3` | lists and reads the objects of a bucket |
 //! | `stream` | a connection with or without TLS |
 //! | `route`, `socks`, `ssh` | the way to an address: directly, or through a tunnel |
 //! | `socket` | reads and writes that end in time |
@@ -21,6 +22,7 @@ pub(crate) mod program;
 mod proxy;
 pub(crate) mod renewed;
 pub(crate) mod route;
+pub(crate) mod s3;
 pub(crate) mod secret;
 pub(crate) mod socket;
 pub(crate) mod socks;

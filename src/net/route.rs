@@ -53,6 +53,16 @@ impl Route {
         self.ssh.as_ref().map_or(Ok(()), |ssh| ssh.log_in(Instant::now() + LOGIN_TIME).map(drop))
     }
 
+    /// Tells routes apart that may lead to different servers. It has no password.
+    pub(super) fn identity(&self) -> String {
+        let Self { redirects, proxy, ssh } = self;
+        format!(
+            "{redirects:?} {:?} {:?}",
+            proxy.as_ref().map(ToString::to_string),
+            ssh.as_ref().map(Ssh::destination)
+        )
+    }
+
     pub(super) const fn has_tunnel(&self) -> bool {
         self.proxy.is_some() || self.ssh.is_some()
     }

@@ -35,6 +35,11 @@ fn the_commands_of_the_forensics_document_print_what_it_shows() {
 }
 
 #[test]
+fn the_examples_of_archives_run() {
+    check_document("docs/archives.md", 6, sample::data().path());
+}
+
+#[test]
 fn the_commands_of_the_document_of_recovery_print_what_it_shows() {
     if ["dd", "truncate"].iter().all(|tool| mounted::has(tool)) {
         check_document("docs/recover.md", 14, sample::data().path());

@@ -42,6 +42,7 @@ pub mod script;
 pub mod shown;
 pub mod simulated;
 pub mod stopped_source;
+pub mod store;
 pub mod story;
 pub mod truncating;
 pub mod upkept;

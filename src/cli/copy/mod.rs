@@ -54,6 +54,10 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let source = Source::open(&source_spec, &source_config, args)?;
     let topic = args.new_topic.as_deref().unwrap_or(&source.topic);
     check_topic(topic)?;
+    let gap = source.fs.source.archives.gap();
+    if let Some(gap) = gap.as_ref().filter(|_| source.fs.of_topic(&source.topic).scope().fail_on_damage) {
+        bail!("{gap}");
+    }
     if args.create && is_new_directory(&spec) {
         let sources = data_directories(&source_spec).unwrap_or_default();
         own::create_empty_directory("the destination", Path::new(&spec), &sources)?;
@@ -66,7 +70,9 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         Transfer { args, source: &source, destination, topic, configs, file, is_stopped: &is_stopped }.run()
     })?;
     report(&state, begun.elapsed());
-    let is_exact = state.left_out.is_empty()
+    gap.iter().for_each(|gap| eprintln!("topicfs: the copy may lack records: {gap}"));
+    let is_exact = gap.is_none()
+        && state.left_out.is_empty()
         && state.unavailable.is_empty()
         && (args.append || state.foreign_records() == 0);
     match signal.load(Ordering::Relaxed) {

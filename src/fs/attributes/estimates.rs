@@ -11,6 +11,7 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::names::source_files;
+use crate::log::files;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -51,7 +52,11 @@ pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes
 pub(super) fn stands_for_partition<'a>(call: &Call<'_>, node: &'a Node) -> Option<&'a PartitionKey> {
     let Node::Of(key, Item::Records(records)) = node else { return None };
     let is_first = || call.of_topic(&key.topic).formats_listed.first() == Some(&records.format);
-    (records.kind == RecordsKind::Log && call.source.read_cost().is_far() && is_first()).then_some(key)
+    (records.kind == RecordsKind::Log
+        && call.source.read_cost().is_far()
+        && !call.source.has_local_files()
+        && is_first())
+    .then_some(key)
 }
 
 /// Whether the offsets that the source reports prove that a file is empty.
@@ -76,7 +81,7 @@ fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
     let lines = match node {
         Node::Of(key, Item::Dump(dump)) => {
             let len =
-                std::fs::metadata(source_files::path_of(call, key, &dump.name)?).map_or(0, |meta| meta.len());
+                files::stat(&source_files::path_of(call, key, &dump.name)?).map_or(0, |meta| meta.len());
             return Ok(TEXT_BYTES.saturating_add(len.saturating_mul(DUMP_FACTOR)));
         }
         Node::Of(_, Item::Number(_)) => return Ok(PAGE),

@@ -16,6 +16,7 @@ use crate::fs::names::{current, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::measuring::Measurable;
 use crate::fs::open_files::waiting::IsWanted;
+use crate::log::files::OpenFile;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// How much more of a file is downloaded after its caller has gone, at most.
@@ -117,7 +118,7 @@ pub(crate) fn unmeasured(
 /// Returns the attributes of an open file whose source was deleted. The bytes stay readable while the file is open.
 fn stat_of_deleted(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Option<Attributes> {
     let (size, mtime) = match fs.open_files.handles.content_of(|handle| handle.ino == ino)? {
-        Content::Source(file) => (Some(file.metadata().ok()?.len()), file.metadata().ok()?.modified().ok()?),
+        Content::Source(file) => file.state().ok().map(|state| (Some(state.len), state.modified))?,
         Content::RecordFile(record_file, pinned) => {
             let (_, file) = pinned.last()?;
             (record_file.size(Effort::Bytes(CHEAP_BYTES)).ok()?, file.state().ok()?.modified)

@@ -20,6 +20,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::fs::attributes::caching::Validity;
+use crate::log::files;
 use crate::units::Timestamp;
 
 /// The answer to `stat` for a node.
@@ -109,5 +110,5 @@ pub fn record_time(timestamp: Timestamp) -> SystemTime {
 
 /// Returns the last change of a source file's content; 1970 if the file is gone.
 pub fn source_time(path: &Path) -> SystemTime {
-    std::fs::metadata(path).and_then(|meta| meta.modified()).unwrap_or(UNIX_EPOCH)
+    files::stat(path).map_or(UNIX_EPOCH, |stat| stat.state.modified)
 }

@@ -11,6 +11,7 @@
 //! | files and directories that are made from records | all segments of the partition |
 //! | a file in `segments/` or `dump/` | the source file |
 //! | `all/`, and files that show several partitions, such as `info` and `.topicfs/problems` | all these partitions, and all directories above them |
+//! | every node, if the source is made of tar files | all of these, and the directories above them |
 //!
 //! Where owner, group and mode can't express the permissions of the source, the node gives access to fewer people (see
 //! `permissions`). `disclosure` keeps details of closed topics out of the `info` of open ones.
@@ -19,6 +20,7 @@ pub(crate) mod disclosure;
 mod permission_cache;
 mod permissions;
 
+use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -31,6 +33,7 @@ use crate::fs::names::node::{ControlFile, DumpOf, Item, Node, PartitionKey};
 use crate::fs::names::source_files;
 use crate::fs::options::Access;
 use crate::log::files::access::rules::Rules;
+use crate::log::files::attached;
 use crate::log::metadata::broker_files::BrokerFiles;
 use crate::log::partition::Partition;
 use crate::view::records::snapshot::Snapshot;
@@ -59,6 +62,7 @@ impl Rights {
             return self.owner;
         }
         let rights = match node {
+            _ if !call.source.archives.is_empty() => self.rights_of_archives(call),
             Node::Root | Node::Control | Node::ControlFile(ControlFile::Config) => {
                 self.rights_of_names(call, None)
             }
@@ -83,6 +87,12 @@ impl Rights {
         };
         // If the permissions of the source can't be read, only the user who mounted has access.
         rights.unwrap_or(self.owner)
+    }
+
+    /// Whoever may read a tar file may read all of its members. A bucket has no permissions that the kernel could check.
+    fn rights_of_archives(&self, call: &Call<'_>) -> Option<Owner> {
+        let permissions = self.permissions_of(call, &Origin::TarFiles)?;
+        Some(NodePermissions::of(&permissions, self.mounter()).of_file())
     }
 
     /// Returns the permissions of a directory that lists the partitions of one topic, or all topics.
@@ -180,6 +190,7 @@ impl Rights {
     pub(super) fn permissions_of(&self, call: &Call<'_>, origin: &Origin) -> Option<Arc<Vec<Rules>>> {
         let (tree, spec, sought) = (call.source.tree(), call.source.spec.clone(), origin.clone());
         let follows_links = call.options.follow_symlinks;
+        let tars: Option<BTreeSet<_>> = call.source.paths().into_iter().map(attached::tar_around).collect();
         let look_up = move || {
             let of_topic = |topic: &str, label: Option<&str>| -> Vec<PathBuf> {
                 let partitions = tree.topics.get(topic).into_iter().flatten();
@@ -194,6 +205,7 @@ impl Rights {
                     BrokerFiles::of(&spec).metadata_partitions(follows_links).into_iter().collect()
                 }
                 Origin::ServerProperties => BrokerFiles::of(&spec).server_files,
+                Origin::TarFiles => tars?.into_iter().collect(),
             };
             permission_cache::of_paths(&paths).map(Arc::new)
         };

@@ -1,6 +1,5 @@
 //! Finds the type, size, time and access of a node, as far as that is cheap.
 
-use std::os::unix::fs::MetadataExt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::decode::places::without_waiting;
@@ -14,13 +13,13 @@ use crate::fs::error::FsError;
 use crate::fs::metadata;
 use crate::fs::mounted::Fs;
 use crate::fs::names::by_time::no_later;
-use crate::fs::names::node::{AllItem, AllKind, ControlFile, Item, Node, PartitionKey};
+use crate::fs::names::node::{AllItem, AllKind, ControlFile, Item, Node, Number, PartitionKey};
 use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{offsets, source_files};
 use crate::fs::open_files::handles::Content;
 use crate::fs::options::Passthrough;
 use crate::fs::schemas;
-use crate::log::files::{FileId, SourceFile};
+use crate::log::files::{self, SourceFile};
 use crate::units::Offset;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -66,6 +65,11 @@ fn attributes_once(
         node if begins_at_opening(node) && fs.names.inodes.opens(ino) == 0 => {
             attributes.is_sized = false;
         }
+        // In a bucket, each read costs time and money. So `ls -l`, `find` and `du` measure nothing, not even a file that is open.
+        node if matches!(effort, Effort::Bytes(_)) && is_made_from_bucket(call, node)? => {
+            attributes.is_sized = false;
+            attributes.mtime = written(call, node)?.unwrap_or(attributes.mtime);
+        }
         Node::Of(_, Item::Records(_) | Item::Timed(_) | Item::KeyRecords(_) | Item::Dump(_))
         | Node::OfAll(_, AllItem::Records(_)) => {
             let file =
@@ -84,13 +88,13 @@ fn attributes_once(
         }
         Node::Of(key, Item::SourceFile(name, id)) => {
             let path = source_files::path_of(call, key, name)?;
-            let meta = std::fs::symlink_metadata(&path).map_err(|_| FsError::NotFound)?;
-            if FileId::of(&meta) != *id {
+            let meta = files::lstat(&path).map_err(|_| FsError::NotFound)?;
+            if meta.id != *id {
                 return Err(FsError::UnknownHandle);
             }
             attributes.size = meta.len();
-            attributes.blocks = meta.blocks();
-            attributes.mtime = meta.modified().unwrap_or(fs.started);
+            attributes.blocks = meta.blocks;
+            attributes.mtime = meta.state.modified;
         }
 
         Node::Of(key, Item::Number(number)) if !offsets::is_cheap(call, key, *number, effort)? => {
@@ -142,6 +146,23 @@ fn attributes_once(
     Ok(attributes)
 }
 
+/// Whether the size of a file depends on the content of objects in a bucket. A single record was read to find its name.
+fn is_made_from_bucket(call: &Call<'_>, node: &Node) -> Result<bool, FsError> {
+    let is_known = || {
+        matches!(
+            node,
+            Node::Of(
+                _,
+                Item::Record(..) | Item::SourceFile(..) | Item::Follow(_) | Item::Number(Number::Exactly(_))
+            ) | Node::OfAll(_, AllItem::Follow(_))
+        )
+    };
+    if !call.source.has_far_files() || node.is_dir() || is_fixed(node) || is_known() {
+        return Ok(false);
+    }
+    node.partition().map_or(Ok(true), |key| Ok(call.view(key)?.partition.has_far_files()))
+}
+
 /// Decides how the kernel reads a file.
 pub(crate) fn read_mode(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node, content: &Content) -> ReadMode {
     match content {
@@ -166,7 +187,7 @@ pub(crate) fn read_mode(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node, content
 fn passes_through(call: &Call<'_>, file: &SourceFile) -> bool {
     match call.options.passthrough {
         Passthrough::ReadOnly => file.is_on_read_only(),
-        Passthrough::Always => true,
+        Passthrough::Always => file.on_disk().is_some(),
         Passthrough::Never => false,
     }
 }

@@ -21,10 +21,10 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::source_files;
 use crate::fs::open_files::handles::{Content, Handles};
-use crate::log::files::FileId;
 use crate::log::listed::SharedSource;
+use crate::log::partition::Partition;
 use crate::log::segment::Segment;
-use crate::log::source::local::{LocalSource, segment_at};
+use crate::log::source::local::{LocalSource, segment_of};
 use crate::units::Offset;
 use crate::view::dump::entry::ShownParts;
 use crate::view::dump::file::{DumpFile, Named};
@@ -199,6 +199,13 @@ impl ContentCache {
             let count = call.of_topic(&key.topic).options.tail_records;
             start = call.snapshot(key)?.nth_from_end(count)?.unwrap_or(partition.start()?);
         }
+        if records.kind == RecordsKind::Segment && partition.partition.has_far_files() {
+            // The name was looked up without a check of where the segment really begins.
+            let segments = partition.segments()?;
+            if let Some(own) = segments.get(Partition::first_to_read(segments, start)?) {
+                start = own.min_offset().max(partition.start()?);
+            }
+        }
         let record_file =
             RecordFile::new(partition.view().clone(), key.isolation, key.shown(format), start, end);
         let record_file = Arc::new(match records.kind {
@@ -363,7 +370,7 @@ impl ContentCache {
             return Ok(kept);
         }
         let (path, meta) = source_files::find(call, key, &dump.name)?;
-        if FileId::of(&meta) != dump.id {
+        if meta.id != dump.id {
             return Err(FsError::UnknownHandle);
         }
         let name = dump.name.to_string_lossy().into_owned();
@@ -375,7 +382,7 @@ impl ContentCache {
         let named = Named { path: format!("{directory}/{name}"), name, kind };
         let limits = call.options.of_source().limits;
         let made = if kind.is_log() {
-            let info = segment_at(path, Offset(0), &meta);
+            let info = segment_of(path, Offset(0), &meta);
             // The log belongs to no partition, so all offsets fit.
             let segment = Segment::new(info, Offset(0), Offset(i64::MAX), self.dumped_files.clone());
             DumpFile::of_log(segment, named, ShownParts::all(dump.level), call.views.shared.clone())

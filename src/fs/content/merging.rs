@@ -7,7 +7,8 @@ use std::sync::Arc;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AllKey, AllKind, AllRecords};
-use crate::log::partition::announce;
+use crate::log::partition::{Partition, announce, look_at_all};
+use crate::log::source::on_demand::Detail;
 use crate::units::Offset;
 use crate::view::find::merged::{Merged, Share};
 use crate::view::find::passing::{Filter, Passing};
@@ -39,7 +40,13 @@ pub(crate) fn starts_of(snapshots: &[Rc<Snapshot>]) -> Result<Arc<[Offset]>, FsE
 
 /// Returns the log end offset of each partition.
 pub(crate) fn ends_of(snapshots: &[Rc<Snapshot>]) -> Result<Arc<[Offset]>, FsError> {
+    look_at_all(in_buckets(snapshots), Detail::Offsets);
     Ok(snapshots.iter().map(|snapshot| snapshot.end()).collect::<Result<_, _>>()?)
+}
+
+/// Returns the partitions that [`Call::look_at_topic`] leaves out.
+pub(crate) fn in_buckets(snapshots: &[Rc<Snapshot>]) -> impl Iterator<Item = &Partition> {
+    snapshots.iter().map(|snapshot| &*snapshot.partition).filter(|partition| partition.has_far_files())
 }
 
 /// Returns the offset in each partition at which the last `count` records of the topic begin.

@@ -17,7 +17,7 @@ use crate::fs::names::{current, listing, source_files, unreadable};
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::{Content, Handles, PinnedSegments};
 use crate::log::LogError;
-use crate::log::files::{self, FileId};
+use crate::log::files;
 use crate::log::segment::Segment;
 
 /// Makes the content of a node.
@@ -70,8 +70,8 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
         Node::Of(key, Item::SourceFile(name, id)) => {
             let path = source_files::path_of(call, key, name)?;
             let (file, metadata) =
-                files::open_with_metadata(&path).map_err(|error| LogError::io(&path, "open", error))?;
-            if FileId::of(&metadata) != *id {
+                files::open_with_stat(&path).map_err(|error| LogError::io(&path, "open", error))?;
+            if metadata.id != *id {
                 return Err(FsError::UnknownHandle);
             }
             Content::Source(Arc::new(file))

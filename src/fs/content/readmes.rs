@@ -182,7 +182,7 @@ To let ls show the keys, mount with -o by_key.listed=true.
 
 /// `by-time/README.txt`.
 pub const BY_TIME: &str = "\
-ls shows the days that may have records. All other names work when you open them.
+ls shows the days that may have records; in a bucket only with -o listing=full. All other names work when you open them.
 
   last-10m.txt          the last ten minutes: w d h m s ms, as in 1h30m
   last-1h..last-30m.txt from one hour ago to half an hour ago

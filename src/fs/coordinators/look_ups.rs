@@ -13,8 +13,9 @@ use crate::log::catalog::Tree;
 use crate::log::coordinators;
 use crate::log::coordinators::state_topic::copies;
 use crate::log::metadata::{Cluster, ClusterConfigs};
-use crate::log::partition::Partition;
+use crate::log::partition::{Partition, look_at_all};
 use crate::log::quick_summary::QuickSummary;
+use crate::log::source::on_demand::Detail;
 use crate::log::verify;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;
@@ -59,7 +60,14 @@ impl<'a> LookUps<'a> {
 
     fn partition(&self, topic: &str, partition: PartitionId) -> Option<Arc<Partition>> {
         let mut topics = self.topics.borrow_mut();
-        let partitions = topics.entry(topic.to_owned()).or_insert_with(|| copies(self.tree, topic));
+        let partitions = topics.entry(topic.to_owned()).or_insert_with(|| {
+            let copies = copies(self.tree, topic);
+            look_at_all(
+                copies.values().map(|copy| &**copy).filter(|copy| copy.has_far_files()),
+                Detail::Offsets,
+            );
+            copies
+        });
         partitions.get(&partition).cloned()
     }
 

@@ -26,6 +26,7 @@ use crate::fs::mounted::Fs;
 use crate::log::files::page_cache::PageCache;
 use crate::log::files::{self, disk};
 use crate::log::problem::Kind;
+use crate::net::s3::BucketTraffic;
 use exposition::{Exposition, Family};
 use process::Status;
 use requests::Requests;
@@ -46,6 +47,7 @@ pub(super) fn text(fs: &Fs) -> Vec<u8> {
     add_appending(fs, &mut text);
     add_problems(fs, &mut text);
     add_cluster(fs, &mut text);
+    add_buckets(fs, &mut text);
     text.into_bytes()
 }
 
@@ -202,6 +204,19 @@ fn add_problems(fs: &Fs, text: &mut Exposition) {
     for (kind, count) in counts {
         problems.add(&[("kind", kind.name()), ("severity", kind.severity().name())], count);
     }
+}
+
+fn add_buckets(fs: &Fs, text: &mut Exposition) {
+    let buckets = fs.source.archives.traffic();
+    let sum = |count: fn(&BucketTraffic) -> u64| buckets.iter().map(count).sum::<u64>();
+    text.counter("topicfs_bucket_list_requests_total", "Requests for pages of a bucket's listing.")
+        .one(sum(|traffic| traffic.listings));
+    text.counter("topicfs_bucket_get_requests_total", "Requests for ranges of objects.")
+        .one(sum(|traffic| traffic.reads));
+    text.counter("topicfs_bucket_failed_requests_total", "Requests to buckets that have failed.")
+        .one(sum(|traffic| traffic.failures));
+    text.counter("topicfs_bucket_received_bytes_total", "Bytes of objects that were received.")
+        .one(sum(|traffic| traffic.read_bytes));
 }
 
 fn add_cluster(fs: &Fs, text: &mut Exposition) {

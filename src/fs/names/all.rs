@@ -14,7 +14,7 @@ use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, F
 use crate::fs::names::tails::{TailOf, TailStart, Tails, Window};
 use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{by_key, key_names};
-use crate::log::partition::look_at_all;
+use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, Period};
 use crate::view::find::keys::{KeyRange, SearchedKey};
@@ -108,6 +108,7 @@ pub(super) fn by_key_child(
     let wanted = SearchedKey::new(named.hash(), &is_match);
     let labels = call.partitions_of(&key.topic);
     let snapshots = call.snapshots(key)?;
+    announce(merging::in_buckets(&snapshots).map(|partition| (partition, ALL_OFFSETS)));
     let child = |number: usize| {
         let label = labels.get(number).ok_or(FsError::NotFound)?;
         by_key::child(call, contents, &key.partition(label), name)
@@ -189,7 +190,9 @@ fn named_time(call: &Call<'_>, key: &AllKey, named: ByTime) -> Result<Node, FsEr
 /// Returns the days that may have records.
 pub(super) fn by_time_names(call: &Call<'_>, key: &AllKey) -> Result<Vec<(OsString, Node)>, FsError> {
     let mut names = vec![("README.txt".into(), Node::OfAll(key.clone(), AllItem::ByTimeReadme))];
-    names.extend(period_names(call, key, (Period::ALL, Unit::Days, None))?);
+    if call.lists_days(&key.topic) {
+        names.extend(period_names(call, key, (Period::ALL, Unit::Days, None))?);
+    }
     Ok(names)
 }
 
@@ -225,13 +228,17 @@ pub(super) fn period_names(
 /// the end.
 fn tail_start(call: &Call<'_>, tails: &Tails, key: &AllKey, stamp: u64) -> Result<TailStart, FsError> {
     let snapshots = call.snapshots(key)?;
+    let at_opening = || Ok(TailStart { stamp, starts: snapshots.iter().map(|_| AT_OPENING).collect() });
+    if call.source.has_far_files() {
+        return at_opening();
+    }
     let (log_starts, ends) = (starts_of(&snapshots)?, ends_of(&snapshots)?);
     let is_valid = |known: &Window| {
         let is_readable = known.begin.starts.iter().zip(log_starts.iter()).all(|(start, log)| start >= log);
         Ok(is_readable && (known.opens > 0 || known.ends == ends))
     };
     if snapshots.iter().any(|snapshot| snapshot.partition.read_cost().is_far()) {
-        return Ok(TailStart { stamp, starts: snapshots.iter().map(|_| AT_OPENING).collect() });
+        return at_opening();
     }
     let find = || {
         let starts = merging::last_records(call, key, &snapshots, stamp, &ends)?;

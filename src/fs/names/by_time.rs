@@ -93,6 +93,9 @@ fn record_in(call: &Call<'_>, key: &PartitionKey, times: &Times, name: &str) -> 
 /// Returns the days that may have records.
 pub(super) fn names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<(OsString, Node)>, FsError> {
     let mut names = vec![("README.txt".into(), Node::Of(key.clone(), Item::ByTimeReadme))];
+    if !call.lists_days(&key.topic) {
+        return Ok(names);
+    }
     for day in parts_of(Period::ALL, Unit::Days, &call.clock(&key.topic, None), &[call.snapshot(key)?])? {
         let node = child(call, key, &day)?;
         names.push((day.into(), node));

@@ -25,7 +25,7 @@ pub(super) fn child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<N
     };
     let kind = Kind::of(name).ok_or(FsError::NotFound)?;
     let (path, meta) = source_files::find(call, key, OsStr::new(name))?;
-    let id = FileId::of(&meta);
+    let id = meta.id;
     let stamp =
         if kind.is_log() { call.partition(key)?.generation()? } else { whole_file(path, id, kind).stamp() };
     Ok(Node::Of(key.clone(), Item::Dump(DumpOf { name: name.into(), id, level, stamp })))

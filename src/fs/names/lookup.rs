@@ -25,7 +25,6 @@ use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files};
 use crate::fs::open_files::handles::Handles;
 use crate::fs::schemas::{self, SCHEMAS};
 use crate::log::coordinators::OFFSETS_TOPIC;
-use crate::log::files::FileId;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -268,7 +267,7 @@ fn by_segment_child(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<N
 
 fn segments_child(call: &Call<'_>, key: &PartitionKey, name: &OsStr) -> Result<Node, FsError> {
     let (_, meta) = source_files::find(call, key, name)?;
-    Ok(Node::Of(key.clone(), Item::SourceFile(name.to_owned(), FileId::of(&meta))))
+    Ok(Node::Of(key.clone(), Item::SourceFile(name.to_owned(), meta.id)))
 }
 
 /// Whether a name in `parent` is a directory if it exists. `None` if `mkdir` may be about to create it, which needs
@@ -330,7 +329,15 @@ fn range(
     to: RangeEnd,
     format: Option<Format>,
 ) -> Result<Item, FsError> {
-    let (log_start, log_end) = (snapshot.start()?, snapshot.end()?);
+    let log_start = snapshot.start()?;
+    let log_end = match to {
+        RangeEnd::Before(OffsetExpr::At(end))
+            if from.is_none_or(|from| matches!(from, OffsetExpr::At(_))) =>
+        {
+            snapshot.end_up_to(end)?
+        }
+        _ => snapshot.end()?,
+    };
     let resolve = |place: OffsetExpr| -> Result<Offset, FsError> {
         let beyond = if matches!(place, OffsetExpr::After(..)) { log_end } else { log_start };
         Ok(offset_of(snapshot, place)?.unwrap_or(beyond).max(log_start))

@@ -42,10 +42,21 @@ pub(super) fn child(
         },
     };
     // These offsets may take long to find, and their names are always listed.
-    if !matches!(number, Number::LastStable | Number::MaxTimestamp) {
+    if !matches!(number, Number::LastStable | Number::MaxTimestamp) && !exists_in_bucket(call, key, number)? {
         current_value(call, key, number)?.ok_or(FsError::NotFound)?;
     }
     Ok(Node::Of(key.clone(), Item::Number(number)))
+}
+
+/// Whether the checkpoints in a bucket prove that an offset exists. Its value may take a read of the log.
+fn exists_in_bucket(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<bool, FsError> {
+    let log = call.partition(key)?;
+    Ok(match number {
+        _ if !log.partition.has_far_files() => false,
+        Number::HighWatermark => log.partition.stored_high_watermark().is_some(),
+        Number::Epoch(epoch) => log.known_epochs()?.iter().any(|entry| entry.epoch == epoch),
+        _ => number == Number::Latest,
+    })
 }
 
 /// Returns the offset for a time, or for an expression such as `12345~7`.
@@ -66,7 +77,7 @@ pub(super) fn names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<(OsString
     let mut add = |name: OsString, number| names.push((name, Node::Of(key.clone(), Item::Number(number))));
     for (name, number) in NAMED {
         let is_cheap = is_cheap(call, key, number, Effort::Bytes(CHEAP_BYTES))?;
-        if !is_cheap || current_value(call, key, number)?.is_some() {
+        if !is_cheap || exists_in_bucket(call, key, number)? || current_value(call, key, number)?.is_some() {
             add(name.into(), number);
         }
     }

@@ -1,7 +1,6 @@
 //! Finds the files of a partition in the source, which `segments/` and `dump/` show.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::Metadata;
 use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
@@ -22,7 +21,7 @@ pub(crate) fn find(
     call: &Call<'_>,
     key: &PartitionKey,
     name: &OsStr,
-) -> Result<(PathBuf, Metadata), FsError> {
+) -> Result<(PathBuf, files::Stat), FsError> {
     if name.as_bytes().contains(&b'/') {
         return Err(FsError::NotFound);
     }
@@ -31,7 +30,7 @@ pub(crate) fn find(
     if !belongs(&view.partition.origin, name) {
         return Err(FsError::NotFound);
     }
-    let meta = std::fs::symlink_metadata(&path).map_err(|source| match source.kind() {
+    let meta = files::lstat(&path).map_err(|source| match source.kind() {
         ErrorKind::NotFound | ErrorKind::InvalidFilename | ErrorKind::InvalidInput => FsError::NotFound,
         _ => FsError::Source { path: path.display().to_string(), source },
     })?;

@@ -17,6 +17,7 @@ use crate::client::{ClientOptions, Settings};
 use crate::format::batch::Limits;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::log::LogError;
+use crate::log::archive::{self, ArchiveOptions};
 use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::page_cache;
 use crate::log::files::unpacked::Room;
@@ -51,10 +52,12 @@ pub struct Options {
     pub formats: Arc<Formats>,
     /// How long `stat` of a growing file waits for its new size. Then the caller gets the size that it had before.
     pub measure_wait: Duration,
-    /// The time limit of a request to a live cluster, with all its repetitions.
+    /// The time limit of a request to a live cluster or a bucket, with all its repetitions.
     pub cluster_timeout: Option<Duration>,
     /// How a live cluster is reached.
     pub client: ClientOptions,
+    /// How buckets are reached, and the keys of encrypted segments.
+    pub archives: ArchiveOptions,
     /// A folder of schemas.
     pub schemas: Option<PathBuf>,
     /// The topic in which a registry keeps its schemas. Empty if none is to be read.
@@ -134,13 +137,23 @@ impl Options {
     }
 
     /// Opens a SOURCE. The `isolation.level` of a client's file becomes the default of `isolation`.
-    pub(crate) fn open_source(&mut self, spec: &str) -> Result<Catalog, LogError> {
+    pub(crate) fn open_source(
+        &mut self,
+        spec: &str,
+        archives: &archive::Access,
+    ) -> Result<Catalog, LogError> {
         self.check_schemas()?;
         let cluster = self.cluster_settings(spec)?;
         if cluster.as_ref().is_some_and(|settings| settings.reads_committed) {
             self.topic.isolation.get_or_insert(Isolation::ReadCommitted);
         }
-        Catalog::open_with(spec, cluster, self.of_source())
+        Catalog::open_with(spec, cluster, self.of_source(), archives)
+    }
+
+    /// Returns the options that matter for opening tar files and buckets.
+    pub(crate) fn archive_access(&self) -> archive::Access {
+        let (options, route) = (self.archives.clone(), self.client.route.clone());
+        archive::Access { options, route, timeout: self.cluster_timeout, room: self.unpack_room() }
     }
 
     /// Returns where segments may be unpacked: in the cache's directory, or in the system's temporary directory.
@@ -182,6 +195,7 @@ impl Default for Options {
             follow_symlinks: false,
             cluster_timeout: None,
             client: ClientOptions::default(),
+            archives: ArchiveOptions::default(),
             schemas: None,
             schemas_topic: "_schemas".to_owned(),
             max_read_rate: None,

@@ -4,8 +4,11 @@
 
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+
+use rustix::fs::{StatVfs, statvfs};
 
 /// The extension of files with batches.
 pub(super) const EXTENSION: &str = "cached";
@@ -13,6 +16,8 @@ pub(super) const EXTENSION: &str = "cached";
 const MAGICS: [&[u8; 7]; 2] = [b"topicfs", b"topkeys"];
 /// Each check of the size looks at all files, so their number is limited too.
 const MAX_FILES: usize = 100_000;
+/// The folder of unpacked tar files.
+pub(super) const WITH_HOLES: &str = "archives";
 /// Earlier releases marked each directory of their cache with an empty file of this name.
 const OLD_MARKER: &str = "fetched";
 
@@ -74,7 +79,7 @@ pub(super) fn trim(root: &Path, content: Content, limit: u64) -> u64 {
     files.sort_unstable_by_key(|file| file.used);
     let (mut total, mut count) = (files.iter().map(|file| file.len).sum::<u64>(), files.len());
     // The cache uses at most half of the space that is available to it, since other programs need the disk too.
-    let free = root.ancestors().find_map(free_bytes);
+    let free = root.ancestors().find_map(|above| free_in(statvfs(above)));
     let limit = free.map_or(limit, |free| limit.min(total.saturating_add(free) / 2));
     for file in files {
         if total <= limit - headroom(limit) && count <= MAX_FILES {
@@ -106,7 +111,9 @@ fn find_files(directory: &Path, content: Content, found: &mut Vec<CachedFile>) -
         } else if metadata.is_file() && entry.file_name().to_str().is_some_and(|name| content.has_name(name))
         {
             let used = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
-            found.push(CachedFile { used, len: metadata.len(), path });
+            // An unpacked tar file has holes.
+            let len = if directory.ends_with(WITH_HOLES) { metadata.blocks() * 512 } else { metadata.len() };
+            found.push(CachedFile { used, len, path });
         } else if is_old && (has_extension("log") || has_extension("partial")) {
             let _ = fs::remove_file(path);
         }
@@ -118,8 +125,8 @@ fn find_files(directory: &Path, content: Content, found: &mut Vec<CachedFile>) -
 }
 
 /// Returns the space that an ordinary user can still fill. `None` if the file system doesn't report its size.
-fn free_bytes(directory: &Path) -> Option<u64> {
-    let space = rustix::fs::statvfs(directory).ok().filter(|space| space.f_blocks > 0)?;
+pub(super) fn free_in(space: rustix::io::Result<StatVfs>) -> Option<u64> {
+    let space = space.ok().filter(|space| space.f_blocks > 0)?;
     Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 

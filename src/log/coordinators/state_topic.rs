@@ -63,7 +63,9 @@ impl StateTopic {
         let mut unreadable = Vec::new();
         let follow =
             |(_, state): &(PartitionId, StatePartition)| state.records.read(&state.partition, |_| ()).err();
-        let Ok(()) = Crew::of_all_processors().each(&partitions, follow, |_| Ok::<_, Infallible>(()));
+        let is_far = partitions.iter().any(|(_, state)| state.partition.has_far_files());
+        let crew = if is_far { Crew::FOR_REQUESTS } else { Crew::of_all_processors() };
+        let Ok(()) = crew.each(&partitions, follow, |_| Ok::<_, Infallible>(()));
         for (number, state) in partitions {
             let lost = verify::lost_segments(&state.partition)
                 .map(|lost| LogError::io(&lost.file, "read", io::Error::other(lost.cause)));

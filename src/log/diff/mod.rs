@@ -11,6 +11,7 @@ use crate::format::names;
 use crate::log::LogError;
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::saved::read_epochs;
+use crate::log::files;
 use crate::log::partition::Partition;
 use crate::log::source::Origin;
 use crate::units::{LeaderEpoch, Offset};
@@ -236,7 +237,7 @@ impl Copy {
 /// The leader epochs of a copy, from its checkpoint or else from its batches.
 fn epochs(partition: &Partition, cursor: Cursor<'_>, start: Offset, end: Offset) -> Epochs {
     if let Origin::Directory(directory) = &partition.origin
-        && directory.join(names::LEADER_EPOCHS).exists()
+        && files::exists(&directory.join(names::LEADER_EPOCHS))
     {
         let stored = read_epochs(directory);
         if stored.latest().is_some() {

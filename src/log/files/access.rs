@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 use crate::format::names;
 use crate::log::LogError;
-use crate::log::files::{list, sys};
+use crate::log::files::{attached, canonical, is_dir, is_file, list, stat, sys};
 use rules::Rules;
 
 /// The permission bits of a mode.
@@ -45,6 +45,12 @@ impl Access {
     /// # Errors
     /// If the metadata or an ACL can't be read.
     pub fn of(path: &Path) -> io::Result<Self> {
+        if attached::locate(path).is_some() {
+            // The modes of members say nothing about who may read the archive, so copies are the user's alone.
+            let mode = if stat(path)?.is_dir() { OF_OWNER } else { OF_OWNER & 0o666 };
+            let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+            return Ok(Self { uid, gid, mode, acl: &[], default_acl: &[] });
+        }
         let metadata = std::fs::metadata(path)?;
         let default_acl = if metadata.is_dir() { shared(&read_acl(path, DEFAULT_ACL)?) } else { &[] };
         Ok(Self { acl: shared(&read_acl(path, ACL)?), default_acl, ..Self::from(&metadata) })
@@ -189,6 +195,9 @@ impl From<&Metadata> for Access {
 
 /// The directories above `path` that not everybody may enter.
 fn closed_above(path: &Path) -> io::Result<Vec<Access>> {
+    if attached::locate(path).is_some() {
+        return Ok(Vec::new());
+    }
     let mut above =
         path.canonicalize()?.ancestors().skip(1).map(Access::of).collect::<io::Result<Vec<_>>>()?;
     above.retain(|directory| !directory.rules().below().is_open());
@@ -253,11 +262,11 @@ pub(in crate::log) fn keep_private(directory: &Path) -> Result<(), LogError> {
 /// # Errors
 /// If a directory can't be listed, metadata can't be read, or a mode can't be set.
 pub(in crate::log) fn copy_to_partition(from: &Path, to: &Path) -> Result<(), LogError> {
-    if from.is_dir() {
+    if is_dir(from) {
         copy_to_files(from, to)?;
         return Access::of_copy(from, to).and_then(|access| access.give_to(to)).map_err(failed(to));
     }
-    let real = from.canonicalize().map_err(failed(to))?;
+    let real = canonical(from).map_err(failed(to))?;
     let access = Access::of(&real).map_err(failed(to))?;
     files_in(to)?.iter().try_for_each(|path| access.give_to(path).map_err(failed(path)))?;
     let around = Access::of_copy(real.parent().unwrap_or(&real), to).map_err(failed(to))?;
@@ -281,7 +290,7 @@ pub fn copy_to_files(from: &Path, to: &Path) -> Result<(), LogError> {
     let usual = models.filter_map(|path| Access::of(path).ok()).reduce(Access::and);
     for path in files_in(to)? {
         let same = from.join(path.file_name().unwrap_or_default());
-        let access = if same.is_file() { Access::of_copy(&same, &path).ok() } else { None };
+        let access = if is_file(&same) { Access::of_copy(&same, &path).ok() } else { None };
         access.or(usual).map_or(Ok(()), |access| access.give_to(&path)).map_err(failed(&path))?;
     }
     Ok(())
@@ -289,8 +298,7 @@ pub fn copy_to_files(from: &Path, to: &Path) -> Result<(), LogError> {
 
 /// The files in a directory, sorted by name.
 fn files_in(directory: &Path) -> Result<Vec<PathBuf>, LogError> {
-    let mut paths: Vec<_> =
-        list(directory)?.map(|entry| entry.path()).filter(|path| path.is_file()).collect();
+    let mut paths: Vec<_> = list(directory)?.map(|entry| entry.path()).filter(|path| is_file(path)).collect();
     paths.sort_unstable();
     Ok(paths)
 }

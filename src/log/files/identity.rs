@@ -5,14 +5,17 @@ use std::hash::Hash;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
 
+use rustix::fs::FileType;
 use siphasher::sip128::{Hasher128, SipHasher13};
+
+use crate::log::files::sys;
 
 /// Identifies a segment. Only the source knows how it is made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SegmentId(pub [u8; 16]);
 
 /// A file's length and times.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct FileState {
     /// In bytes.
     pub len: u64,
@@ -33,6 +36,50 @@ pub struct FileId {
     pub born: Option<SystemTime>,
 }
 
+/// The part of [`Metadata`] that an archive can give too.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stat {
+    pub(crate) file_type: FileType,
+    pub(crate) id: FileId,
+    pub(crate) state: FileState,
+    /// The space on the disk, in units of 512 bytes.
+    pub(crate) blocks: u64,
+    /// Whether this user owns the file, and its mode lets the owner read and enter it.
+    pub(crate) is_open_to_owner: bool,
+}
+
+impl Stat {
+    pub(crate) const fn len(&self) -> u64 {
+        self.state.len
+    }
+
+    pub(crate) fn is_file(&self) -> bool {
+        self.file_type.is_file()
+    }
+
+    pub(crate) fn is_dir(&self) -> bool {
+        self.file_type.is_dir()
+    }
+
+    pub(crate) fn is_symlink(&self) -> bool {
+        self.file_type.is_symlink()
+    }
+}
+
+impl From<&Metadata> for Stat {
+    fn from(metadata: &Metadata) -> Self {
+        const READ_AND_ENTER: u32 = 0o500;
+        Self {
+            file_type: FileType::from_raw_mode(metadata.mode()),
+            id: FileId::of(metadata),
+            state: state_of(metadata),
+            blocks: metadata.blocks(),
+            is_open_to_owner: metadata.mode() & READ_AND_ENTER == READ_AND_ENTER
+                && metadata.uid() == sys::effective_uid(),
+        }
+    }
+}
+
 impl FileId {
     /// Reads the identity from `metadata`.
     pub fn of(metadata: &Metadata) -> Self {
@@ -50,7 +97,7 @@ impl From<FileId> for SegmentId {
 }
 
 /// Reads length and times from `metadata`.
-pub(in crate::log) fn state_of(metadata: &Metadata) -> FileState {
+pub(super) fn state_of(metadata: &Metadata) -> FileState {
     let modified = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
     FileState { len: metadata.len(), changed: changed(metadata), modified }
 }

@@ -5,6 +5,8 @@
 //! | `open_file` | traits for everything that can be read |
 //! | `identity` | tells files apart, and the states of one file |
 //! | `source_file` | a file of the source |
+//! | `stat` | the type, identity and size of such a file |
+//! | `attached` | the open tar files and buckets, whose members all these functions find too |
 //! | [`pool`] | descriptors, bounded |
 //! | [`page_cache`] | the system's page cache, of which reading fills no more than a share |
 //! | `read_dir` | directories, listed without a trace |
@@ -12,7 +14,8 @@
 //! | [`hashing`] | a file that is hashed while it is read |
 //! | `memory` | allocations as large as a batch, which may fail |
 //! | `tolerant` | files on broken disks |
-//! | [`unpacked`] | segments that a backup tool has compressed |
+//! | [`unpacked`], `decompress` | segments that a backup tool has compressed |
+//! | `tiered` | segments that Aiven's plug-in has compressed or encrypted |
 //! | [`access`] | gives copies the owner, mode and ACL of their source |
 //! | `neighbours` | finds the access for a new file from the files beside it |
 //! | [`disk`] | files and directories that are ours to write, through a trait that tests make fail |
@@ -21,6 +24,8 @@
 //! | [`sys`] | the system calls that `std` lacks |
 
 pub mod access;
+pub(crate) mod attached;
+pub(in crate::log) mod decompress;
 pub mod disk;
 pub mod durable;
 pub mod hashing;
@@ -33,8 +38,10 @@ pub mod pool;
 mod read_dir;
 pub mod remote;
 mod source_file;
+mod stat;
 pub mod sys;
 pub(in crate::log) mod text;
+pub(crate) mod tiered;
 pub(in crate::log) mod tolerant;
 pub mod unpacked;
 
@@ -44,14 +51,16 @@ use std::time::Duration;
 
 use crate::format::names;
 
-pub(in crate::log) use identity::state_of;
+pub(crate) use identity::Stat;
 pub use identity::{FileId, FileState, SegmentId, changed};
 pub use open_file::{OpenFile, ReadAt, read_full};
 #[doc(hidden)]
 pub use pool::FilePool;
 pub(in crate::log) use read_dir::list;
 pub use read_dir::{Entry, read_dir};
+pub(crate) use source_file::open_with_stat;
 pub use source_file::{BYTES_READ, Sequential, SourceFile, head_of, open, open_with_metadata, read_small};
+pub(crate) use stat::{exists, is_dir, is_file, lstat, stat};
 
 /// The largest checkpoint or producer snapshot that is read. It has room for 200,000 partitions with the longest names, or for more
 /// than a million producers.
@@ -78,7 +87,18 @@ pub fn is_young(path: &Path) -> bool {
 
 /// Resolves symbolic links. Returns `path` itself if that fails.
 pub fn real(path: &Path) -> PathBuf {
-    std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
+    canonical(path).unwrap_or_else(|_| path.to_owned())
+}
+
+/// Resolves symbolic links.
+///
+/// # Errors
+/// If there is no such file.
+pub(crate) fn canonical(path: &Path) -> std::io::Result<PathBuf> {
+    match attached::locate(path) {
+        Some(place) => place.stat().map(|_| place.real()),
+        None => std::fs::canonicalize(path),
+    }
 }
 
 /// Whether another process holds the lock of a data directory, as a running broker does.

@@ -12,7 +12,7 @@ use crate::log::LogError;
 use crate::log::bounded;
 use crate::log::files::remote;
 use crate::log::files::unpacked::UnpackedFiles;
-use crate::log::files::{FileId, SegmentId, SourceFile, open_with_metadata};
+use crate::log::files::{SegmentId, SourceFile, open_with_stat};
 use crate::log::side_threads::SideThread;
 
 /// A bounded number of open files. Idle ones are closed, since an open file keeps the disk space of a segment that a broker has
@@ -36,15 +36,27 @@ impl FilePool {
     /// # Errors
     /// [`LogError::Stale`] if `path` is gone, or names another file now.
     pub fn get(&self, path: &Path, id: SegmentId) -> Result<Arc<SourceFile>, LogError> {
-        if let Some(entry) = self.open.lock().get_mut(&id) {
-            entry.1 = Instant::now();
-            return Ok(entry.0.clone());
+        if let Some(open) = self.find(id) {
+            return Ok(open);
         }
         let file = open_same(path, id)?;
         let file = Arc::new(file);
         let unused = self.open.lock().push(id, (file.clone(), Instant::now()));
         unused.into_iter().for_each(|(_, (file, _))| close(file));
         Ok(file)
+    }
+
+    /// Returns the file `id` if it is open.
+    pub(in crate::log) fn find(&self, id: SegmentId) -> Option<Arc<SourceFile>> {
+        let mut open = self.open.lock();
+        let (file, used) = open.get_mut(&id)?;
+        *used = Instant::now();
+        Some(file.clone())
+    }
+
+    /// Whether the file `id` is open, or has an unpacked copy.
+    pub(in crate::log) fn has(&self, id: SegmentId) -> bool {
+        self.open.lock().contains(&id) || self.unpacked.find(id).is_some() || self.unpacked.tiered.is_open(id)
     }
 
     /// Closes a file, for example after it was deleted.
@@ -74,8 +86,8 @@ fn close(file: Arc<SourceFile>) {
 }
 
 fn open_same(path: &Path, id: SegmentId) -> Result<SourceFile, LogError> {
-    let (file, metadata) = open_with_metadata(path).map_err(|error| LogError::io(path, "open", error))?;
-    if SegmentId::from(FileId::of(&metadata)) != id {
+    let (file, stat) = open_with_stat(path).map_err(|error| LogError::io(path, "open", error))?;
+    if SegmentId::from(stat.id) != id {
         return Err(LogError::Stale { path: path.to_owned() });
     }
     Ok(file)
@@ -86,6 +98,7 @@ mod tests {
     use std::io;
 
     use super::*;
+    use crate::log::files::FileId;
     use crate::log::files::{open, read_full};
 
     #[test]

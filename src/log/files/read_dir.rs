@@ -12,13 +12,20 @@ use rustix::io::Errno;
 
 use crate::format::names::SegmentFile;
 use crate::log::LogError;
+use crate::log::files::attached;
 
 /// Iterates over the entries of a directory like [`std::fs::ReadDir`]: in no particular order, without `.`
 /// and `..`.
 #[derive(Debug)]
 pub struct ReadDir {
-    entries: Dir,
+    entries: Entries,
     directory: PathBuf,
+}
+
+#[derive(Debug)]
+enum Entries {
+    OnDisk(Dir),
+    InArchive(std::vec::IntoIter<(PathBuf, FileType)>),
 }
 
 /// An entry of a directory.
@@ -33,6 +40,12 @@ pub struct Entry {
 /// # Errors
 /// If it can't be opened.
 pub fn read_dir(directory: &Path) -> io::Result<ReadDir> {
+    if let Some(place) = attached::locate(directory) {
+        return Ok(ReadDir {
+            entries: Entries::InArchive(place.list()?.into_iter()),
+            directory: directory.to_owned(),
+        });
+    }
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let open = |flags| -> rustix::io::Result<OwnedFd> { openat(CWD, directory, flags, Mode::empty()) };
     // O_NOATIME is only permitted for the owner of the directory and for root.
@@ -40,7 +53,7 @@ pub fn read_dir(directory: &Path) -> io::Result<ReadDir> {
         Err(Errno::PERM) => open(flags)?,
         other => other?,
     };
-    Ok(ReadDir { entries: Dir::new(opened)?, directory: directory.to_owned() })
+    Ok(ReadDir { entries: Entries::OnDisk(Dir::new(opened)?), directory: directory.to_owned() })
 }
 
 /// Lists a directory, and leaves out entries that can't be read.
@@ -55,8 +68,16 @@ impl Iterator for ReadDir {
     type Item = io::Result<Entry>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        let entries = match &mut self.entries {
+            Entries::OnDisk(entries) => entries,
+            Entries::InArchive(members) => {
+                return members
+                    .next()
+                    .map(|(name, file_type)| Ok(Entry { path: self.directory.join(name), file_type }));
+            }
+        };
         loop {
-            let entry = match self.entries.read()? {
+            let entry = match entries.read()? {
                 Ok(entry) => entry,
                 Err(error) => return Some(Err(error.into())),
             };

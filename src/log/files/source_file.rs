@@ -5,11 +5,13 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
 
-use rustix::fs::{StatVfsMountFlags, fstatvfs};
+use rustix::fs::{CWD, StatVfsMountFlags, fstatvfs};
 
 use crate::log::counter::Counter;
-use crate::log::files::identity::{FileId, FileState, SegmentId, state_of};
+use crate::log::files::attached::{self, tree::Content};
+use crate::log::files::identity::{FileId, FileState, SegmentId, Stat, state_of};
 use crate::log::files::open_file::{OpenFile, ReadAt, read_full};
 use crate::log::files::page_cache::ReadTracker;
 use crate::log::files::sys::open_without_trace;
@@ -20,24 +22,38 @@ pub static BYTES_READ: Counter = Counter::new();
 /// A file of the source.
 #[derive(Debug)]
 pub struct SourceFile {
-    file: File,
+    bytes: Bytes,
     /// `None` for a temporary file of our own.
     id: Option<FileId>,
-    reading: Option<ReadTracker>,
+}
+
+#[derive(Debug)]
+enum Bytes {
+    OnDisk(File, Option<ReadTracker>),
+    /// A member of an archive never changes.
+    InArchive(Arc<dyn Content>, FileState),
 }
 
 impl SourceFile {
     /// Wraps a temporary file that only this process reads.
     pub const fn own(file: File) -> Self {
-        Self { file, id: None, reading: None }
+        Self { bytes: Bytes::OnDisk(file, None), id: None }
     }
 
-    /// Returns the file's metadata.
+    /// Returns the file's metadata. [`OpenFile::state`] works for members of archives too.
     ///
     /// # Errors
-    /// If the system call fails.
+    /// If the system call fails, or the file lies in an archive.
     pub fn metadata(&self) -> io::Result<Metadata> {
-        self.file.metadata()
+        self.on_disk().ok_or(io::ErrorKind::Unsupported)?.metadata()
+    }
+
+    /// Returns the descriptor, unless the file lies in an archive.
+    pub(crate) const fn on_disk(&self) -> Option<&File> {
+        match &self.bytes {
+            Bytes::OnDisk(file, _) => Some(file),
+            Bytes::InArchive(..) => None,
+        }
     }
 
     /// Returns the device that holds the file, unless it is a temporary file of our own.
@@ -47,13 +63,15 @@ impl SourceFile {
 
     /// Whether the file is on a file system that is mounted read-only.
     pub fn is_on_read_only(&self) -> bool {
-        fstatvfs(&self.file).is_ok_and(|on| on.f_flag.contains(StatVfsMountFlags::RDONLY))
+        self.on_disk()
+            .is_some_and(|file| fstatvfs(file).is_ok_and(|on| on.f_flag.contains(StatVfsMountFlags::RDONLY)))
     }
 }
 
+/// A member of an archive has no descriptor. It gets one at which every read fails with `EBADF`.
 impl AsFd for SourceFile {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.file.as_fd()
+        self.on_disk().map_or(CWD, AsFd::as_fd)
     }
 }
 
@@ -61,10 +79,14 @@ impl ReadAt for SourceFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         /// Smaller reads look at one place, and nothing follows them.
         const LOOK: usize = 64 * 1024;
-        if let Some(reading) = self.reading.as_ref().filter(|_| buffer.len() >= LOOK) {
-            reading.will_read(&self.file, position, buffer.len());
+        let (file, reading) = match &self.bytes {
+            Bytes::OnDisk(file, reading) => (file, reading),
+            Bytes::InArchive(content, _) => return content.read_at(buffer, position),
+        };
+        if let Some(reading) = reading.as_ref().filter(|_| buffer.len() >= LOOK) {
+            reading.will_read(file, position, buffer.len());
         }
-        let read = FileExt::read_at(&self.file, buffer, position)?;
+        let read = FileExt::read_at(file, buffer, position)?;
         if self.id.is_some() {
             BYTES_READ.add(read as u64);
         }
@@ -72,13 +94,19 @@ impl ReadAt for SourceFile {
     }
 
     fn next_data(&self, position: u64) -> Option<u64> {
-        ReadAt::next_data(&self.file, position)
+        match &self.bytes {
+            Bytes::OnDisk(file, _) => ReadAt::next_data(file, position),
+            Bytes::InArchive(content, _) => content.next_data(position),
+        }
     }
 }
 
 impl OpenFile for SourceFile {
     fn state(&self) -> io::Result<FileState> {
-        self.file.metadata().map(|metadata| state_of(&metadata))
+        match &self.bytes {
+            Bytes::OnDisk(file, _) => file.metadata().map(|metadata| state_of(&metadata)),
+            Bytes::InArchive(_, state) => Ok(*state),
+        }
     }
 
     fn id(&self) -> Option<SegmentId> {
@@ -113,17 +141,26 @@ impl io::Read for Sequential<'_> {
 /// # Errors
 /// If the file can't be opened; `InvalidInput` if it is no regular file.
 pub fn open(path: &Path) -> io::Result<SourceFile> {
-    open_with_metadata(path).map(|(file, _)| file)
+    open_with_stat(path).map(|(file, _)| file)
 }
 
-/// Opens a file like [`open`], and returns its metadata too.
+/// Opens a file like [`open`], and describes it too.
+pub(crate) fn open_with_stat(path: &Path) -> io::Result<(SourceFile, Stat)> {
+    let Some(place) = attached::locate(path) else {
+        return open_with_metadata(path).map(|(file, metadata)| (file, Stat::from(&metadata)));
+    };
+    let (content, stat) = place.open()?;
+    Ok((SourceFile { bytes: Bytes::InArchive(content, stat.state), id: Some(stat.id) }, stat))
+}
+
+/// Opens a file on a disk like [`open`], and returns its metadata too. It never looks into an archive.
 ///
 /// # Errors
 /// As for [`open`].
 pub fn open_with_metadata(path: &Path) -> io::Result<(SourceFile, Metadata)> {
     let (file, metadata) = open_without_trace(path)?;
     let reading = ReadTracker::new(&file, &metadata, path);
-    Ok((SourceFile { file, id: Some(FileId::of(&metadata)), reading }, metadata))
+    Ok((SourceFile { bytes: Bytes::OnDisk(file, reading), id: Some(FileId::of(&metadata)) }, metadata))
 }
 
 /// Reads a whole small file of the source.
@@ -131,8 +168,8 @@ pub fn open_with_metadata(path: &Path) -> io::Result<(SourceFile, Metadata)> {
 /// # Errors
 /// If the file can't be read; `FileTooLarge` if it has more than `limit` bytes.
 pub fn read_small(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
-    let (file, metadata) = open_with_metadata(path)?;
-    let len = metadata.len();
+    let (file, stat) = open_with_stat(path)?;
+    let len = stat.len();
     if len > limit {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("{len} bytes, more than {limit}")));
     }

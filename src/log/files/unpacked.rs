@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -18,7 +18,9 @@ use parking_lot::Mutex;
 use crate::format::names::Packing;
 pub use crate::log::cache::room::Room;
 use crate::log::cache::room::nameless_in;
-use crate::log::files::{self, FileId, SegmentId, Sequential, SourceFile};
+use crate::log::files::decompress::{self, Unpacked, Unpacking};
+use crate::log::files::tiered::TieredFiles;
+use crate::log::files::{self, SegmentId, SourceFile};
 
 /// The largest size of a segment: positions in it have 31 bits.
 const MAX_SEGMENT_BYTES: u64 = 1 << 31;
@@ -34,6 +36,8 @@ const IDLE: Duration = Duration::from_secs(600);
 pub struct UnpackedFiles {
     room: Mutex<Room>,
     state: Mutex<UnpackedSet>,
+    /// Segments of a tiered store are decoded piece by piece, and take no room.
+    pub(crate) tiered: TieredFiles,
 }
 
 /// Bytes in a file without a name.
@@ -146,7 +150,7 @@ impl UnpackedSet {
 impl UnpackedFiles {
     /// Stores files in this room.
     pub fn new(room: Room) -> Self {
-        Self { room: Mutex::new(room), state: Mutex::default() }
+        Self { room: Mutex::new(room), ..Self::default() }
     }
 
     /// Stores new files in this room from now on.
@@ -161,7 +165,8 @@ impl UnpackedFiles {
 
     /// Returns the damage that was found when the file `id` was unpacked.
     pub fn problem(&self, id: SegmentId) -> Option<String> {
-        self.state.lock().problems.get(&id).cloned()
+        let of_copy = self.state.lock().problems.get(&id).cloned();
+        of_copy.or_else(|| self.tiered.problem(id))
     }
 
     /// Returns the unpacked copy of the file at `path`, which must have the identity `id`.
@@ -180,8 +185,8 @@ impl UnpackedFiles {
         if let Some(file) = self.state.lock().find(id) {
             return Ok(file);
         }
-        let (packed, metadata) = files::open_with_metadata(path)?;
-        if SegmentId::from(FileId::of(&metadata)) != id {
+        let (packed, stat) = files::open_with_stat(path)?;
+        if SegmentId::from(stat.id) != id {
             return Err(io::Error::new(io::ErrorKind::NotFound, "another file has its name now"));
         }
         let mut share = Share { files: self, bytes: 0 };
@@ -213,6 +218,7 @@ impl UnpackedFiles {
 
     /// Drops the unpacked copy of the file `id`, for example after the file was deleted.
     pub fn forget(&self, id: SegmentId) {
+        self.tiered.forget(id);
         let mut state = self.state.lock();
         if let Some(kept) = state.kept.pop(&id) {
             state.give_up(id, kept);
@@ -234,24 +240,22 @@ impl UnpackedFiles {
         share: &mut Share<'_>,
     ) -> io::Result<(File, Option<String>)> {
         let mut file = self.nameless()?;
-        let mut from = reader(packed, packing)?;
+        let mut from = Unpacking::new(packed, packing)?;
         let mut piece = vec![0; PIECE];
         loop {
-            let problem = match from.read(&mut piece) {
-                Ok(0) => return Ok((file, None)),
-                Ok(read) if share.bytes + read as u64 > MAX_SEGMENT_BYTES => {
+            let problem = match from.next(&mut piece)? {
+                Unpacked::End => return Ok((file, None)),
+                Unpacked::Bytes(read) if share.bytes + read as u64 > MAX_SEGMENT_BYTES => {
                     format!(
                         "it unpacks to more than {MAX_SEGMENT_BYTES} bytes, which no segment has; the rest is left out"
                     )
                 }
-                Ok(read) => {
+                Unpacked::Bytes(read) => {
                     share.grow(read as u64)?;
                     file.write_all(&piece[..read])?;
                     continue;
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) if error.raw_os_error().is_some() => return Err(error),
-                Err(error) => format!("{} bytes could be unpacked, then: {error}", share.bytes),
+                Unpacked::Damage(error) => format!("{} bytes could be unpacked, then: {error}", share.bytes),
             };
             return Ok((file, Some(problem)));
         }
@@ -295,26 +299,9 @@ impl Drop for Share<'_> {
     }
 }
 
-/// Returns a reader of the unpacked bytes.
-fn reader(packed: &SourceFile, packing: Packing) -> io::Result<Box<dyn Read + '_>> {
-    let buffered = BufReader::with_capacity(PIECE, Sequential::new(packed));
-    Ok(match packing {
-        Packing::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(buffered)),
-        Packing::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(buffered)?),
-        Packing::Encrypted => {
-            let cause =
-                "the segment is encrypted, as the .rsm-manifest beside it says, and topicfs can't decrypt it";
-            return Err(io::Error::new(io::ErrorKind::Unsupported, cause));
-        }
-    })
-}
-
 /// Unpacks the first `len` bytes of a compressed file, as far as possible.
 pub fn head(path: &Path, packing: Packing, len: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    // Damage is reported when the whole file is unpacked.
-    let _ = reader(&files::open(path)?, packing)?.take(len).read_to_end(&mut bytes);
-    Ok(bytes)
+    decompress::head(&files::open(path)?, packing, len)
 }
 
 #[cfg(test)]
@@ -323,7 +310,7 @@ mod tests {
     use std::path::PathBuf;
 
     use super::*;
-    use crate::log::files::read_full;
+    use crate::log::files::{FileId, read_full};
 
     fn gz(directory: &Path, name: &str, bytes: &[u8]) -> (PathBuf, SegmentId) {
         let path = directory.join(name);

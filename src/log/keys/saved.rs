@@ -14,7 +14,7 @@ use super::entry::{ENTRY_LEN, Entry};
 use super::run::{CoveredSegment, KeySpace, Run};
 use super::sorted_file::{SortedFile, StoredSegment};
 use crate::log::cache::open_file;
-use crate::log::files::FileId;
+use crate::log::files;
 use crate::log::partition::Partition;
 use crate::log::segment::{LogFile, Segment};
 use crate::log::sidecar::{FileIdentity, Sidecars, open_if_final};
@@ -152,7 +152,7 @@ fn fit(covered: &[StoredSegment], segments: &[Arc<Segment>]) -> Option<Vec<Cover
 }
 
 fn prefix(partition: &Partition) -> Option<String> {
-    let directory = FileId::of(&fs::metadata(partition.origin.local()?).ok()?);
+    let directory = files::stat(partition.origin.local()?).ok()?.id;
     let id = u128::from_be_bytes(SegmentId::from(directory).0);
     Some(format!("{id:032x}-keys-"))
 }

@@ -78,7 +78,7 @@ impl BrokerFiles {
 
     /// The existing metadata partitions. Symbolic links only count if `follows_links` is set.
     pub fn metadata_partitions(&self, follows_links: bool) -> BTreeSet<PathBuf> {
-        let is_one = |path: &PathBuf| path.is_dir() && (follows_links || !path.is_symlink());
+        let is_one = |path: &PathBuf| files::is_dir(path) && (follows_links || !path.is_symlink());
         let partition = |directory: &PathBuf| {
             [METADATA_TOPIC, METADATA_TOPIC_2_8].map(|topic| directory.join(format!("{topic}-0")))
         };
@@ -115,7 +115,7 @@ impl BrokerFiles {
     /// The `meta.properties` of all directories that have one; `None` for a file that can't be read.
     fn meta_properties(&self) -> impl Iterator<Item = Option<MetaProperties>> {
         let paths = self.directories.iter().map(|directory| directory.join(names::META_PROPERTIES));
-        paths.filter(|path| path.exists()).map(|path| {
+        paths.filter(|path| files::exists(path)).map(|path| {
             let bytes = files::read_small(&path, MAX_PROPERTIES_BYTES).ok()?;
             MetaProperties::parse(&bytes).ok()
         })
@@ -124,8 +124,8 @@ impl BrokerFiles {
 
 /// The data directory around a partition or segment. Any other path is returned unchanged.
 fn around(path: PathBuf) -> PathBuf {
-    let Ok(real) = std::fs::canonicalize(&path) else { return path };
-    let directory = if real.is_file() { real.parent().unwrap_or(&real) } else { &real };
+    let Ok(real) = files::canonical(&path) else { return path };
+    let directory = if files::is_file(&real) { real.parent().unwrap_or(&real) } else { &real };
     let is_partition = directory.file_name().and_then(|name| PartitionDir::parse(name.to_str()?)).is_some();
     match directory.parent() {
         Some(parent) if is_partition => parent.to_owned(),

@@ -179,7 +179,7 @@ pub(super) fn size(directory: &Path) -> u64 {
     let (mut log, mut snapshot) = (0_u64, 0);
     for entry in files::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
-        let len = std::fs::symlink_metadata(&path).map_or(0, |meta| meta.len());
+        let len = files::lstat(&path).map_or(0, |meta| meta.len());
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("log") => log = log.saturating_add(len),
             Some("checkpoint") => snapshot = len.max(snapshot),
@@ -232,7 +232,7 @@ impl ReadState {
 /// # Errors
 /// If the snapshot is damaged or incomplete.
 fn snapshot(path: &Path, limits: Limits) -> Result<Replay, String> {
-    let (file, metadata) = files::open_with_metadata(path).map_err(|error| error.to_string())?;
+    let (file, metadata) = files::open_with_stat(path).map_err(|error| error.to_string())?;
     let mut scanner = Scanner::new(file, metadata.len(), Start::ANY, limits);
     let (mut replay, mut decoder, mut last) = (Replay::default(), Decoder::default(), None);
     loop {

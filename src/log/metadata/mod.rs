@@ -31,6 +31,7 @@ use parking_lot::Mutex;
 
 use crate::format::uuid::Uuid;
 use crate::log::catalog::{Catalog, SourceOptions};
+use crate::log::files::attached;
 use crate::log::metadata::broker_files::BrokerFiles;
 use crate::log::metadata::image::{Configs, Metadata, Replicas};
 use crate::log::metadata::metadata_log::MetadataLog;
@@ -99,7 +100,11 @@ impl Cluster {
     pub fn of(source: &Catalog, options: SourceOptions) -> Self {
         Self {
             reported: source.services().configs.map(ReportedConfigs::new),
-            ..Self::new(&source.spec, options)
+            ..if source.archives.is_empty() {
+                Self::new(&source.spec, options)
+            } else {
+                Self::of_parts(&source.parts, options)
+            }
         }
     }
 
@@ -123,7 +128,7 @@ impl Cluster {
     }
 
     /// Whether [`Self::of_topic`] reads at most `bytes`: because it was called before, or because the metadata is
-    /// small. Always false if the source has to be asked.
+    /// small. Always false if the source has to be asked, or is a bucket that was not read yet.
     pub fn is_near(&self, bytes: u64) -> bool {
         if self.reported.is_some() {
             return false;
@@ -134,7 +139,8 @@ impl Cluster {
         }
         let broker_files = state.broker_files.get_or_insert_with(|| BrokerFiles::of(&self.spec));
         let partitions = broker_files.metadata_partitions(self.options.follow_symlinks);
-        partitions.iter().map(|path| metadata_log::size(path)).fold(0, u64::saturating_add) <= bytes
+        !partitions.iter().any(|path| attached::is_far(path))
+            && partitions.iter().map(|path| metadata_log::size(path)).fold(0, u64::saturating_add) <= bytes
     }
 
     /// Returns the current configurations. The files are checked at most once a second, and only new records are read.

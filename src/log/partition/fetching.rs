@@ -1,6 +1,7 @@
 //! Reads partitions whose source fetches records when they are needed, see [`on_demand`](crate::log::source::on_demand).
 //!
-//! For other sources these functions use the listing as it is, or do nothing.
+//! For other sources these functions use the listing as it is. In a bucket, they read the places of many partitions side by
+//! side, so that the caller's loop finds the bytes in the cache.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,11 +10,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
+use crate::log::side_by_side::Crew;
 use crate::log::source::on_demand::{Detail, OnDemand};
 use crate::units::Offset;
 
 /// The offsets of any log.
 pub(crate) const ALL_OFFSETS: Range<Offset> = Offset(i64::MIN)..Offset(i64::MAX);
+
+/// Without an index, the end of a segment is left to the caller.
+const MAX_READ_FOR_END: u64 = 4 << 20;
 
 /// Tells a reader whether a live cluster has replaced records that matter to it.
 #[derive(Debug)]
@@ -44,6 +49,19 @@ pub(crate) fn look_at_all<'a>(partitions: impl IntoIterator<Item = &'a Partition
     let mut partitions = partitions.into_iter().peekable();
     if let Some(source) = partitions.peek().and_then(|first| first.on_demand()) {
         source.look_at_all(&partitions.map(|partition| &partition.info).collect::<Vec<_>>(), detail);
+        return;
+    }
+    let far = partitions.filter(|partition| partition.has_far_files());
+    match detail {
+        Detail::Time(time) => {
+            side_by_side(far, |partition| partition.first_by_time(time, Offset(0)).map(drop));
+        }
+        Detail::Offsets | Detail::Summary | Detail::Stable => {
+            let last = far.filter_map(|partition| partition.segments().ok()?.last().cloned());
+            side_by_side(last.filter(|last| last.is_read_by_range() && !last.has_known_end()), |last| {
+                last.end_within(MAX_READ_FOR_END).map(drop)
+            });
+        }
     }
 }
 
@@ -52,6 +70,24 @@ pub(crate) fn announce<'a>(wants: impl IntoIterator<Item = (&'a Partition, Range
     let mut wants = wants.into_iter().peekable();
     if let Some(source) = wants.peek().and_then(|(first, _)| first.on_demand()) {
         source.announce(&wants.map(|(partition, offsets)| (&partition.info, offsets)).collect::<Vec<_>>());
+        return;
+    }
+    let holders =
+        wants.filter(|(partition, _)| partition.has_far_files()).filter_map(|(partition, offsets)| {
+            let segments = partition.segments().ok()?;
+            Some((segments.get(Partition::floor(&segments, offsets.start))?.clone(), offsets.start))
+        });
+    side_by_side(
+        holders.filter(|(holder, _)| holder.is_read_by_range() && !holder.is_local()),
+        |(holder, start)| holder.scan_near(*start)?.step().map(drop).map_err(|error| holder.error(error)),
+    );
+}
+
+/// Stops at the first error, since the store may be down. The caller meets the error itself.
+fn side_by_side<T: Sync>(items: impl Iterator<Item = T>, read: impl Fn(&T) -> Result<(), LogError> + Sync) {
+    let items: Vec<T> = items.collect();
+    if items.len() > 1 {
+        let _ = Crew::FOR_REQUESTS.each(&items, read, |result| result);
     }
 }
 
@@ -66,6 +102,11 @@ impl Partition {
     /// # Errors
     /// [`LogError::Stale`] if retention has deleted the offset. Also if the source doesn't answer.
     pub(crate) fn fetch_segment(&self, offsets: Range<Offset>) -> Result<Option<Arc<Segment>>, LogError> {
+        if self.has_far_files() {
+            // Finding the log's end would take requests for another segment.
+            let segments = self.segments()?;
+            return Ok(segments.get(Self::holder(&segments, offsets.start)?).cloned());
+        }
         loop {
             self.on_demand().map_or(Ok(()), |source| source.fetch(&self.info, offsets.clone()))?;
             // The end is taken first, so that the listing reaches it.

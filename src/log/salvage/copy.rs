@@ -459,7 +459,7 @@ fn notes(partition: &Partition, small: &mut SmallFiles) -> Vec<String> {
 
 /// The modification time of a segment's log.
 fn modified(segment: &Segment) -> Option<SystemTime> {
-    std::fs::symlink_metadata(&segment.path).and_then(|metadata| metadata.modified()).ok()
+    segment.modified()
 }
 
 #[cfg(test)]

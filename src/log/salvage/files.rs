@@ -164,7 +164,7 @@ impl SmallFiles {
 
 /// Checks a file that consists of batches only. Returns its length and the first fault, or `None` if it is sound.
 fn fault_of_batches(path: &Path, limits: Limits) -> std::io::Result<Option<(u64, String)>> {
-    let (file, metadata) = files::open_with_metadata(path)?;
+    let (file, metadata) = files::open_with_stat(path)?;
     let len = metadata.len();
     let mut scanner = Scanner::new(file, len, Start::ANY, limits);
     loop {

@@ -2,7 +2,6 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -39,8 +38,8 @@ impl WholeFile {
     /// # Errors
     /// [`LogError::Stale`] if the file was deleted or replaced, or an I/O error if a file can't be read.
     pub fn read(&self) -> Result<(Vec<u8>, SiblingFiles), LogError> {
-        let meta = std::fs::symlink_metadata(&self.path).map_err(|error| self.error(error))?;
-        if FileId::of(&meta) != self.id {
+        let meta = files::lstat(&self.path).map_err(|error| self.error(error))?;
+        if meta.id != self.id {
             return Err(LogError::Stale { path: self.path.clone() });
         }
         let bytes = files::read_small(&self.path, MAX_INDEX_BYTES).map_err(|error| self.error(error))?;
@@ -56,15 +55,14 @@ impl WholeFile {
     /// Returns how many bytes [`Self::read`] and the comparison may read: the size on the disk of all files,
     /// without holes.
     pub fn cost(&self) -> u64 {
-        self.all().filter_map(|path| std::fs::metadata(path).ok()).map(|meta| meta.blocks() * 512).sum()
+        self.all().filter_map(|path| files::stat(&path).ok()).map(|stat| stat.blocks * 512).sum()
     }
 
     /// Returns a number that changes when one of the files changes.
     pub fn stamp(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         for path in self.all() {
-            let meta = std::fs::metadata(path).ok();
-            meta.map(|meta| (meta.len(), meta.mtime(), meta.mtime_nsec())).hash(&mut hasher);
+            files::stat(&path).ok().map(|stat| (stat.len(), stat.state.modified)).hash(&mut hasher);
         }
         hasher.finish()
     }
@@ -91,7 +89,7 @@ impl SiblingFiles {
     /// # Errors
     /// If a file exists and can't be read.
     pub fn open(path: &Path) -> io::Result<Self> {
-        let log = absent_is_none(files::open_with_metadata(&real(&sibling(path, "log"))))?;
+        let log = absent_is_none(files::open_with_stat(&real(&sibling(path, "log"))))?;
         let log = log.map(|(file, metadata)| (Arc::new(file), metadata.len()));
         let index = absent_is_none(files::read_small(&real(&sibling(path, "index")), MAX_INDEX_BYTES))?;
         Ok(Self { log, index })

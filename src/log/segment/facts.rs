@@ -13,6 +13,8 @@ pub use VisibleRecords as Shown;
 pub struct Facts {
     /// The largest timestamp of all batches, including transaction markers. The inner `None` means that no batch has one.
     pub largest: OnceLock<Option<Timestamp>>,
+    /// The timestamp of the last entry in the time index.
+    pub(in crate::log) indexed_largest: OnceLock<Timestamp>,
     /// All records, including those of aborted transactions.
     pub all: OnceLock<VisibleRecords>,
     /// The records without aborted transactions, once all transactions have ended.

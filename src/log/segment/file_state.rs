@@ -37,6 +37,11 @@ impl LastFileState {
         Self { len, changed: None, version: 0, last: None, was_cut: false }
     }
 
+    /// Creates the state of a file that never changes. Its last bytes aren't compared, so they need not be fetched.
+    pub(in crate::log) const fn fixed(len: u64, changed: SystemTime) -> Self {
+        Self { changed: Some(changed), version: 1, ..Self::new(len) }
+    }
+
     /// Increases with each change that was noticed.
     pub(in crate::log) fn version(&self) -> u64 {
         u64::from(self.version)

@@ -2,6 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `first_offset` | the smallest offset, where the name of a segment misleads |
 //! | `nearby` | finds a place near an offset by the offset index |
 //! | [`file_state`] | whether a file is unchanged, has grown, or was replaced |
 //! | [`times`], [`time_hint`] | the times of a segment's records: from the headers of all batches, or a cheap estimate for listings |
@@ -12,6 +13,7 @@
 pub mod beside;
 pub mod facts;
 pub mod file_state;
+mod first_offset;
 mod nearby;
 pub(in crate::log) mod resting;
 pub mod time_hint;
@@ -32,7 +34,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::format::index::{AbortedTxn, TxnIndex};
-use crate::format::names::FileType;
+use crate::format::names::{FileType, PackedSegment};
 use crate::log::LogError;
 #[doc(hidden)]
 pub use crate::log::batches::heads;
@@ -41,7 +43,7 @@ use crate::log::files::{self, ReadAt};
 use crate::log::listed::SharedSource;
 use crate::log::segment::facts::Facts;
 use crate::log::segment::file_state::{LastFileState, may_be_written};
-use crate::log::source::{Cost, FileState, OpenFile, SegmentInfo};
+use crate::log::source::{Cost, FileState, OpenFile, ReadCost, SegmentInfo};
 use crate::units::{Offset, Position, Timestamp};
 
 /// An open log, or a file beside it.
@@ -77,9 +79,19 @@ pub struct Segment {
     end_of_last_batch: AtomicI64,
     end: Mutex<Option<SegmentEnd>>,
     pinned: Mutex<Option<Weak<dyn OpenFile>>>,
+    unchecked: Mutex<Option<Box<Unchecked>>>,
+    /// Set when a check after the listing finds that the name is too high.
+    was_found_renamed: AtomicBool,
     facts: Facts,
     /// Set when a truncation makes a sealed segment the last one again.
     was_reopened: AtomicBool,
+}
+
+/// The segments around one whose bounds were not checked yet.
+#[derive(Debug, Clone)]
+struct Unchecked {
+    before: Weak<Segment>,
+    next: Weak<Segment>,
 }
 
 /// Gives access to `base`, `path` and `id`.
@@ -131,39 +143,10 @@ impl Segment {
             end_of_last_batch: AtomicI64::new(i64::MIN),
             end: Mutex::new(None),
             pinned: Mutex::default(),
+            unchecked: Mutex::default(),
+            was_found_renamed: AtomicBool::new(false),
             facts: Facts::default(),
             was_reopened: AtomicBool::new(false),
-        }
-    }
-
-    /// Creates the segment that was listed as `info` and follows the segment `before`.
-    ///
-    /// A segment's offsets begin at the number in its name, with two exceptions. If the first batch lies below that
-    /// number, the file was renamed; then it may hold everything that comes after the previous segment. And a
-    /// compressed message set of magic 0 or 1 may begin below it.
-    pub(in crate::log) fn listed(
-        info: &SegmentInfo,
-        before: Option<&Self>,
-        next_segment_offset: Offset,
-        shared: Arc<SharedSource>,
-    ) -> Self {
-        let limits = shared.limits;
-        let log = match info.cost {
-            Cost::Fetched | Cost::Missing => None,
-            Cost::Local => shared.source.open(info, FileType::Log).ok().flatten(),
-        };
-        let of = |min_offset| Self::new(info.clone(), min_offset, next_segment_offset, shared);
-        let Some(log) = log else { return of(info.base) };
-        let end_before = || Some(before?.end().ok()?.next_offset);
-        if heads::begins_below(&log, info.base) {
-            let first = || heads::first_offset(log.clone(), info.len, limits).ok().flatten();
-            let min_offset = end_before().or_else(|| Some(first()?.min(info.base)));
-            return of(min_offset.unwrap_or(info.base));
-        }
-        let first = heads::begins_within_set(&log, info.base, limits);
-        match first.filter(|first| end_before().is_none_or(|end| end <= *first)) {
-            Some(first) => Self { start_offset: info.base, ..of(first) },
-            None => of(info.base),
         }
     }
 
@@ -237,6 +220,9 @@ impl Segment {
             Some(file) => file,
             None => self.open_file(FileType::Log)?.ok_or_else(|| self.stale())?,
         };
+        if self.is_fetched() {
+            self.check_bounds()?;
+        }
         // The length must be read under the lock. Otherwise another thread could record a larger one first, and this one would look
         // like a truncation.
         let mut file_state = self.file_state.lock();
@@ -245,6 +231,9 @@ impl Segment {
             self.end_of_last_batch.store(offsets.end.0, Ordering::Release);
         }
         let state = file.state().map_err(|error| LogError::io(&self.path, "stat", error))?;
+        if self.is_fetched() && !file_state.is_known() && self.has_files_beside() {
+            *file_state = LastFileState::fixed(state.len, state.changed);
+        }
         if !self.goes_on(&file, &state, &mut file_state) {
             return Err(self.stale());
         }
@@ -370,6 +359,18 @@ impl Segment {
         self.shared.source.is_local(&self.info)
     }
 
+    /// Whether the log lies in a bucket, and any part of it can be read without the rest.
+    pub(in crate::log) fn is_read_by_range(&self) -> bool {
+        self.shared.source.read_cost() == ReadCost::Range
+            && self.has_files_beside()
+            && PackedSegment::parse(files::name_of(&self.path)).is_none()
+    }
+
+    /// Whether [`Self::end`] was found before.
+    pub(in crate::log) fn has_known_end(&self) -> bool {
+        self.end.lock().is_some()
+    }
+
     /// Whether the file is unchanged or has only grown. Never fetches anything: a segment that isn't local counts as
     /// unchanged.
     pub fn is_unchanged(&self) -> bool {
@@ -385,13 +386,14 @@ impl Segment {
         if self.is_fetched() { Ok(self.len) } else { Ok(self.open()?.1) }
     }
 
-    /// Returns the length of the log for progress reports and budgets. A segment of a live cluster isn't fetched for it.
+    /// Returns the length of the log for progress reports and budgets. Nothing is fetched over the network for it.
     ///
     /// # Errors
     /// If the segment can't be opened.
     pub fn estimated_len(&self) -> Result<u64, LogError> {
         match self.shared.source.on_demand() {
             Some(source) => Ok(source.estimated_len(&self.info)),
+            None if self.shared.source.read_cost().is_far() => Ok(self.len),
             None => Ok(self.open()?.1),
         }
     }
@@ -466,6 +468,13 @@ impl Segment {
             if start.position == Position(0) {
                 start.expected = start.expected.min(offsets.start);
             }
+        }
+        if self.is_fetched()
+            && start.position == Position(0)
+            && start.expected == self.base
+            && self.has_files_beside()
+        {
+            start.expected = self.min_offset();
         }
         Scanner::new(file, len, start, self.limits()).noting(self.last_read.clone())
     }

@@ -14,6 +14,9 @@ use crate::log::files::{self, ReadAt};
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{Offset, Position, Timestamp};
 
+/// Kafka's default of `index.interval.bytes`.
+const DEFAULT_INTERVAL_BYTES: u64 = 4096;
+
 /// An entry of an offset index. Its offset is the first or the last one of the batch at `position`, or the last one of several batches
 /// that were appended together. In each case the batch begins above the previous entry's offset.
 #[derive(Debug, Clone, Copy)]
@@ -127,6 +130,14 @@ impl Segment {
         let entries = len / OFFSET_ENTRY_LEN as u64;
         let mut index = IndexReader { file: &index, first: 0, bytes: Vec::new() };
         let (mut low, mut high) = (0, entries);
+        // A preallocated index has more slots than a log of this size fills by default. In a bucket, each visit to them is a request.
+        let usual = self.len / DEFAULT_INTERVAL_BYTES + 1;
+        if self.is_fetched()
+            && usual < entries
+            && index.entry(usual).is_some_and(|(_, position)| position == 0)
+        {
+            high = usual;
+        }
         while low < high {
             let middle = low + (high - low) / 2;
             match index.entry(middle) {

@@ -514,7 +514,7 @@ fn merge(spans: &mut Vec<Span>, first: u32, last: u32) {
 }
 
 /// Finds the first record of a batch that `fits`. Returns none if the batch's records can't all be read.
-fn first_in(
+pub(in crate::log) fn first_in(
     batch: &Batch<'_>,
     decoder: &mut Decoder,
     segment: &Segment,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::client::{Settings, SettingsError};
 use crate::format::batch::Limits;
 use crate::format::properties::Properties;
-use crate::log::{LogError, files};
+use crate::log::{LogError, archive, files};
 
 /// The beginning of a cluster's address: `kafka://HOST:PORT`.
 pub const CLUSTER_SCHEME: &str = "kafka://";
@@ -35,7 +35,7 @@ pub(in crate::log) fn split_spec(spec: &str) -> Vec<String> {
     spec.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
 
-/// Reads `part` if it is a broker's configuration.
+/// Reads `part` if it is a broker's configuration. One in an archive is none, since its `log.dirs` would lead outside.
 pub(in crate::log) fn properties_of(part: &str) -> Option<Result<Properties, LogError>> {
     let path = Path::new(part);
     if !(path.extension().is_some_and(|extension| extension == "properties") && path.is_file()) {
@@ -77,6 +77,14 @@ pub(in crate::log) fn not_a_source(path: &Path, reason: &str) -> LogError {
 }
 
 pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
+    if files::attached::locate(path).is_some() && source.kind() == std::io::ErrorKind::NotFound {
+        let place = if archive::is_bucket(path) {
+            "no object has this key or prefix"
+        } else {
+            "the archive has no such file"
+        };
+        return not_a_source(path, place);
+    }
     if has_credentials(path) && !path.exists() {
         let reason = format!("no such file or directory; {}", SettingsError::Credentials);
         return not_a_source(Path::new("...:...@..."), &reason);
@@ -85,9 +93,13 @@ pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogE
         std::io::ErrorKind::NotFound => {
             let meant =
                 path.to_str().and_then(cluster_meant).map(|meant| format!("; a live cluster is {meant}"));
-            format!("no such file or directory{}", meant.unwrap_or_default())
+            let is_url = path.to_str().is_some_and(|text| text.contains("://"));
+            let bucket = is_url.then(|| {
+                "; a bucket is s3://BUCKET/PREFIX, with -o s3.endpoint=URL if it isn't at AWS".to_owned()
+            });
+            format!("no such file or directory{}", meant.or(bucket).unwrap_or_default())
         }
-        std::io::ErrorKind::PermissionDenied => {
+        std::io::ErrorKind::PermissionDenied if source.raw_os_error().is_some() => {
             "permission denied: mount as the broker's user or as root, or give this user read access"
                 .to_owned()
         }

@@ -48,7 +48,7 @@ impl DataDirectory {
     /// Reads the top of a data directory, and returns the problems there.
     pub(super) fn read(path: &Path) -> (Self, Vec<Problem>) {
         let mut problems = Vec::new();
-        let is_clean = path.join(names::CLEAN_SHUTDOWN).exists();
+        let is_clean = files::exists(&path.join(names::CLEAN_SHUTDOWN));
         let mut directory = Self { is_clean, path: path.to_owned(), ..Self::default() };
         let meta = path.join(names::META_PROPERTIES);
         match small::read(&meta) {
@@ -150,13 +150,13 @@ pub(super) fn unfinished(directory: &Path) -> Option<Problem> {
     let mark = directory.join(names::UNFINISHED);
     let cause = "topicfs salvage was interrupted or is still running, so partitions and records may be missing here. \
                  Remove this data directory and salvage again";
-    mark.is_dir().then(|| Problem::of_file(&mark, Kind::Unfinished, cause))
+    files::is_dir(&mark).then(|| Problem::of_file(&mark, Kind::Unfinished, cause))
 }
 
 /// Whether any partition has its topic's id. In KRaft mode all have one.
 fn has_topic_ids(path: &Path) -> bool {
     let entries = files::read_dir(path).into_iter().flatten().flatten();
-    entries.into_iter().any(|entry| entry.path().join(names::PARTITION_METADATA).exists())
+    entries.into_iter().any(|entry| files::exists(&entry.path().join(names::PARTITION_METADATA)))
 }
 
 /// Finds checkpoints that a killed broker has not finished.

@@ -64,7 +64,7 @@ impl Listing {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
         // A broker may delete the file between the two calls.
-        let Ok(metadata) = std::fs::symlink_metadata(&path) else { return };
+        let Ok(metadata) = files::lstat(&path) else { return };
         let len = metadata.len();
         if !metadata.is_file() {
             let cause = match (metadata.is_dir(), metadata.is_symlink()) {

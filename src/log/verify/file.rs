@@ -28,8 +28,7 @@ pub fn single_file(path: &Path, options: SourceOptions) -> Report {
 
 /// Checks the whole segment, and returns the problems with the index.
 fn with_log(path: &Path, log: &Path, options: SourceOptions) -> Report {
-    // `Catalog::open` takes an existing path as one name, even if it has commas.
-    let source = match Catalog::open(&log.to_string_lossy(), options) {
+    let source = match Catalog::open_together(vec![log.to_string_lossy().into_owned()], options) {
         Ok(source) => source,
         Err(error) => return Report::of([Problem::unreadable(log, &error)]),
     };

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::format::names::{self, FileType, KraftSnapshot, SegmentFile};
+use crate::log::files;
 
 /// The kind of a file, by its name.
 pub(super) enum FileKind {
@@ -33,5 +34,5 @@ impl FileKind {
 
 /// Whether [`single_file`](super::single_file) can check `path`. Logs are sources of their own.
 pub fn is_single_file(path: &Path) -> bool {
-    path.is_file() && FileKind::of(path).is_some()
+    files::is_file(path) && FileKind::of(path).is_some()
 }

@@ -37,7 +37,7 @@ impl IndexFile {
     pub(super) fn read(path: &Path, file_type: FileType) -> Result<Option<Self>, Problem> {
         let entry_len = entry_len(file_type);
         let to_problem = |error: io::Error| Problem::unreadable(path, &error);
-        let (file, metadata) = match files::open_with_metadata(path) {
+        let (file, metadata) = match files::open_with_stat(path) {
             Ok(opened) => opened,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(to_problem(error)),
@@ -129,14 +129,15 @@ pub(super) fn wrong_txn(path: &Path, len: u64, wrong: WrongTxn) -> Problem {
 
 /// Whether the segment comes from a tiered store, which keeps all indexes in one file. That file is not read.
 pub(super) fn are_joined(log: &Path) -> bool {
-    log.with_extension(&TieredType::Indexes.suffix()[1..]).is_file()
+    files::is_file(&files::tiered::beside(log, TieredType::Indexes))
 }
 
 /// The log beside a segment's index.
 pub(super) fn log_beside(index: &Path) -> Option<PathBuf> {
     let file = SegmentFile::parse(index.file_name()?.to_str()?)?;
     let log = SegmentFile { file_type: FileType::Log, ..file };
-    Some(index.with_file_name(log.to_string())).filter(|log| file.state == FileState::Live && log.is_file())
+    Some(index.with_file_name(log.to_string()))
+        .filter(|log| file.state == FileState::Live && files::is_file(log))
 }
 
 const fn entry_len(file_type: FileType) -> usize {

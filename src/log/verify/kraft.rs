@@ -39,7 +39,7 @@ pub(super) fn check(path: &Path, limits: Limits) -> Vec<Problem> {
 }
 
 fn scan(path: &Path, limits: Limits, problems: &mut Vec<Problem>) -> std::io::Result<()> {
-    let (file, metadata) = files::open_with_metadata(path)?;
+    let (file, metadata) = files::open_with_stat(path)?;
     let mut scanner = Scanner::new(file, metadata.len(), Start::ANY, limits);
     let (mut decoder, mut last) = (Decoder::default(), None);
     let tail = loop {

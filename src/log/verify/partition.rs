@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::format::batch::Limits;
 use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir, SegmentFile};
 use crate::log::LogError;
+use crate::log::files;
 use crate::log::files::name_of;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
@@ -42,7 +43,7 @@ impl Job {
     pub(super) fn new(partition: Arc<Partition>, data_directory: Arc<DataDirectory>, limits: Limits) -> Self {
         let directory = partition.origin.directory();
         let listing = directory.map(Listing::of).unwrap_or_default();
-        let real = directory.and_then(|path| std::fs::canonicalize(path).ok());
+        let real = directory.and_then(|path| files::canonical(path).ok());
         let dir = real.and_then(|real| PartitionDir::parse(name_of(&real)));
         let is_current = dir.is_some_and(|dir| dir.kind == names::Kind::Current);
         let (segments, unlisted) = match partition.segments() {
@@ -115,7 +116,7 @@ impl Job {
             counts.add(&of);
             found.merge(own);
             let path = beside(&segment.path, FileType::TxnIndex);
-            let len = std::fs::metadata(&path).map_or(0, |meta| meta.len());
+            let len = files::stat(&path).map_or(0, |meta| meta.len());
             let wrong = open.pass(carried);
             if !are_joined(&segment.path) {
                 found.extend(wrong.into_iter().map(|wrong| wrong_txn(&path, len, wrong)));
@@ -132,7 +133,7 @@ impl Job {
     /// Reports file names with an offset above the segment's first one.
     fn names(&self, segments: &[SegmentReport], found: &mut ProblemList) {
         for (segment, report) in self.segments.iter().zip(segments) {
-            let is_too_high = segment.start_offset < segment.base;
+            let is_too_high = segment.is_renamed();
             if let Some(first) = report.first.filter(|first| is_too_high && *first < segment.base) {
                 let cause =
                     format!("the name says that offsets begin at {}, the first is {first}", segment.base);
@@ -292,7 +293,7 @@ fn lost_records(
     let (known_end, witness) = data_directory.known_ends(name).chain(named).max()?;
     let start = end.max(data_directory.log_start(name));
     // A running broker empties a partition before it renews the checkpoints.
-    if known_end <= start || listing.has_logs() && data_directory.is_in_use() || !path.exists() {
+    if known_end <= start || listing.has_logs() && data_directory.is_in_use() || !files::exists(path) {
         return None;
     }
     let state = if listing.has_logs() { "its segments are empty" } else { "it has no segments" };

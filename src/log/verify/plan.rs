@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
+use crate::log::files;
 use crate::log::files::real;
 use crate::log::problem::Problem;
 use crate::log::side_by_side::Crew;
@@ -130,5 +131,5 @@ impl PendingReports {
 /// Checks the initial metadata of a KRaft cluster.
 fn bootstrap(directory: &Path, source: &Catalog) -> Vec<Problem> {
     let path = directory.join(crate::format::names::BOOTSTRAP_CHECKPOINT);
-    if path.is_file() { kraft::check(&path, source.limits()) } else { Vec::new() }
+    if files::is_file(&path) { kraft::check(&path, source.limits()) } else { Vec::new() }
 }

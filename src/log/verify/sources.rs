@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use crate::client::Settings;
 use crate::log::LogError;
-use crate::log::catalog::{Catalog, SourceOptions, Tree};
+use crate::log::archive::{Access, Archives};
+use crate::log::catalog::{Catalog, SourceOptions, Tree, parts_in};
 use crate::log::files::real;
 use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
@@ -24,33 +25,39 @@ pub(crate) struct Sources {
     pub(crate) catalogs: Vec<Catalog>,
     /// Indexes, snapshots and checkpoints that lie in none of the directories.
     pub(crate) files: Vec<PathBuf>,
+    /// Keeps these files readable.
+    archives: Archives,
 }
 
 impl Sources {
-    /// Opens all sources, so that a wrong name is reported before the first one is checked. Each cluster comes with
-    /// its settings.
+    /// Opens all sources, so that a wrong name is reported before the first one is checked. Each comes with the
+    /// settings of its cluster, and the access to its archives.
     pub(crate) fn open(
-        specs: Vec<(String, Option<Settings>)>,
+        specs: Vec<(String, Option<Settings>, Access)>,
         options: SourceOptions,
     ) -> Result<Self, LogError> {
         let (mut sources, mut parts) = (Self::default(), Vec::new());
-        for (spec, cluster) in specs {
+        let mut together = Access::default();
+        for (spec, cluster, access) in specs {
             let own_parts = split_spec(&spec);
             if own_parts.is_empty() || cluster.is_some() {
-                sources.catalogs.push(Catalog::open_with(&spec, cluster, options)?);
+                sources.catalogs.push(Catalog::open_with(&spec, cluster, options, &access)?);
                 continue;
             }
             for part in own_parts {
+                sources.archives.attach(Path::new(&part), &access)?;
                 if is_single_file(Path::new(&part)) {
                     sources.files.push(part.into());
                 } else {
-                    parts.push(part);
+                    parts.extend(parts_in(part, &sources.archives)?);
                 }
             }
+            together.options.keys.extend(access.options.keys);
         }
+        together.options.keys.dedup();
         let mut covered = HashSet::new();
         if !parts.is_empty() {
-            let local = Catalog::open_together(parts, options)?;
+            let local = Catalog::open_together(parts, options)?.with(sources.archives.clone(), &together)?;
             covered.extend(local.data_directories().map(real));
             covered.extend(directories(&local.tree()));
             sources.catalogs.insert(0, local);

@@ -4,6 +4,7 @@
 //! administration tools. Nothing shows this before a broker starts again, or before a partition gets another leader.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use crate::format::names::{self, Kind as DirKind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
 use crate::log::catalog::{Catalog, SourceOptions};
+use crate::log::files;
 use crate::log::metadata::Cluster;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
@@ -32,7 +34,7 @@ impl PartitionId {
     /// `None` if the directory isn't used as a partition, or has no readable id.
     fn of(partition: &Partition) -> Option<Self> {
         let Origin::Directory(directory) = &partition.origin else { return None };
-        let real = std::fs::canonicalize(directory).ok()?;
+        let real = files::canonical(directory).ok()?;
         let dir = PartitionDir::parse(real.file_name()?.to_str()?)?;
         let path = directory.join(names::PARTITION_METADATA);
         let bytes = small::read(&path).ok()??;
@@ -58,11 +60,16 @@ pub(super) fn check(source: &Catalog, partitions: &[Arc<Partition>]) -> Vec<Prob
     // Topics of different clusters may have the same name.
     let mut by_cluster: BTreeMap<Option<String>, Vec<PartitionId>> = BTreeMap::new();
     let mut cluster_ids = BTreeMap::new();
-    for partition in partitions.iter().filter_map(|partition| PartitionId::of(partition)) {
-        let id =
-            cluster_ids.entry(partition.data_directory.clone()).or_insert_with_key(|path| cluster_id(path));
-        by_cluster.entry(id.clone()).or_default().push(partition);
-    }
+    let add = |partition: Option<PartitionId>| {
+        if let Some(partition) = partition {
+            let id = cluster_ids
+                .entry(partition.data_directory.clone())
+                .or_insert_with_key(|path| cluster_id(path));
+            by_cluster.entry(id.clone()).or_default().push(partition);
+        }
+        Ok::<(), Infallible>(())
+    };
+    let Ok(()) = source.archives.crew().each(partitions, |partition| PartitionId::of(partition), add);
     let options = SourceOptions { limits: source.limits(), follow_symlinks: false, cluster_timeout: None };
     let of_cluster = |parts: &[String], partitions: &[PartitionId]| {
         let cluster = Cluster::of_parts(parts, options).now();

@@ -15,11 +15,13 @@ use reqsign_aws_v4::{
     AssumeRoleCredentialProvider, DefaultCredentialProvider, RequestSigner, SharedConfig,
     StaticCredentialProvider,
 };
-use reqsign_core::{Context, ErrorKind, ProvideCredential, Signer};
+use reqsign_core::{Context, ErrorKind, ProvideCredential, SignRequest, Signer};
+use ureq::http::request::Parts;
 
 use super::renewed::Renewed;
 use super::secret::Secret;
 use services::Services;
+pub(in crate::net) use signature::RESERVED;
 pub(crate) use signature::{Request, presign, query};
 
 /// Servers refuse credentials that are about to expire.
@@ -80,6 +82,17 @@ impl Credentials {
         block_on(config.resolve_region(&Services::new(Instant::now()).context())).ok().flatten()
     }
 
+    /// Returns the region and the endpoint of the environment or of the profile.
+    ///
+    /// # Errors
+    /// If a file of the profile is malformed. Ignoring it could send requests to another server.
+    pub(super) fn region_and_endpoint(&self) -> Result<(Option<String>, Option<String>), &'static str> {
+        let config = self.profile.iter().fold(SharedConfig::new(), SharedConfig::with_profile);
+        let profile = block_on(config.load(&Services::new(Instant::now()).context()));
+        let profile = profile.map_err(|_| "AWS's file `config` or `credentials` is malformed")?;
+        Ok((profile.region().map(str::to_owned), profile.endpoint_url().map(str::to_owned)))
+    }
+
     async fn request(&self, context: &Context) -> reqsign_core::Result<Option<Credential>> {
         let chain = DefaultCredentialProvider::builder();
         let chain = match &self.profile {
@@ -117,6 +130,19 @@ impl Role {
         }
         role.provide_credential(context).await
     }
+}
+
+/// Adds the headers of Signature Version 4 to a request without a body.
+pub(super) fn sign_for_s3(
+    request: &mut Parts,
+    credential: &Credential,
+    region: &str,
+) -> Result<(), AwsError> {
+    let context = Services::new(Instant::now()).context();
+    let signed =
+        block_on(RequestSigner::new("s3", region).sign_request(&context, request, Some(credential), None));
+    let reason = "they have expired, or have a character that HTTP doesn't allow";
+    signed.map_err(|_| AwsError { reason: reason.to_owned(), is_passing: false })
 }
 
 /// The chain hides most failures, and its other messages may quote an answer. So `failure`, which is ours, comes first.

@@ -9,8 +9,9 @@ use ring::{digest, hmac};
 use super::Credential;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// The characters that are escaped in a query.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// The characters that are escaped in a query, and in a part of a path.
+pub(in crate::net) const RESERVED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A request without a body, whose only header is `host`.
 #[derive(Debug, Clone, Copy)]

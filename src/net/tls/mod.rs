@@ -27,7 +27,7 @@ mod verifier;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::secret::SecretFile;
@@ -68,6 +68,11 @@ impl TlsSettings {
             None => builder.with_no_client_auth(),
         }))
     }
+}
+
+/// Returns the first private key of a PEM text. `None` if there is none, or it needs a password.
+pub(crate) fn private_key(text: &[u8]) -> Option<PrivateKeyDer<'static>> {
+    pem::parse(text, None).ok()?.key?.ok()
 }
 
 /// Starts TLS on a connection to `host`, which is a name or an address.

@@ -75,9 +75,9 @@ impl<'a> Frontier<'a> {
         }
     }
 
-    /// Adds batches until [`STEP_BYTES`] are read, the segment ends, or a schema is needed.
-    pub(super) fn advance(&mut self, mut scan: Scan<'_>) -> Result<(), LogError> {
-        let (reader, stop) = (self.reader, self.at.position.plus(STEP_BYTES));
+    /// Adds batches until `bytes` are read, the segment ends, or a schema is needed.
+    pub(super) fn advance(&mut self, mut scan: Scan<'_>, bytes: u64) -> Result<(), LogError> {
+        let (reader, stop) = (self.reader, self.at.position.plus(bytes));
         reader.view.shared.with_workspace(|workspace| {
             loop {
                 let step = scan.step(|batch, position| {
@@ -108,8 +108,8 @@ impl<'a> Frontier<'a> {
     }
 
     /// Like [`Self::advance`], on all cores. This pays if records are decoded, which takes much longer than copying their output.
-    pub(super) fn render_on_all_cores(&mut self, scan: Scan<'_>) -> Result<(), LogError> {
-        let (reader, stop) = (self.reader, self.at.position.plus(STEP_BYTES));
+    pub(super) fn render_on_all_cores(&mut self, scan: Scan<'_>, bytes: u64) -> Result<(), LogError> {
+        let (reader, stop) = (self.reader, self.at.position.plus(bytes));
         let (is_enough, all_bytes) = (AtomicBool::new(false), AtomicUsize::new(0));
         let work = |batch: &Batch<'_>, position, workspace: &mut Workspace| {
             // Batches beyond these limits are only measured, and rendered when a reader needs them.

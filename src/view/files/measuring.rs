@@ -23,6 +23,8 @@ use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
 
 /// Decoding fewer bytes of a segment isn't worth starting a thread.
 const PARALLEL_RENDER_BYTES: u64 = 256 * 1024;
+/// A step must be larger than a block, since the last block may be measured again.
+const FIRST_FAR_STEP_BYTES: u64 = 256 * 1024;
 
 /// How far a reader needs the map to be measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -295,10 +297,13 @@ impl SegmentMap {
             && format.is_some_and(|format| {
                 snapshot.renderer.schemas_for(format).is_some() && snapshot.renderer.has_decoded(format)
             });
+        // In a bucket the steps begin small and double, so that a few records don't cost megabytes.
+        let least = if snapshot.partition.has_far_files() { FIRST_FAR_STEP_BYTES } else { STEP_BYTES };
+        let step = start.position.since(self.start.position).clamp(least, STEP_BYTES);
         match (is_urgent, is_slow) {
             (true, _) => frontier.advance_on_all_cores(scan),
-            (_, true) => frontier.render_on_all_cores(scan),
-            _ => frontier.advance(scan),
+            (_, true) => frontier.render_on_all_cores(scan, step),
+            _ => frontier.advance(scan, step),
         }?;
         frontier.offer_output(snapshot, self);
         let Frontier { at, ended, unprepared, .. } = frontier;

@@ -9,7 +9,6 @@ use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
-use crate::log::source::TimeQuery;
 use crate::units::{Offset, Period};
 use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
@@ -104,7 +103,8 @@ impl Passing {
 
     /// Finds the next segment that may have records to select, or makes a step towards it.
     fn next_segment(&self, snapshot: &Snapshot, walk: &mut Walk, left: &mut u64) -> Result<Step, LogError> {
-        if snapshot.partition.makes_segments() {
+        let is_far_period = matches!(self.filter, Filter::Period(_)) && snapshot.partition.has_far_files();
+        if snapshot.partition.makes_segments() || is_far_period {
             return self.next_fetched_segment(snapshot, walk, left);
         }
         let (from, end) = (walk.finished_to, self.range.end.min(snapshot.limit()));
@@ -144,16 +144,16 @@ impl Passing {
         Ok(if walk.finished_to > from { Step::On } else { Step::Done })
     }
 
-    /// Returns the first offset that may pass. A live cluster finds the first record of a period; `None` if it has none.
+    /// Returns the first offset that may pass. A cluster or a bucket finds the first record of a period; `None` if it has none.
     pub(super) fn first_offset(&self) -> Result<Option<Offset>, LogError> {
         let Filter::Period(period) = self.filter else { return Ok(Some(self.range.start)) };
-        Ok(match self.view.partition.find_time(TimeQuery::AtOrAfter(period.from))? {
+        Ok(match self.view.partition.first_by_time(period.from, self.range.start)? {
             Some(found) => found.map(|(first, _)| first.max(self.range.start)),
             None => Some(self.range.start),
         })
     }
 
-    /// Like [`Self::next_segment`], for a live cluster. Its segments have no indexes, and are fetched one after the other.
+    /// Like [`Self::next_segment`], for a live cluster, and for periods in a bucket. It reads as little of the log as it can.
     fn next_fetched_segment(
         &self,
         snapshot: &Snapshot,
@@ -209,7 +209,7 @@ impl Passing {
         // Records of a period may be anywhere after `first`, so a sealed segment is read completely. Then its
         // measurement is worth keeping.
         let is_for_good = matches!(self.filter, Filter::Period(_)) && !segment.is_active();
-        match is_for_good {
+        match is_for_good && !snapshot.partition.has_far_files() {
             true => Ok(snapshot.segment_map(segment)),
             false => snapshot.segment_map_near(segment, None, first),
         }

@@ -1,4 +1,4 @@
-//! Decides where to stop reading a live cluster for the records of a period.
+//! Decides where to stop reading a live cluster or a bucket for the records of a period.
 //!
 //! A broker finds the first record of a period, but a late one may be anywhere after it. Finding all of them would download the
 //! rest of the log. So the search ends after some batches in a row that are all later than the period. The result depends only
@@ -53,7 +53,7 @@ impl PeriodEnd {
         offsets: Range<Offset>,
     ) -> Result<Option<Offset>, LogError> {
         let reader = BatchReader::new(snapshot, segment, None);
-        let mut scanner = segment.scan(segment.start())?;
+        let mut scanner = segment.scan_near(offsets.start)?;
         while self.found.is_none() {
             let batch = match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { batch, .. } if batch.header.last_offset.next() >= offsets.end => break,

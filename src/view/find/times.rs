@@ -7,7 +7,7 @@ use crate::log::partition::ALL_OFFSETS;
 use crate::log::segment::times::{TimeMatch, Times};
 use crate::log::segment::{Segment, time_hint};
 use crate::log::sidecar::open_if_final;
-use crate::log::source::TimeQuery;
+use crate::log::source::{TimeAnswer, TimeQuery};
 use crate::units::{Offset, Period, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
@@ -100,9 +100,15 @@ impl Snapshot {
         Ok(found.filter(|offset| *offset < end))
     }
 
+    /// See [`Partition::first_by_time`](crate::log::partition::Partition::first_by_time).
+    fn first_by_time(&self, time: Timestamp) -> Result<Option<TimeAnswer>, LogError> {
+        let start = if self.partition.has_far_files() { self.start()? } else { Offset(0) };
+        self.partition.first_by_time(time, start)
+    }
+
     /// As [`Self::first_at`], but also returns records after the visible end.
     fn first_in_log(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
-        if let Some(found) = self.partition.find_time(TimeQuery::AtOrAfter(time))? {
+        if let Some(found) = self.first_by_time(time)? {
             return Ok(found.map(|(offset, _)| offset));
         }
         let start = self.start()?;
@@ -126,7 +132,7 @@ impl Snapshot {
     /// # Errors
     /// If the partition can't be listed.
     pub fn first_at_cost(&self, time: Timestamp) -> Result<u64, LogError> {
-        if self.partition.find_time(TimeQuery::AtOrAfter(time))?.is_some() {
+        if self.partition.has_far_files() || self.first_by_time(time)?.is_some() {
             return Ok(0);
         }
         let mut cost: u64 = 0;
@@ -172,7 +178,7 @@ impl Snapshot {
     /// # Errors
     /// If the partition can't be listed.
     pub fn next_time(&self, time: Timestamp) -> Result<Option<Timestamp>, LogError> {
-        if let Some(found) = self.partition.find_time(TimeQuery::AtOrAfter(time))? {
+        if let Some(found) = self.first_by_time(time)? {
             return Ok(found.map(|(_, time)| time));
         }
         let start = self.start()?;

@@ -194,6 +194,15 @@ impl Snapshot {
         })
     }
 
+    /// Like [`Self::end`], for a caller that needs no offset above `wanted`. In a bucket that may spare the last segment.
+    pub(crate) fn end_up_to(&self, wanted: Offset) -> Result<Offset, LogError> {
+        let is_cheap = self.partition.has_far_files() && self.isolation() == Isolation::ReadUncommitted;
+        match self.segments()?.last().filter(|last| is_cheap && last.base >= wanted) {
+            Some(last) => Ok(last.base.min(self.limit())),
+            None => self.end(),
+        }
+    }
+
     /// The offset before which readers stop, see [`Scope::limit`](crate::view::scope::Scope::limit).
     pub fn limit(&self) -> Offset {
         *self.limit.get_or_init(|| self.scope.limit(&self.partition))

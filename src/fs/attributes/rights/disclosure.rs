@@ -17,8 +17,11 @@ use crate::view::reports::configs::{ConfigRow, ConfigSource};
 
 /// Whether everybody who may read `own` through the mount may also read `other`.
 pub(crate) fn may_tell(call: &Call<'_>, rights: &Rights, own: &Origin, other: &Origin) -> bool {
-    // Without permissions from local files, only the user who mounted has access.
-    if call.options.access == Access::OwnerOnly || !call.source.has_local_files() {
+    // Without permissions from local files, only the user who mounted has access. All nodes of an archive have the same.
+    if call.options.access == Access::OwnerOnly
+        || !call.source.has_local_files()
+        || !call.source.archives.is_empty()
+    {
         return true;
     }
     let (Some(own), Some(other)) = (rights.permissions_of(call, own), rights.permissions_of(call, other))

@@ -306,6 +306,8 @@ pub(crate) enum Origin {
     Metadata,
     /// The broker's `server.properties`.
     ServerProperties,
+    /// The tar files of a source that consists of nothing else.
+    TarFiles,
 }
 
 fn with_acl(metadata: &Metadata, acl: &[u8]) -> Rules {

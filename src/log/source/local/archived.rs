@@ -3,22 +3,23 @@
 //!
 //! A plain `X.log` wins over a compressed one. Tiered names count only if no segment has a plain name. If several files have the
 //! same base offset, as after an upload that was started again, the longest is taken: all are copies of the same segment, and
-//! only `__remote_log_metadata` would tell which upload was completed.
+//! only `__remote_log_metadata` would tell which upload was completed. Aiven's plug-in uploads the manifest last, so a copy with
+//! one comes first.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::format::batch::Limits;
 use crate::format::names::{FileType, PackedSegment, Packing, TieredFile, TieredType};
 use crate::log::LogError;
 use crate::log::batches::heads;
 use crate::log::files::pool::FilePool;
-use crate::log::files::{self, FileId};
+use crate::log::files::{self, OpenFile, attached, tiered};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::beside::base_of_name;
-use crate::log::source::local::tiered;
 use crate::log::source::{Cost, Origin, SegmentId, SegmentInfo};
 use crate::units::{Offset, Position};
 
@@ -58,20 +59,18 @@ impl Archived {
     /// Adds a file of the directory if it is an archived segment.
     pub(in crate::log) fn note(&mut self, path: &Path) {
         let Some(name) = ArchivedName::parse(files::name_of(path)) else { return };
-        let Some(metadata) = std::fs::symlink_metadata(path).ok().filter(std::fs::Metadata::is_file) else {
-            return;
-        };
-        let (copies, packing) = match name {
-            ArchivedName::Packed(_, packing) => (&mut self.packed, Some(packing)),
-            ArchivedName::Tiered(_) => (&mut self.tiered, tiered::packing(path)),
+        let Some(stat) = files::lstat(path).ok().filter(files::Stat::is_file) else { return };
+        let (copies, cost) = match name {
+            ArchivedName::Packed(..) => (&mut self.packed, Cost::Fetched),
+            ArchivedName::Tiered(_) => (&mut self.tiered, cost_of(path)),
         };
         let segment = SegmentInfo {
             base: name.base(),
-            id: FileId::of(&metadata).into(),
+            id: stat.id.into(),
             path: path.to_owned(),
-            len: metadata.size(),
+            len: stat.len(),
             changed: None,
-            cost: cost_of(packing),
+            cost,
         };
         copies.entry(name.base()).or_default().push(segment);
     }
@@ -98,28 +97,44 @@ impl Archived {
 
 /// Returns the longest copy, or the first by name among equals, and the others.
 fn best(mut copies: Vec<SegmentInfo>) -> Option<(SegmentInfo, Vec<SegmentInfo>)> {
-    copies.sort_unstable_by(|a, b| b.len.cmp(&a.len).then_with(|| a.path.cmp(&b.path)));
+    copies.sort_by_cached_key(|copy| (!has_manifest(copy), Reverse(copy.len), copy.path.clone()));
     let others = copies.split_off(1.min(copies.len()));
     Some((copies.pop()?, others))
 }
 
-const fn cost_of(packing: Option<Packing>) -> Cost {
-    if packing.is_some() { Cost::Fetched } else { Cost::Local }
+fn has_manifest(copy: &SegmentInfo) -> bool {
+    files::is_file(&tiered::beside(&copy.path, TieredType::RsmManifest))
 }
 
-/// Finds out how the segment at `path` was compressed: from its first bytes, or else from its name.
-pub(super) fn packing_of(path: &Path) -> io::Result<Packing> {
-    match (packing_by_content(path)?, ArchivedName::parse(files::name_of(path))) {
-        (Some(packing), _) | (None, Some(ArchivedName::Packed(_, packing))) => Ok(packing),
-        _ => Err(io::Error::new(io::ErrorKind::NotFound, "another file has its name now")),
+/// Finds out whether a log can be read as it is. Reads nothing in a bucket.
+fn cost_of(path: &Path) -> Cost {
+    let is_packed =
+        || files::head_of(path, heads::HEAD_LEN).is_ok_and(|head| heads::packing_of(&head).is_some());
+    if attached::is_far(path) || tiered::is_transformed(path) || is_packed() {
+        Cost::Fetched
+    } else {
+        Cost::Local
     }
 }
 
-/// Reads the first bytes of a segment, and in a tiered store its manifest.
-fn packing_by_content(path: &Path) -> io::Result<Option<Packing>> {
-    Ok(match ArchivedName::parse(files::name_of(path)) {
-        Some(ArchivedName::Tiered(_)) => tiered::packing(path),
-        _ => heads::packing_of(&files::head_of(path, heads::HEAD_LEN)?),
+/// Finds out how the segment at `path` was compressed: from its first bytes, or else from its name.
+fn packing_of(path: &Path) -> io::Result<Option<Packing>> {
+    let by_name = PackedSegment::parse(files::name_of(path)).map(|packed| packed.packing);
+    Ok(heads::packing_of(&files::head_of(path, heads::HEAD_LEN)?).or(by_name))
+}
+
+/// Opens a log that may have to be fetched, decrypted or unpacked.
+pub(super) fn open(path: &Path, id: SegmentId, pool: &FilePool) -> Result<Arc<dyn OpenFile>, LogError> {
+    let failed = |action| move |error| LogError::io(path, action, error);
+    if let Some(known) = pool.unpacked.find(id).or_else(|| pool.find(id)) {
+        return Ok(known);
+    }
+    if let Some(chunked) = pool.unpacked.tiered.log(path, id).map_err(failed("unpack"))? {
+        return Ok(chunked);
+    }
+    Ok(match packing_of(path).map_err(failed("read"))? {
+        Some(packing) => pool.unpacked.get(path, id, packing).map_err(failed("unpack"))?,
+        None => pool.get(path, id)?,
     })
 }
 
@@ -130,24 +145,20 @@ pub(in crate::log) fn single_file(
     limits: Limits,
 ) -> Result<SegmentInfo, LogError> {
     let io = |action| move |error| LogError::io(path, action, error);
-    let metadata = std::fs::metadata(path).map_err(io("stat"))?;
-    let (id, len) = (SegmentId::from(FileId::of(&metadata)), metadata.len());
+    let stat = files::stat(path).map_err(io("stat"))?;
+    let (id, len) = (SegmentId::from(stat.id), stat.len());
     let archived = ArchivedName::parse(files::name_of(path));
-    let packing = packing_by_content(path).map_err(io("read"))?;
     let named = base_of_name(path).or_else(|| archived.map(ArchivedName::base));
     let base = match named {
         Some(base) => Some(base),
         None => {
-            let file = match packing {
-                Some(packing) => pool.unpacked.get(path, id, packing).map_err(io("unpack"))?,
-                None => pool.get(path, id)?,
-            };
-            let len = file.metadata().map_err(io("stat"))?.len();
+            let file = open(path, id, pool)?;
+            let len = file.state().map_err(io("stat"))?.len;
             heads::first_offset(file, len, limits).map_err(io("read"))?
         }
     };
     let base = base.unwrap_or(Offset(0));
-    Ok(SegmentInfo { base, path: path.to_owned(), id, len, changed: None, cost: cost_of(packing) })
+    Ok(SegmentInfo { base, path: path.to_owned(), id, len, changed: None, cost: cost_of(path) })
 }
 
 /// Returns the archived segments that are not shown, or not whole, with reasons.
@@ -157,17 +168,18 @@ pub(in crate::log) fn notes(origin: &Origin, pool: &FilePool) -> Vec<Problem> {
         Origin::Directory(directory) => directory,
         Origin::Elsewhere(_) => return Vec::new(),
         Origin::File(path) => {
-            let id = std::fs::metadata(path).ok().map(|meta| FileId::of(&meta).into());
-            return id.and_then(|id| damaged(path, id)).into_iter().collect();
+            let id = files::stat(path).ok().map(|stat| stat.id.into());
+            return id.and_then(|id| damaged(path, id)).into_iter().chain(fault_in_archive(path)).collect();
         }
     };
-    let (mut archived, mut plain) = (Archived::default(), Vec::new());
+    let (mut archived, mut plain, mut notes) = (Archived::default(), Vec::new(), Vec::new());
     for entry in files::read_dir(directory).into_iter().flatten().flatten() {
         archived.note(&entry.path());
         plain.extend(base_of_name(&entry.path()));
+        notes.extend(fault_in_archive(&entry.path()));
     }
     let packed = archived.packed.values().chain(archived.tiered.values()).flatten();
-    let mut notes: Vec<Problem> = packed.filter_map(|file| damaged(&file.path, file.id)).collect();
+    notes.extend(packed.filter_map(|file| damaged(&file.path, file.id)));
     let mut note = |copies: Vec<SegmentInfo>, why_none_is_shown: Option<&str>| {
         let hidden = match why_none_is_shown {
             Some(why) => copies.into_iter().map(|copy| (copy, why.to_owned())).collect(),
@@ -186,12 +198,20 @@ pub(in crate::log) fn notes(origin: &Origin, pool: &FilePool) -> Vec<Problem> {
     notes
 }
 
+fn fault_in_archive(path: &Path) -> Option<Problem> {
+    Some(Problem::of_file(path, Kind::Unreadable, attached::locate(path)?.fault()?))
+}
+
 /// Returns the copies that are not used, with reasons.
 fn other_copies(copies: Vec<SegmentInfo>) -> Vec<(SegmentInfo, String)> {
     let Some((best, others)) = best(copies) else { return Vec::new() };
     let name = best.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let why = |other: &SegmentInfo| {
-        let reason = if other.len < best.len { "is longer" } else { "is as long, and the first by name" };
+        let reason = match other.len < best.len {
+            _ if has_manifest(&best) && !has_manifest(other) => "has a manifest",
+            true => "is longer",
+            false => "is as long, and the first by name",
+        };
         format!("another copy of the segment, {name}, {reason}")
     };
     others.into_iter().map(|other| (other.clone(), why(&other))).collect()

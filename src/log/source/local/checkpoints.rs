@@ -1,15 +1,18 @@
 //! Reads the offset checkpoints of a data directory, and reads them again when they change.
 
 use std::collections::{BTreeMap, HashMap};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::format::checkpoint;
-use crate::log::files;
+use crate::log::files::{self, FileId, FileState, attached};
 use crate::units::{Offset, TopicPartition};
+
+/// A bucket that has failed is asked again after this time. Every request needs the checkpoints, and must not wait each time.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// Offsets by partition.
 pub type Offsets = HashMap<TopicPartition, Offset>;
@@ -25,9 +28,10 @@ pub struct CheckpointFile {
 /// The offsets, and the state of the file when they were read.
 #[derive(Debug, Default)]
 struct CachedOffsets {
-    /// Inode, length, and modification time in seconds and nanoseconds.
-    state: Option<(u64, u64, i64, i64)>,
+    state: Option<(FileId, FileState)>,
     offsets: Arc<Offsets>,
+    /// When a bucket has failed to send the file.
+    failed_at: Option<Instant>,
 }
 
 impl CheckpointFile {
@@ -43,13 +47,18 @@ impl CheckpointFile {
 
     fn refreshed(&self) -> MutexGuard<'_, CachedOffsets> {
         let mut known = self.known.lock();
-        let state = std::fs::symlink_metadata(&self.path).ok();
-        let state = state.map(|meta| (meta.ino(), meta.len(), meta.mtime(), meta.mtime_nsec()));
-        if known.state == state {
+        let state = files::lstat(&self.path).ok().map(|stat| (stat.id, stat.state));
+        if known.state == state && known.failed_at.is_none_or(|at| at.elapsed() < RETRY_AFTER) {
             return known;
         }
-        let offsets = state.map(|_| read(&self.path).into_iter().collect()).unwrap_or_default();
-        *known = CachedOffsets { state, offsets: Arc::new(offsets) };
+        let bytes = files::read_small(&self.path, files::MAX_SMALL_BYTES);
+        let failure = bytes.as_ref().err().filter(|_| state.is_some() && attached::is_far(&self.path));
+        let failed_at = failure.map(|error| {
+            tracing::warn!(file = %self.path.display(), %error, "a checkpoint can't be read, so its offsets are ignored");
+            Instant::now()
+        });
+        let offsets = checkpoint::parse_offsets(&bytes.unwrap_or_default()).unwrap_or_default();
+        *known = CachedOffsets { state, offsets: Arc::new(offsets.into_iter().collect()), failed_at };
         known
     }
 }

@@ -8,9 +8,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
-use std::fs::Metadata;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -20,7 +18,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::format::names::{self, Kind, PartitionDir};
 use crate::format::properties::Properties;
 use crate::log::files::remote;
-use crate::log::files::{self, FileId, TIME_GRAIN};
+use crate::log::files::{self, FileId, TIME_GRAIN, attached};
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::side_threads::SideThread;
 use crate::log::source::local::roots::{Root, label_of, state_of};
@@ -137,7 +135,8 @@ impl DirectoryListing {
                     list.partitions.push(partition);
                     devices.push(device);
                 }
-                list.cluster_id = cluster_id(path);
+                // Listings of all sources wait for this call, so it must not wait for a bucket.
+                list.cluster_id = (!attached::is_far(path)).then(|| cluster_id(path)).flatten();
                 found.note_states(&list);
             }
             // A partition or segment that the user named stays in the list, whatever happens to it.
@@ -185,7 +184,7 @@ fn remote_devices(
     devices: &[Option<u64>],
 ) -> HashMap<PathBuf, u64> {
     let mut known: HashMap<u64, bool> = HashMap::new();
-    let own = (root, std::fs::metadata(root).ok().map(|metadata| metadata.dev()));
+    let own = (root, files::stat(root).ok().map(|stat| stat.id.dev));
     let paths = partitions.iter().map(|partition| partition.origin.path());
     let all = std::iter::once(own).chain(paths.zip(devices.iter().copied()));
     let mut is_remote =
@@ -218,7 +217,7 @@ impl PartitionOnDevice {
 
     fn of_store(found: TieredPartition) -> Self {
         let TieredPartition { partition, topic_id, path } = found;
-        let directory = std::fs::metadata(&path).ok().as_ref().map(FileId::of);
+        let directory = files::stat(&path).ok().map(|stat| stat.id);
         let partition = PartitionInfo {
             label: partition.partition.to_string(),
             name: partition,
@@ -301,14 +300,14 @@ fn classify(path: &Path, follow_symlinks: bool) -> DirectoryEntry {
         Some(dir) => Some(vec![PartitionOnDevice::of_broker(dir, path, id)]),
         None => Some(tiered::partitions(path)?.into_iter().map(PartitionOnDevice::of_store).collect()),
     };
-    let meta = match std::fs::symlink_metadata(path) {
+    let meta = match files::lstat(path) {
         Ok(meta) => meta,
         // A broker has deleted it since its name was listed.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Partitions(Vec::new()),
         Err(error) => return Unreadable(partitions(None).unwrap_or_default(), error),
     };
     let is_link = meta.is_symlink();
-    let meta = match is_link.then(|| std::fs::metadata(path)) {
+    let meta = match is_link.then(|| files::stat(path)) {
         Some(Ok(target)) => target,
         // The disk that the link leads to may be gone.
         Some(Err(error)) if follow_symlinks && PartitionDir::parse(name).is_some() => {
@@ -322,23 +321,17 @@ fn classify(path: &Path, follow_symlinks: bool) -> DirectoryEntry {
     if !meta.is_dir() {
         return Foreign("neither a directory nor a file: ignored");
     }
-    let Some(partitions) = partitions(Some(FileId::of(&meta))) else {
+    let Some(partitions) = partitions(Some(meta.id)) else {
         return Foreign("not a partition directory (TOPIC-N): ignored; a broker would refuse to start");
     };
     if is_link && !follow_symlinks {
         return Foreign("a symbolic link: ignored without follow_symlinks");
     }
-    match (!is_surely_listable(&meta)).then(|| files::read_dir(path)) {
+    match (!meta.is_open_to_owner).then(|| files::read_dir(path)) {
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Partitions(Vec::new()),
         Some(Err(error)) => Unreadable(partitions, error),
         _ => Partitions(partitions),
     }
-}
-
-/// Whether this user owns the directory and may list it. Then there is no need to try listing it.
-fn is_surely_listable(meta: &Metadata) -> bool {
-    const OWNER_MAY_LIST: u32 = 0o500;
-    meta.uid() == files::sys::effective_uid() && meta.mode() & OWNER_MAY_LIST == OWNER_MAY_LIST
 }
 
 /// The cluster that a data directory says it belongs to. `verify` reports what is wrong with the file itself.

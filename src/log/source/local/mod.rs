@@ -1,4 +1,4 @@
-//! Partitions in directories of this machine, also on network file systems.
+//! Partitions in directories: on this machine, on network file systems, in tar files and in buckets.
 //!
 //! | module | content |
 //! |---|---|
@@ -8,12 +8,14 @@
 //! | [`checkpoints`] | offsets of partitions that a broker has saved |
 //! | [`tiered`] | the directories of a tiered store (KIP-405) |
 //! | `archived` | segments under names that no broker gives its own |
+//! | `layouts` | finds the data directories in an archive |
 //! | `redpanda` | recognises Redpanda's files, which are refused |
 //! | `swaps` | resolves the files that an interrupted compaction left, as Kafka's loader does |
 
 pub(in crate::log) mod archived;
 pub mod checkpoints;
 pub(in crate::log) mod directory;
+pub(in crate::log) mod layouts;
 mod redpanda;
 pub(in crate::log) mod roots;
 pub(in crate::log) mod segments;
@@ -22,6 +24,7 @@ pub mod tiered;
 
 pub use roots::data_directories;
 pub use segments::segment_at;
+pub(crate) use segments::segment_of;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -35,7 +38,7 @@ use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::Tail;
 use crate::log::files::pool::FilePool;
-use crate::log::files::{self, FileId, SourceFile, TIME_GRAIN};
+use crate::log::files::{self, TIME_GRAIN, attached};
 use crate::log::listed::SharedSource;
 use crate::log::partition::Partition;
 use crate::log::problem::Problem;
@@ -44,18 +47,19 @@ use crate::log::segment::beside::beside;
 use crate::log::source::local::directory::Directory;
 use crate::log::source::local::roots::Root;
 use crate::log::source::{
-    Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, SegmentId,
+    Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, ReadCost, SegmentId,
     SegmentInfo, Source, Version,
 };
 use crate::log::watch::{Watch, Watched};
 use crate::units::{Offset, TopicPartition};
 
-/// A data directory, a partition or a segment on this machine.
+/// A data directory, a partition or a segment.
 #[derive(Debug)]
 pub struct LocalSource {
     directory: Arc<Directory>,
     pool: Arc<FilePool>,
     limits: Limits,
+    read_cost: ReadCost,
 }
 
 impl LocalSource {
@@ -65,7 +69,8 @@ impl LocalSource {
         pool: Arc<FilePool>,
         limits: Limits,
     ) -> Self {
-        Self { directory: Arc::new(Directory::new(root, follow_symlinks)), pool, limits }
+        let read_cost = if attached::is_far(root.path()) { ReadCost::Range } else { ReadCost::Local };
+        Self { directory: Arc::new(Directory::new(root, follow_symlinks)), pool, limits, read_cost }
     }
 
     /// A source without partitions, for segments whose paths are known. At most `open_files` descriptors stay open.
@@ -126,44 +131,39 @@ impl Source for LocalSource {
     fn open(&self, segment: &SegmentInfo, file: FileType) -> Result<Option<Arc<dyn OpenFile>>, LogError> {
         let SegmentInfo { path, id, .. } = segment;
         if file != FileType::Log {
-            let path = beside(path, file);
-            return match files::open(&path) {
-                Ok(file) => Ok(Some(Arc::new(file))),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-                Err(error) => Err(LogError::io(&path, "open", error)),
+            let sibling = beside(path, file);
+            let opened = match files::open(&sibling) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    self.pool.unpacked.tiered.index(path, *id, file)
+                }
+                opened => opened.map(|file| Some(Arc::new(file) as Arc<dyn OpenFile>)),
             };
+            return opened.map_err(|error| LogError::io(&sibling, "open", error));
         }
-        let log: Arc<SourceFile> = match segment.cost {
-            Cost::Local => self.pool.get(path, *id)?,
-            Cost::Fetched | Cost::Missing => {
-                let unpacked = match self.pool.unpacked.find(*id) {
-                    Some(unpacked) => Ok(unpacked),
-                    None => archived::packing_of(path).and_then(|how| self.pool.unpacked.get(path, *id, how)),
-                };
-                unpacked.map_err(|error| LogError::io(path, "unpack", error))?
-            }
-        };
-        Ok(Some(log))
+        match segment.cost {
+            Cost::Local => Ok(Some(self.pool.get(path, *id)?)),
+            Cost::Fetched | Cost::Missing => archived::open(path, *id, &self.pool).map(Some),
+        }
     }
 
     fn watch(&self, partition: &PartitionInfo, watch: &Watch) -> Arc<Watched> {
-        watch.watch(partition.origin.path())
+        let path = partition.origin.path();
+        if attached::locate(path).is_some() { watch.watch_remote(path) } else { watch.watch(path) }
     }
 
     fn version(&self, partition: &PartitionInfo) -> Result<Option<Version>, LogError> {
         let path = partition.origin.path();
-        let metadata =
-            std::fs::metadata(path).map_err(|source| match partition.id.is_none() && path.is_symlink() {
-                // The partition is still there, but its link leads nowhere.
-                true => LogError::Io { path: path.to_owned(), action: "follow the link", source },
-                false => LogError::io(path, "stat", source),
-            })?;
-        let file = FileId::of(&metadata);
+        let stat = files::stat(path).map_err(|source| match partition.id.is_none() && path.is_symlink() {
+            // The partition is still there, but its link leads nowhere.
+            true => LogError::Io { path: path.to_owned(), action: "follow the link", source },
+            false => LogError::io(path, "stat", source),
+        })?;
+        let file = stat.id;
         if partition.id.is_some_and(|id| id != file.into()) {
             return Err(LogError::Stale { path: path.to_owned() });
         }
         // A file that was named by itself is the same segment, however it changes.
-        let changed = partition.origin.directory().map(|_| files::changed(&metadata));
+        let changed = partition.origin.directory().map(|_| stat.state.changed);
         let mut hasher = DefaultHasher::new();
         (file, changed).hash(&mut hasher);
         let is_old = |time: SystemTime| time.elapsed().is_ok_and(|age| age > TIME_GRAIN);
@@ -171,8 +171,8 @@ impl Source for LocalSource {
     }
 
     fn state(&self, segment: &SegmentInfo) -> Option<FileState> {
-        let metadata = std::fs::symlink_metadata(&segment.path).ok()?;
-        (SegmentId::from(FileId::of(&metadata)) == segment.id).then(|| files::state_of(&metadata))
+        let stat = files::lstat(&segment.path).ok()?;
+        (SegmentId::from(stat.id) == segment.id).then_some(stat.state)
     }
 
     fn bound(&self, partition: &PartitionInfo, bound: Bound) -> Option<KnownBound> {
@@ -182,7 +182,11 @@ impl Source for LocalSource {
     }
 
     fn is_local(&self, segment: &SegmentInfo) -> bool {
-        segment.cost == Cost::Local || self.pool.unpacked.find(segment.id).is_some()
+        segment.cost == Cost::Local || self.pool.has(segment.id)
+    }
+
+    fn read_cost(&self) -> ReadCost {
+        self.read_cost
     }
 
     fn problems(&self, partition: &PartitionInfo) -> Vec<Problem> {

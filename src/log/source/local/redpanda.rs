@@ -23,6 +23,14 @@ pub(super) fn is_segment_file(name: &str) -> bool {
     has_stem && ["log", "base_index", "compaction_index"].contains(&extension)
 }
 
+/// Whether a name is that of a segment in a bucket: `BASE-TERM-v1.log` or `BASE-LAST-SIZE-TERM-v1.log`, and the term of the upload.
+pub(super) fn is_uploaded_segment(name: &str) -> bool {
+    let is_numbers =
+        |text: &str| text.split(['-', '.']).all(|part| part.is_empty() || part.parse::<u64>().is_ok());
+    name.split_once("-v1.log")
+        .is_some_and(|(stem, term)| stem.contains('-') && is_numbers(stem) && is_numbers(term))
+}
+
 /// Whether there are segments in a directory or a few levels below it.
 pub(super) fn has_segments(directory: &Path) -> bool {
     search(directory, LEVELS, &mut MOST_ENTRIES.clone())

@@ -6,6 +6,7 @@
 //! | `DIR,DIR,..` | several of them (JBOD) |
 //! | `FILE.properties` | a broker's configuration, whose `log.dirs` (or `log.dir`) is used |
 //! | a directory of a tiered store | the partitions in it, see [`tiered`] |
+//! | `FILE.tar`, `s3://BUCKET/PREFIX`, a path in one of them | everything in this table that lies below it, see `layouts` |
 //! | `TOPIC-N/` | one partition directory |
 //! | `TOPIC-N/00000000000000000000.log` | one segment, also under another name and compressed |
 
@@ -14,9 +15,10 @@ use std::time::SystemTime;
 
 use crate::format::names::{self, Kind, PartitionDir, RemoteIndexFile, SegmentFile};
 use crate::log::LogError;
+use crate::log::archive;
 use crate::log::batches::heads::{self, HEAD_LEN, looks_like_text};
 use crate::log::files::unpacked;
-use crate::log::files::{self, FileId, real};
+use crate::log::files::{self, FileId, attached, real};
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
 use crate::log::source::local::checkpoints::CheckpointFile;
@@ -59,7 +61,7 @@ impl Root {
         several: bool,
         options: SourceOptions,
     ) -> Result<Self, LogError> {
-        let meta = std::fs::metadata(&path).map_err(|source| not_openable(&path, &source))?;
+        let meta = files::stat(&path).map_err(|source| not_openable(&path, &source))?;
         if meta.is_file() {
             return open_segment(path, options);
         }
@@ -68,7 +70,7 @@ impl Root {
         }
         let listing = Listing::of(&path)?;
         let store = path.join(names::TIERED_STORE);
-        if listing.partitions == 0 && listing.segments == 0 && store.is_dir() {
+        if listing.partitions == 0 && listing.segments == 0 && files::is_dir(&store) {
             return Self::open(store, several, options);
         }
         if listing.partitions == 0 && (listing.segments > 0 || listing.is_bare_partition(&path)) {
@@ -115,6 +117,11 @@ pub fn data_directories(spec: &str) -> Result<Vec<PathBuf>, LogError> {
     let mut paths = Vec::new();
     split_spec(spec).iter().try_for_each(|part| expand(part, &mut paths))?;
     for path in &paths {
+        if archive::is_bucket(path) || archive::names_tar(path) {
+            let reason =
+                "buckets and tar files can only be read. `topicfs salvage` makes a data directory of one";
+            return Err(not_a_source(archive::shown(path), reason));
+        }
         let listing = Listing::of(path)?;
         if listing.segments > 0 && listing.partitions == 0 {
             let reason = "is a partition; only a whole data directory can be written to, since its lock and checkpoints are its own";
@@ -130,9 +137,8 @@ pub fn data_directories(spec: &str) -> Result<Vec<PathBuf>, LogError> {
 /// Returns the identity and time of change of a directory. They change when an entry is created or deleted, or when rights
 /// change.
 pub(in crate::log) fn state_of(path: &Path) -> Option<(FileId, SystemTime)> {
-    let meta = std::fs::metadata(path).ok()?;
-    let time = if meta.is_dir() { files::changed(&meta) } else { SystemTime::UNIX_EPOCH };
-    Some((FileId::of(&meta), time))
+    let stat = files::stat(path).ok()?;
+    Some((stat.id, if stat.is_dir() { stat.state.changed } else { SystemTime::UNIX_EPOCH }))
 }
 
 /// Counts the kinds of files in a directory, to find out what it is.
@@ -192,7 +198,7 @@ impl Listing {
     fn is_bare_partition(&self, path: &Path) -> bool {
         let real = real(path);
         let has_name = real.file_name().and_then(|name| PartitionDir::parse(name.to_str()?)).is_some();
-        let is_beside_checkpoints = || real.with_file_name(names::RECOVERY_POINTS).is_file();
+        let is_beside_checkpoints = || files::is_file(&real.with_file_name(names::RECOVERY_POINTS));
         has_name && self.broker_files == 0 && (holds_log(path) || is_beside_checkpoints())
     }
 
@@ -255,7 +261,7 @@ fn single(origin: Origin, directory: &Path) -> Root {
     });
     // The directory around it may be the data directory that it lives in.
     let checkpoints = match (&dir.kind, real.parent()) {
-        (Kind::Current, Some(parent)) if !is_tiered => Checkpoints::of(parent, Path::is_file),
+        (Kind::Current, Some(parent)) if !is_tiered => Checkpoints::of(parent, files::is_file),
         _ => Checkpoints::default(),
     };
     let label = label_of(&dir);
@@ -291,7 +297,7 @@ fn open_segment(path: PathBuf, options: SourceOptions) -> Result<Root, LogError>
 
 /// Whether a sound batch is anywhere in a file. The entries of an index may look like the head of one.
 fn holds_batch(path: &Path, options: SourceOptions) -> bool {
-    let Ok((file, meta)) = files::open_with_metadata(path) else { return false };
+    let Ok((file, meta)) = files::open_with_stat(path) else { return false };
     let is_packed = files::head_of(path, HEAD_LEN).is_ok_and(|head| heads::packing_of(&head).is_some());
     is_packed || heads::first_offset(file, meta.len(), options.limits).is_ok_and(|first| first.is_some())
 }
@@ -299,7 +305,7 @@ fn holds_batch(path: &Path, options: SourceOptions) -> bool {
 /// Explains why a file is no SOURCE, and names the segment that the user may have meant.
 fn not_a_segment(path: &Path) -> String {
     let log = path.with_extension("log");
-    if log != path && base_of_name(&log).is_some() && log.is_file() {
+    if log != path && base_of_name(&log).is_some() && files::is_file(&log) {
         return format!("holds no records; the segment beside it does: {}", log.display());
     }
     "is neither a segment (.log) nor a server.properties, and holds no record batch".to_owned()
@@ -313,7 +319,9 @@ fn is_called_log(name: &str) -> bool {
 
 /// Refuses a directory whose first segment is a text file.
 fn check_not_text(path: &Path, listing: &Listing) -> Result<(), LogError> {
-    let Some(first) = &listing.first_segment else { return Ok(()) };
+    let Some(first) = listing.first_segment.as_ref().filter(|first| !attached::is_far(first)) else {
+        return Ok(());
+    };
     let head = files::head_of(first, HEAD_LEN).unwrap_or_default();
     if heads::packing_of(&head).is_none() && looks_like_text(&head) {
         return Err(not_a_source(path, "its .log files are text, no Kafka segments"));

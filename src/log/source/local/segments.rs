@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::format::names::{self, FileState, FileType};
 use crate::log::LogError;
-use crate::log::files::{self, FileId, TIME_GRAIN};
+use crate::log::files::{self, Stat, TIME_GRAIN, attached};
 use crate::log::source::local::archived::Archived;
 use crate::log::source::local::swaps::Swaps;
 use crate::log::source::{Cost, SegmentInfo};
@@ -50,19 +50,20 @@ fn list_once(directory: &Path, end_of_swap: EndOfSwap<'_>) -> Result<Option<Vec<
     let settled = change_time(directory).filter(|time| *time + TIME_GRAIN < SystemTime::now());
     let (mut segments, mut swaps, mut archived) = (Vec::new(), Swaps::default(), Archived::default());
     let files = segment_files(directory, |path| archived.note(path))?;
+    let cost = if attached::is_far(directory) { Cost::Fetched } else { Cost::Local };
     let mut names = HashSet::with_capacity(files.len());
     for (name, path) in files {
         names.insert(name);
-        let metadata = match std::fs::symlink_metadata(&path) {
-            Ok(metadata) if metadata.is_file() => metadata,
+        let stat = match files::lstat(&path) {
+            Ok(stat) if stat.is_file() => stat,
             Ok(_) => continue,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(LogError::io(&path, "stat", error)),
         };
-        let segment = segment_at(path, name.base, &metadata);
+        let segment = SegmentInfo { cost, ..segment_of(path, name.base, &stat) };
         match name.state {
             FileState::Live => segments.push(segment),
-            FileState::Swap if is_being_swapped(directory, &metadata) => return Ok(None),
+            FileState::Swap if is_being_swapped(directory, &stat) => return Ok(None),
             _ => swaps.note(name, &segment),
         }
     }
@@ -94,13 +95,13 @@ fn segment_files(
     Ok(found)
 }
 
-fn is_being_swapped(directory: &Path, swap: &Metadata) -> bool {
-    let is_young = files::changed(swap).elapsed().is_ok_and(|age| age < SWAP_TIME);
+fn is_being_swapped(directory: &Path, swap: &Stat) -> bool {
+    let is_young = swap.state.changed.elapsed().is_ok_and(|age| age < SWAP_TIME);
     is_young && directory.parent().is_some_and(files::is_locked)
 }
 
 fn change_time(directory: &Path) -> Option<SystemTime> {
-    std::fs::metadata(directory).ok().map(|metadata| files::changed(&metadata))
+    files::stat(directory).ok().map(|stat| stat.state.changed)
 }
 
 /// Lists the directory again and compares it with `names`. Ignores newly rolled segments, since they leave no gap.
@@ -112,12 +113,17 @@ fn still_has(directory: &Path, names: &HashSet<names::SegmentFile>) -> Result<bo
 
 /// The log at `path` as a segment with the offsets from `base` on.
 pub fn segment_at(path: PathBuf, base: Offset, metadata: &Metadata) -> SegmentInfo {
+    segment_of(path, base, &metadata.into())
+}
+
+/// Like [`segment_at`], also for a member of an archive.
+pub(crate) fn segment_of(path: PathBuf, base: Offset, stat: &Stat) -> SegmentInfo {
     SegmentInfo {
         base,
         path,
-        id: FileId::of(metadata).into(),
-        len: metadata.len(),
-        changed: Some(files::changed(metadata)),
+        id: stat.id.into(),
+        len: stat.len(),
+        changed: Some(stat.state.changed),
         cost: Cost::Local,
     }
 }

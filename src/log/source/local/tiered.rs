@@ -6,18 +6,11 @@
 //! | `TOPIC-TOPICID/PARTITION/BASE-SEGMENTID.log` | Aiven's plugin |
 //!
 //! A store has neither log start offsets nor high watermarks, so all its records are shown.
-//!
-//! Aiven's plugin can compress and encrypt segments, chunk by chunk; the `.rsm-manifest` beside a segment says so. Compressed chunks are zstd
-//! frames, which can be unpacked one after another. Encrypted ones need a key, and reading such a segment is an error.
 
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
-use serde::de::IgnoredAny;
-
-use crate::format::names::{Packing, TieredDir, TieredTopicDir, TieredType};
+use crate::format::names::{TieredDir, TieredTopicDir};
 use crate::format::uuid::Uuid;
-use crate::log::batches::heads;
 use crate::log::files;
 use crate::units::TopicPartition;
 
@@ -59,24 +52,4 @@ pub fn of_directory(path: &Path) -> Option<TieredPartition> {
     }
     let topic = TieredTopicDir::parse(files::name_of(path.parent()?))?;
     Some(TieredPartition { partition: topic.partition(name)?, topic_id: topic.topic_id, path })
-}
-
-/// The part of Aiven's manifest that tells how a segment is stored.
-#[derive(Deserialize)]
-struct Manifest {
-    #[serde(default)]
-    encryption: Option<IgnoredAny>,
-}
-
-/// Returns how a tiered segment is packed, `None` if it is stored as it is.
-pub(in crate::log) fn packing(log: &Path) -> Option<Packing> {
-    /// The manifest lists the length of each chunk.
-    const MAX_MANIFEST_BYTES: u64 = 16 * 1024 * 1024;
-    let path = log.with_extension(TieredType::RsmManifest.suffix().trim_start_matches('.'));
-    let manifest = files::read_small(&path, MAX_MANIFEST_BYTES).ok();
-    let manifest = manifest.and_then(|bytes| serde_json::from_slice::<Manifest>(&bytes).ok());
-    if manifest.is_some_and(|manifest| manifest.encryption.is_some()) {
-        return Some(Packing::Encrypted);
-    }
-    heads::packing_of(&files::head_of(log, heads::HEAD_LEN).ok()?)
 }

@@ -1,0 +1,248 @@
+//! Opens tar files and buckets, so that they can be read like directories. Nothing writes to them.
+//!
+//! | module | content |
+//! |---|---|
+//! | `tar`, `sparse` | the headers of a tar file; members with holes |
+//! | `unpacking` | unpacks a compressed tar file into the cache |
+//! | `prefix` | the listing of a bucket, and its renewal |
+//! | `object` | the bytes of an object: ranges, the cache and reading ahead |
+
+mod object;
+mod prefix;
+mod sparse;
+mod tar;
+mod unpacking;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use crate::format::names::Packing;
+use crate::log::LogError;
+use crate::log::archive::object::Remote;
+use crate::log::archive::prefix::Prefix;
+use crate::log::archive::sparse::TarFile;
+use crate::log::cache::DiskCache;
+use crate::log::cache::room::Room;
+use crate::log::files::attached::tree::{Fault, hash};
+use crate::log::files::attached::{self, Archive, Place};
+use crate::log::files::{self, OpenFile, SourceFile, decompress, read_full};
+use crate::log::problem::{Kind, Problem};
+use crate::log::side_by_side::Crew;
+use crate::net::route::Route;
+use crate::net::s3::{Bucket, BucketTraffic, S3Options, SCHEME};
+use crate::units::Position;
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// In a bucket only such names are taken for tar files, since a look at the content costs a request.
+const TAR_SUFFIXES: [&str; 5] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst"];
+
+static PROGRESS: OnceLock<Progress> = OnceLock::new();
+
+/// Begins to show the progress through a file of this length. The result gets the number of bytes that are done.
+pub(crate) type Progress = fn(&Path, u64) -> Box<dyn Fn(u64)>;
+
+/// The user's choices for buckets and tiered stores.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ArchiveOptions {
+    pub(crate) s3: S3Options,
+    /// How old the listing of a bucket may get while it is used.
+    pub(crate) list_interval: Duration,
+    /// The PEM files with the private keys of encrypted segments.
+    pub(crate) keys: Vec<PathBuf>,
+}
+
+/// Everything that is needed to open an archive.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Access {
+    pub(crate) options: ArchiveOptions,
+    pub(crate) route: Route,
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) room: Room,
+}
+
+/// Open archives. They stay [`attached`] while this value lives.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Archives {
+    tars: Vec<Arc<Archive>>,
+    buckets: Vec<(Arc<Archive>, Arc<Remote>)>,
+}
+
+impl Default for ArchiveOptions {
+    fn default() -> Self {
+        Self { s3: S3Options::default(), list_interval: Duration::from_secs(60), keys: Vec::new() }
+    }
+}
+
+/// Sets the way in which the opening of tar files is shown. Only the first call has an effect.
+pub(crate) fn show_progress(progress: Progress) {
+    PROGRESS.get_or_init(|| progress);
+}
+
+/// Whether a part of SOURCE is the address of a bucket.
+pub(crate) fn is_bucket(path: impl AsRef<Path>) -> bool {
+    path.as_ref().as_os_str().as_encoded_bytes().starts_with(SCHEME.as_bytes())
+}
+
+/// Hides the address of a bucket if it has a login. People put keys into addresses, and a secret key may have slashes.
+pub(in crate::log) fn shown(path: &Path) -> &Path {
+    let name = path.to_str().and_then(|text| text.strip_prefix(SCHEME)?.split('/').next());
+    if name.is_some_and(|name| name.contains([':', '@'])) { Path::new("s3://...") } else { path }
+}
+
+/// Whether `path` is a tar file on this machine, or lies in one.
+pub(in crate::log) fn names_tar(path: &Path) -> bool {
+    open_on_disk(path).is_some_and(|(_, file)| packing_of_tar(&file).is_ok_and(|found| found.is_some()))
+}
+
+pub(in crate::log) fn is_called_tar(path: &Path) -> bool {
+    TAR_SUFFIXES.iter().any(|suffix| path.as_os_str().as_encoded_bytes().ends_with(suffix.as_bytes()))
+}
+
+impl Archives {
+    /// Opens the archive that `path` is or lies in. Does nothing for any other path.
+    ///
+    /// # Errors
+    /// If the archive can't be opened. A path that doesn't exist in it is no error.
+    pub(crate) fn attach(&mut self, path: &Path, access: &Access) -> Result<(), LogError> {
+        if self.tars.iter().any(|tar| has_all_of(tar, path)) {
+            return Ok(());
+        }
+        if let Some(address) = path.to_str().filter(|_| is_bucket(path) && !self.has(path)) {
+            self.buckets.push(open_bucket(address, access).map_err(refused(shown(path)))?);
+        }
+        let in_bucket = || path.ancestors().find(|above| is_called_tar(above) && files::is_file(above));
+        let found = match is_bucket(path) {
+            true => in_bucket().map(|root| files::open(root).map(|file| (root, file))).transpose(),
+            false => Ok(open_on_disk(path)),
+        };
+        let Some((root, file)) = found.map_err(refused(path))? else { return Ok(()) };
+        if let Some(tar) = open_tar(root, file, access).map_err(refused(root))? {
+            problems_of(&tar).first().inspect(|first| tracing::warn!("{}: {}", root.display(), first.cause));
+            self.tars.push(tar.attach());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all().next().is_none()
+    }
+
+    /// Whether `path` lies in one of the archives.
+    pub(in crate::log) fn has(&self, path: &Path) -> bool {
+        self.all().any(|archive| has_all_of(archive, path))
+    }
+
+    /// Returns the damage of the archives, and the members that are left out.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        self.all().flat_map(|archive| problems_of(archive)).collect()
+    }
+
+    /// Describes the first place at which files may be missing. Nothing tells which topics they belonged to.
+    pub(crate) fn gap(&self) -> Option<String> {
+        self.problems().first().map(|first| format!("{}: {}", first.file.display(), first.cause))
+    }
+
+    /// Returns the threads for work on many files: enough to keep the processors busy, or the network if there is a bucket.
+    pub(crate) fn crew(&self) -> Crew {
+        if self.buckets.is_empty() { Crew::of_all_processors() } else { Crew::FOR_REQUESTS }
+    }
+
+    /// Returns the requests to each bucket.
+    pub(crate) fn traffic(&self) -> Vec<BucketTraffic> {
+        self.buckets.iter().map(|(_, remote)| remote.bucket.traffic()).collect()
+    }
+
+    /// Closes the files of the cache if none was opened for `idle`.
+    pub(in crate::log) fn close_idle(&self, idle: Duration) {
+        self.buckets.iter().for_each(|(_, remote)| remote.cache.close_after(idle));
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Arc<Archive>> {
+        self.tars.iter().chain(self.buckets.iter().map(|(archive, _)| archive))
+    }
+}
+
+fn has_all_of(archive: &Arc<Archive>, path: &Path) -> bool {
+    archive.clone().place_of(path).is_some_and(|place| place.is_named())
+}
+
+fn problems_of(archive: &Archive) -> Vec<Problem> {
+    let problem = |Fault { position, len, cause }: &Fault| {
+        Problem::of_file(&archive.root, Kind::Unreadable, cause.clone()).at(Position(*position), *len)
+    };
+    (archive.tree)().faults.iter().map(problem).collect()
+}
+
+fn refused(path: &Path) -> impl Fn(io::Error) -> LogError {
+    move |error| LogError::NotASource { path: path.to_owned(), reason: error.to_string() }
+}
+
+fn progress(path: &Path, len: u64) -> Box<dyn Fn(u64)> {
+    PROGRESS.get().map_or_else(|| Box::new(drop) as Box<dyn Fn(u64)>, |begin| begin(path, len))
+}
+
+fn cache_in(room: &Room) -> DiskCache {
+    let cache = DiskCache::default();
+    cache.move_to(room.clone());
+    cache
+}
+
+fn open_bucket(address: &str, access: &Access) -> io::Result<(Arc<Archive>, Arc<Remote>)> {
+    let Access { options, route, timeout, room } = access;
+    let rest = address.strip_prefix(SCHEME).unwrap_or(address);
+    let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
+    let bucket = Bucket::new(name, &options.s3, route, timeout.unwrap_or(DEFAULT_TIMEOUT));
+    let remote = Arc::new(Remote::new(bucket.map_err(io::Error::other)?, cache_in(room)));
+    let tar_end = key.match_indices('/').map(|(at, _)| at).find(|at| is_called_tar(Path::new(&key[..*at])));
+    let key = key[..tar_end.unwrap_or(key.len())].trim_end_matches('/');
+    let (root, scope) =
+        (PathBuf::from(format!("{SCHEME}{name}")), PathBuf::from(key.trim_start_matches('/')));
+    // A path must stand for one file, or `diff` would compare a bucket with itself.
+    let is_rival = |other: Place<'_>| {
+        other.archive.bucket != Some(remote.id)
+            && (other.is_named() || other.archive.scope.starts_with(&scope))
+    };
+    if attached::locate(Path::new(address)).is_some_and(is_rival) {
+        return Err(io::Error::other("another source has this address on another server: mount one of them"));
+    }
+    let prefix = Prefix::open(remote.clone(), key, options.list_interval)?;
+    let (bucket, tree) = (Some(remote.id), Box::new(move || prefix.tree()));
+    Ok((Archive { real_root: root.clone(), root, scope, bucket, tree }.attach(), remote))
+}
+
+/// Opens the regular file that `path` is, or that stands in the place of one of its directories.
+fn open_on_disk(path: &Path) -> Option<(&Path, SourceFile)> {
+    let without_last_slash = path.components().as_path();
+    let root = without_last_slash.ancestors().find(|above| above.exists()).filter(|root| root.is_file())?;
+    Some((root, files::open_with_metadata(&root.canonicalize().ok()?).ok()?.0))
+}
+
+/// Returns the compression of a tar file. `None` if the content is no tar file, whatever its name is.
+fn packing_of_tar(file: &SourceFile) -> io::Result<Option<Option<Packing>>> {
+    let mut head = vec![0; tar::BLOCK as usize];
+    read_full(file, &mut head, 0)?;
+    // pzstd begins with a skippable frame.
+    let is_skippable = matches!(head[..4], [0x50..=0x5f, 0x2a, 0x4d, 0x18]);
+    let packing = Packing::ALL.into_iter().find(|packing| head.starts_with(packing.magic()));
+    let packing = packing.or(is_skippable.then_some(Packing::Zstd));
+    if let Some(packing) = packing {
+        head = decompress::head(file, packing, tar::BLOCK)?;
+    }
+    Ok(tar::is_header(&head).then_some(packing))
+}
+
+fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option<Archive>> {
+    let Some(packing) = packing_of_tar(&file)? else { return Ok(None) };
+    let state = file.state()?;
+    let id = hash((file.id(), state.len, state.changed));
+    let show = progress(root, state.len);
+    let tree = match packing {
+        Some(packing) => unpacking::read(&file, packing, id, &cache_in(&access.room), &show)?,
+        None => tar::read(TarFile::in_place(file)?, id, &show)?,
+    };
+    let (tree, bucket) = (Arc::new(tree), attached::locate(root).and_then(|place| place.archive.bucket));
+    let (real_root, tree) = (files::canonical(root)?, Box::new(move || tree.clone()));
+    Ok(Some(Archive { root: root.to_owned(), real_root, scope: PathBuf::new(), bucket, tree }))
+}

@@ -1,0 +1,97 @@
+//! Unpacks a gzip or zstd file from start to end, and tells its damage from a failure to read it.
+
+use std::cell::Cell;
+use std::io::{self, BufReader, Read};
+use std::rc::Rc;
+
+use crate::format::names::Packing;
+use crate::log::files::open_file::ReadAt;
+use crate::log::files::source_file::SourceFile;
+
+const BUFFER_BYTES: usize = 256 * 1024;
+/// `zstd --long=31` needs a window of 2 GiB. Only the part that a file fills takes memory.
+const MAX_WINDOW_LOG: u32 = 31;
+
+/// A file that is being unpacked.
+pub(in crate::log) struct Unpacking<'a> {
+    decoder: Box<dyn Read + 'a>,
+    input: Rc<InputState>,
+}
+
+/// The result of one step.
+pub(in crate::log) enum Unpacked {
+    Bytes(usize),
+    End,
+    /// Nothing more can be unpacked.
+    Damage(io::Error),
+}
+
+struct Input<'a> {
+    file: &'a SourceFile,
+    state: Rc<InputState>,
+}
+
+#[derive(Default)]
+struct InputState {
+    position: Cell<u64>,
+    /// A decoder passes errors of its input on like its own.
+    has_failed: Cell<bool>,
+}
+
+impl<'a> Unpacking<'a> {
+    pub(in crate::log) fn new(file: &'a SourceFile, packing: Packing) -> io::Result<Self> {
+        let input = Rc::new(InputState::default());
+        let buffered = BufReader::with_capacity(BUFFER_BYTES, Input { file, state: input.clone() });
+        let decoder: Box<dyn Read> = match packing {
+            Packing::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(buffered)),
+            Packing::Zstd => {
+                let mut decoder = zstd::stream::read::Decoder::with_buffer(buffered)?;
+                decoder.window_log_max(MAX_WINDOW_LOG)?;
+                Box::new(decoder)
+            }
+            Packing::Encrypted => {
+                return Err(io::Error::new(io::ErrorKind::Unsupported, "the segment is encrypted"));
+            }
+        };
+        Ok(Self { decoder, input })
+    }
+
+    /// The number of compressed bytes that were read.
+    pub(in crate::log) fn position(&self) -> u64 {
+        self.input.position.get()
+    }
+
+    /// Unpacks the next bytes into `piece`.
+    ///
+    /// # Errors
+    /// If the file can't be read.
+    pub(in crate::log) fn next(&mut self, piece: &mut [u8]) -> io::Result<Unpacked> {
+        loop {
+            return match self.decoder.read(piece) {
+                Ok(0) => Ok(Unpacked::End),
+                Ok(read) => Ok(Unpacked::Bytes(read)),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) if self.input.has_failed.get() => Err(error),
+                Err(error) => Ok(Unpacked::Damage(error)),
+            };
+        }
+    }
+}
+
+impl Read for Input<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let InputState { position, has_failed } = &*self.state;
+        let read = self.file.read_at(buffer, position.get());
+        has_failed.set(read.is_err());
+        read.inspect(|read| position.set(position.get() + *read as u64))
+    }
+}
+
+/// Unpacks the first `len` bytes, as far as possible. Damage is reported when the whole file is unpacked.
+pub(in crate::log) fn head(file: &SourceFile, packing: Packing, len: u64) -> io::Result<Vec<u8>> {
+    let (mut unpacking, mut bytes) = (Unpacking::new(file, packing)?, Vec::new());
+    match (&mut unpacking.decoder).take(len).read_to_end(&mut bytes) {
+        Err(error) if unpacking.input.has_failed.get() => Err(error),
+        _ => Ok(bytes),
+    }
+}

@@ -1,0 +1,106 @@
+//! Finds the first record of a time without reading the log before it.
+//!
+//! A live cluster knows the answer. In a bucket, the time indexes lead to it, and they are trusted as a broker trusts them.
+//! On a disk the headers of all batches are read instead, see [`times`](crate::log::segment::times).
+
+use std::sync::Arc;
+
+use crate::format::batch::Decoder;
+use crate::format::index::TIME_ENTRY_LEN;
+use crate::format::names::FileType;
+use crate::log::LogError;
+use crate::log::batches::scan::Step;
+use crate::log::files::memory;
+use crate::log::partition::Partition;
+use crate::log::segment::times::first_in;
+use crate::log::segment::{Segment, time_hint};
+use crate::log::side_by_side::Crew;
+use crate::log::source::{TimeAnswer, TimeQuery};
+use crate::units::{Offset, Timestamp};
+
+/// A log of this size takes one request, just as its index does.
+const SMALL_LOG_BYTES: u64 = 256 * 1024;
+
+impl Partition {
+    /// Returns the first record or marker at or after `time`, from the offset `start` on. A live cluster begins at its log's
+    /// start. The outer `None` means that the caller has to read the log.
+    ///
+    /// # Errors
+    /// If the source doesn't answer.
+    pub(crate) fn first_by_time(
+        &self,
+        time: Timestamp,
+        start: Offset,
+    ) -> Result<Option<TimeAnswer>, LogError> {
+        let known = self.find_time(TimeQuery::AtOrAfter(time))?;
+        if known.is_some() || !self.has_far_files() {
+            return Ok(known);
+        }
+        let segments = self.segments()?;
+        for group in segments[Self::floor(&segments, start)..].chunks(Crew::FOR_REQUESTS.threads) {
+            let mut candidates = Vec::new();
+            let may_have =
+                |segment: &Arc<Segment>| indexed_largest(segment).is_none_or(|largest| largest >= time);
+            Crew::FOR_REQUESTS.each(group, may_have, |may_have| {
+                candidates.push(may_have);
+                Ok::<(), LogError>(())
+            })?;
+            for (segment, _) in group.iter().zip(candidates).filter(|(_, may_have)| *may_have) {
+                if let Some(found) = first_in_segment(segment, time, start)? {
+                    return Ok(Some(Some(found)));
+                }
+            }
+        }
+        Ok(Some(None))
+    }
+}
+
+/// A broker ends the time index with the largest timestamp when it seals a segment, and cuts off the unused entries. An index
+/// that was copied before that ends with zeros.
+fn indexed_largest(segment: &Segment) -> Option<Timestamp> {
+    let facts = segment.facts().filter(|_| segment.len > SMALL_LOG_BYTES)?;
+    if let Some(known) = facts.indexed_largest.get() {
+        return Some(*known);
+    }
+    let (index, len) = segment.open_beside(FileType::TimeIndex)?;
+    let last = time_hint::entry(&index, (len / TIME_ENTRY_LEN as u64).checked_sub(1)?)?;
+    Some(*facts.indexed_largest.get_or_init(|| last.timestamp()))
+}
+
+/// Returns the offset of the last entry before `time`. No record up to it is as new as `time`.
+fn indexed_floor(segment: &Segment, time: Timestamp) -> Option<Offset> {
+    let (index, len) =
+        (segment.len > SMALL_LOG_BYTES).then(|| segment.open_beside(FileType::TimeIndex))??;
+    let (mut low, mut high, mut floor) = (0, len / TIME_ENTRY_LEN as u64, None);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        match time_hint::entry(&index, middle).filter(|entry| entry.timestamp() < time) {
+            Some(entry) => {
+                (low, floor) = (middle + 1, Some(segment.base.plus(entry.relative_offset().into())));
+            }
+            None => high = middle,
+        }
+    }
+    floor
+}
+
+fn first_in_segment(segment: &Segment, time: Timestamp, start: Offset) -> Result<TimeAnswer, LogError> {
+    let mut scanner =
+        segment.scan_near(indexed_floor(segment, time).map_or(start, |floor| floor.max(start)))?;
+    let mut decoder = Decoder::default();
+    loop {
+        match scanner.step().map_err(|error| segment.error(error))? {
+            Step::Batch { batch, .. } if batch.header.max_timestamp >= time => {
+                let found = first_in(&batch, &mut decoder, segment, |one| {
+                    one.timestamp >= time && one.offset >= start
+                });
+                memory::check(&mut decoder).map_err(|error| segment.error(error))?;
+                if let Some(found) = found {
+                    return Ok(Some((found.offset, found.timestamp)));
+                }
+            }
+            Step::Batch { .. } | Step::Damage(_) => {}
+            Step::End(_) => return Ok(None),
+        }
+    }
+}

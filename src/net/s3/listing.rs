@@ -1,0 +1,107 @@
+//! The requests and answers of `ListObjectsV2`.
+
+use std::io;
+use std::time::SystemTime;
+
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+
+use crate::net::aws;
+
+/// How far a listing goes below its prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    All,
+    /// Only keys without another slash.
+    OneLevel,
+}
+
+/// One version of an object.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct ListedObject {
+    pub(crate) key: String,
+    pub(crate) len: u64,
+    /// Without quotes. Some servers list none.
+    pub(crate) etag: Option<String>,
+    pub(crate) modified: SystemTime,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Page {
+    /// It is required, so that no other document passes for an empty listing.
+    is_truncated: bool,
+    next_continuation_token: Option<String>,
+    encoding_type: Option<String>,
+    #[serde(default)]
+    contents: Vec<Entry>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry {
+    key: String,
+    size: u64,
+    e_tag: Option<String>,
+    last_modified: Option<String>,
+}
+
+/// Returns the query for the first page, or for the page that `token` names.
+pub(super) fn query(prefix: &str, depth: Depth, token: Option<&str>) -> String {
+    // XML can't hold all the characters of keys.
+    let mut parameters = vec![("list-type", "2"), ("encoding-type", "url"), ("prefix", prefix)];
+    parameters.extend((depth == Depth::OneLevel).then_some(("delimiter", "/")));
+    parameters.extend(token.map(|token| ("continuation-token", token)));
+    aws::query(&parameters.into_iter().map(|(name, value)| (name, value.to_owned())).collect::<Vec<_>>())
+}
+
+/// Returns the objects of a page, and the token of the next one.
+pub(super) fn parse(document: &[u8]) -> io::Result<(Vec<ListedObject>, Option<String>)> {
+    let page: Page = quick_xml::de::from_reader(document)
+        .map_err(|_| io::Error::other("the answer is no listing: is the endpoint that of the S3 API?"))?;
+    let next = page.next_continuation_token.filter(|token| page.is_truncated && !token.is_empty());
+    if page.is_truncated && next.is_none() {
+        return Err(io::Error::other("the server can't continue a listing: it lacks ListObjectsV2"));
+    }
+    let is_escaped = page.encoding_type.as_deref() == Some("url");
+    let time = |text: String| SystemTime::try_from(text.parse::<jiff::Timestamp>().ok()?).ok();
+    let object = |entry: Entry| ListedObject {
+        key: match is_escaped {
+            true => percent_decode_str(&entry.key.replace('+', " ")).decode_utf8_lossy().into_owned(),
+            false => entry.key,
+        },
+        len: entry.size,
+        etag: entry.e_tag.map(|etag| plain_etag(&etag).to_owned()).filter(|etag| !etag.is_empty()),
+        modified: entry.last_modified.and_then(time).unwrap_or(SystemTime::UNIX_EPOCH),
+    };
+    Ok((page.contents.into_iter().map(object).collect(), next))
+}
+
+pub(super) fn plain_etag(etag: &str) -> &str {
+    etag.trim_start_matches("W/").trim_matches('"')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys(head: &str) -> io::Result<Vec<String>> {
+        let page = format!("<R>{head}<Contents><Key>a+b%2Bc</Key><Size>1</Size></Contents></R>");
+        Ok(parse(page.as_bytes())?.0.into_iter().map(|object| object.key).collect())
+    }
+
+    #[test]
+    fn keys_are_decoded_only_if_the_server_has_encoded_them() {
+        assert_eq!(
+            keys("<IsTruncated>false</IsTruncated><EncodingType>url</EncodingType>").unwrap(),
+            ["a b+c"]
+        );
+        assert_eq!(keys("<IsTruncated>false</IsTruncated>").unwrap(), ["a+b%2Bc"]);
+    }
+
+    #[test]
+    fn a_page_that_may_be_incomplete_is_an_error() {
+        assert!(keys("<IsTruncated>true</IsTruncated>").unwrap_err().to_string().contains("ListObjectsV2"));
+        assert!(keys("").unwrap_err().to_string().contains("no listing"));
+    }
+}

@@ -1,0 +1,283 @@
+//! Lists and reads the objects of an S3 bucket. It sends only GET requests, so it can change nothing.
+//!
+//! | module | content |
+//! |---|---|
+//! | `server` | the user's options, and the URL that follows from them |
+//! | `listing` | the pages of a listing |
+//! | `refusal` | explains the server's errors |
+
+mod listing;
+mod refusal;
+mod server;
+
+use std::io::{self, ErrorKind, Read};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, RwLock};
+use ureq::Body;
+use ureq::http::{HeaderName, Response, StatusCode, header};
+
+use super::aws::{self, Credentials};
+use super::http::HttpError;
+use super::route::Route;
+use super::tls;
+pub(crate) use listing::{Depth, ListedObject};
+use refusal::{Action, Refusal};
+pub(crate) use server::{Addressing, S3Options};
+use server::{Location, Server};
+
+/// The beginning of a bucket's address: `s3://BUCKET/PREFIX`.
+pub(crate) const SCHEME: &str = "s3://";
+
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// A page of 1,000 keys has at most a few megabytes.
+const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
+
+/// A bucket, and the open connections to its server.
+#[derive(Debug)]
+pub(crate) struct Bucket {
+    location: Location,
+    /// Replaced when the server names the bucket's region.
+    server: RwLock<Arc<Server>>,
+    /// `None` for anonymous access. Replaced when the server refuses them, so that a new login is found.
+    credentials: Option<RwLock<Arc<Credentials>>>,
+    timeout: Duration,
+    has_answered: AtomicBool,
+    traffic: Mutex<BucketTraffic>,
+}
+
+/// The requests to a bucket. Repetitions count too, since they are billed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct BucketTraffic {
+    pub(crate) listings: u64,
+    pub(crate) reads: u64,
+    pub(crate) failures: u64,
+    /// The bytes of objects. Listings don't count.
+    pub(crate) read_bytes: u64,
+}
+
+/// The reason why one attempt has failed.
+#[derive(Debug)]
+enum Failure {
+    /// Another attempt may succeed.
+    Passing(io::Error),
+    Lasting(io::Error),
+}
+
+impl Bucket {
+    /// Sends no request. A request is repeated until `timeout` has passed.
+    ///
+    /// # Errors
+    /// A message for the user if the name or the options can't be used.
+    pub(crate) fn new(
+        name: &str,
+        options: &S3Options,
+        route: &Route,
+        timeout: Duration,
+    ) -> Result<Self, String> {
+        let credentials = Credentials::new(options.profile.clone(), None);
+        // A connection that has died silently must leave time for another one.
+        let location = Location::new(name, options, &credentials, route.clone(), timeout / 2)?;
+        Ok(Self {
+            server: RwLock::new(Arc::new(location.server(None)?)),
+            credentials: (!options.is_anonymous).then(|| RwLock::new(Arc::new(credentials))),
+            location,
+            timeout,
+            has_answered: AtomicBool::new(false),
+            traffic: Mutex::default(),
+        })
+    }
+
+    /// Tells this bucket from one with the same name on another server.
+    pub(crate) fn identity(&self) -> String {
+        self.location.identity()
+    }
+
+    pub(crate) fn traffic(&self) -> BucketTraffic {
+        *self.traffic.lock()
+    }
+
+    /// Calls `add` for each object whose key begins with `prefix`.
+    ///
+    /// # Errors
+    /// If a page can't be fetched, or `add` fails.
+    pub(crate) fn list(
+        &self,
+        prefix: &str,
+        depth: Depth,
+        mut add: impl FnMut(ListedObject) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut token = None;
+        loop {
+            let target = format!("?{}", listing::query(prefix, depth, token.as_deref()));
+            let page = self.request(Action::List, &target, &[], |answer| Ok(document(answer)?))?;
+            let (objects, next) = listing::parse(&page)?;
+            objects.into_iter().try_for_each(&mut add)?;
+            match next {
+                None => return Ok(()),
+                next if next == token => {
+                    return Err(io::Error::other("the server repeats a page of the listing"));
+                }
+                next => token = next,
+            }
+        }
+    }
+
+    /// Fills `buffer` with the bytes of an object from `position` on.
+    ///
+    /// # Errors
+    /// `StaleNetworkFileHandle` if the object was replaced or deleted since it was listed.
+    pub(crate) fn read(&self, object: &ListedObject, position: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let range = position..position + buffer.len() as u64;
+        let mut headers =
+            vec![(header::RANGE, format!("bytes={}-{}", range.start, range.end.saturating_sub(1)))];
+        headers.extend(object.etag.as_ref().map(|etag| (header::IF_MATCH, format!("\"{etag}\""))));
+        self.request(Action::Read, &server::escaped(&object.key), &headers, |answer| {
+            check_range(&answer, object, &range).map_err(Failure::Lasting)?;
+            let mut body = answer.into_body().into_reader();
+            body.read_exact(buffer).map_err(ureq::Error::from)?;
+            self.traffic.lock().read_bytes += buffer.len() as u64;
+            // The connection is only used again if its answer was read to the end.
+            let _ = body.read(&mut [0]);
+            Ok(())
+        })
+    }
+
+    /// Repeats a request, with growing pauses, until `receive` accepts an answer or the time is over.
+    fn request<T>(
+        &self,
+        action: Action,
+        target: &str,
+        headers: &[(HeaderName, String)],
+        mut receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
+    ) -> io::Result<T> {
+        let (deadline, mut pause) = (Instant::now() + self.timeout, FIRST_PAUSE);
+        loop {
+            let server = self.server.read().clone();
+            let error = match self.attempt(&server, action, target, headers).and_then(&mut receive) {
+                Ok(received) => return Ok(received),
+                Err(failure) => {
+                    self.traffic.lock().failures += 1;
+                    match failure {
+                        Failure::Lasting(error) => return Err(error),
+                        Failure::Passing(error) => error,
+                    }
+                }
+            };
+            if Instant::now() + pause >= deadline {
+                let message = format!("{server} has given no usable answer for {:?}: {error}", self.timeout);
+                return Err(io::Error::new(ErrorKind::TimedOut, message));
+            }
+            tracing::debug!(%server, %error, "a request is repeated");
+            std::thread::sleep(pause);
+            pause = LONGEST_PAUSE.min(pause * 2);
+        }
+    }
+
+    fn attempt(
+        &self,
+        server: &Server,
+        action: Action,
+        target: &str,
+        headers: &[(HeaderName, String)],
+    ) -> Result<Response<Body>, Failure> {
+        let mut request = server.request(target, headers)?;
+        if let Some(credentials) = self.credentials() {
+            aws::sign_for_s3(&mut request, &credentials.get(Instant::now() + self.timeout)?, &server.region)?;
+        }
+        match action {
+            Action::List => self.traffic.lock().listings += 1,
+            Action::Read => self.traffic.lock().reads += 1,
+        }
+        let answer = server.send(request).map_err(|error| self.unreached(server, error))?;
+        self.has_answered.store(true, Ordering::Relaxed);
+        if answer.status().is_success() {
+            return Ok(answer);
+        }
+        Err(self.refused(server, action, &Refusal::of(answer)))
+    }
+
+    fn credentials(&self) -> Option<Arc<Credentials>> {
+        self.credentials.as_ref().map(|current| current.read().clone())
+    }
+
+    /// Until a server has answered once, a refused connection or an unknown name means a wrong address.
+    fn unreached(&self, server: &Server, error: HttpError) -> Failure {
+        let lasting = |cause: String| Failure::Lasting(io::Error::other(format!("{server}: {cause}")));
+        match error {
+            HttpError::Lasting(cause) => lasting(cause.to_owned()),
+            HttpError::Io(error) => match (tls::explain(&error), error.kind()) {
+                (Some(cause), _) => lasting(cause),
+                (_, ErrorKind::TimedOut | ErrorKind::ConnectionReset | ErrorKind::Other) => {
+                    Failure::Passing(error)
+                }
+                _ if self.has_answered.load(Ordering::Relaxed) => Failure::Passing(error),
+                _ => lasting(error.to_string()),
+            },
+        }
+    }
+
+    fn refused(&self, server: &Server, action: Action, refusal: &Refusal) -> Failure {
+        if let Some(region) = refusal.region.as_deref().filter(|region| *region != server.region) {
+            let message = format!("the bucket is in the region {region}, not in {}", server.region);
+            return match self.location.server(Some(region)).ok().filter(|_| server.is_region_guessed) {
+                Some(right) => {
+                    *self.server.write() = Arc::new(right);
+                    Failure::Passing(io::Error::other(message))
+                }
+                None => Failure::Lasting(io::Error::other(format!("{message}: use -o s3.region={region}"))),
+            };
+        }
+        if let Some(credentials) = self.credentials.as_ref().filter(|_| refusal.is_about_credentials()) {
+            *credentials.write() = Arc::new(Credentials::new(self.location.profile.clone(), None));
+        }
+        let error = refusal.explain(action, self.credentials().as_deref());
+        if refusal.is_passing() { Failure::Passing(error) } else { Failure::Lasting(error) }
+    }
+}
+
+impl From<aws::AwsError> for Failure {
+    fn from(error: aws::AwsError) -> Self {
+        let message = format!("AWS credentials: {}. A public bucket needs -o s3.anonymous", error.reason);
+        Self::Lasting(io::Error::new(ErrorKind::PermissionDenied, message))
+    }
+}
+
+impl From<ureq::Error> for Failure {
+    fn from(error: ureq::Error) -> Self {
+        match HttpError::from(error) {
+            HttpError::Io(error) => Self::Passing(error),
+            HttpError::Lasting(cause) => Self::Lasting(io::Error::other(cause)),
+        }
+    }
+}
+
+fn document(answer: Response<Body>) -> Result<Vec<u8>, ureq::Error> {
+    answer.into_body().with_config().limit(MAX_DOCUMENT_BYTES).read_to_vec()
+}
+
+/// Some servers and proxies ignore `If-Match` or `Range`. Their bytes must not be taken for the requested ones.
+fn check_range(answer: &Response<Body>, object: &ListedObject, range: &Range<u64>) -> io::Result<()> {
+    let text = |name| answer.headers().get(name).and_then(|value| value.to_str().ok());
+    let etag = text(header::ETAG).map(listing::plain_etag);
+    if etag.zip(object.etag.as_deref()).is_some_and(|(now, listed)| now != listed) {
+        return Err(refusal::replaced());
+    }
+    let (bytes, len) = match text(header::CONTENT_RANGE).and_then(|range| range.split_once('/')) {
+        Some((bytes, len)) if answer.status() == StatusCode::PARTIAL_CONTENT => {
+            (bytes.to_owned(), len.parse().ok())
+        }
+        _ => (format!("bytes 0-{}", object.len.saturating_sub(1)), answer.body().content_length()),
+    };
+    if len.is_some_and(|len: u64| len != object.len) {
+        return Err(refusal::replaced());
+    }
+    if bytes != format!("bytes {}-{}", range.start, range.end.saturating_sub(1)) {
+        return Err(io::Error::other("the server has not sent the requested range of the object"));
+    }
+    Ok(())
+}
