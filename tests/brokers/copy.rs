@@ -8,11 +8,14 @@ use topicfs::client::{At, Cluster, Settings};
 use topicfs::units::TopicPartition;
 
 use super::topics::{consume, succeed};
+use crate::cli::cookbook::{document, scripts};
 use crate::common::kafka::{Broker, Brokers, Kafka, dump, reported_damage};
 use crate::common::model::Numbers;
-use crate::common::mounted::wait_until;
+use crate::common::mounted::{can_mount, has, wait_until};
 use crate::common::process::Run;
 use crate::common::script::sh;
+use crate::common::store::Store;
+use crate::common::{fixtures, sample};
 
 const TRANSACTIONS: &str = "transaction.state.log.num.partitions=1\ntransaction.state.log.replication.factor=1\n\
                             transaction.state.log.min.isr=1\nlog.retention.ms=-1\n";
@@ -124,4 +127,56 @@ fn a_copy_that_is_interrupted_at_random_equals_its_source() {
     for node in ["1", "2", "100"] {
         to.run(&["stop", node]);
     }
+}
+
+#[test]
+fn the_documents_restore_topics_from_a_bucket() {
+    let (Some(mut kafka), Some(store)) =
+        (Kafka::start().filter(|_| can_mount() && has("jq")), Store::start())
+    else {
+        return;
+    };
+    let broker = Broker::with(&mut kafka, TRANSACTIONS);
+    broker.start(&mut kafka);
+    let (data, aiven) = (sample::data(), fixtures::dir().join("aiven"));
+    store.upload(&aiven.join("compressed-encrypted/remote"), "tiered");
+    store.upload(&data.path().join("data"), "kafka");
+    std::fs::copy(aiven.join("keys/private.pem"), data.path().join("private.pem")).unwrap();
+    let run = |script: &str| {
+        let script = script
+            .replace("localhost:9092", &broker.boot)
+            .replace("s3://backups", "s3://logs")
+            .replace("/var/lib/kafka/data", "data");
+        let own_cache = r#"topicfs() { case $1 in umount) command topicfs "$@" ;; *) command topicfs "$@" -o cache_dir=$PWD/cache ;; esac; }"#;
+        store.sh(data.path(), &format!("{own_cache}; set -e; {script}")).succeed()
+    };
+    // The marker of the last transaction in partition 1 was not uploaded.
+    let said =
+        run(&format!("{} 2>&1 || echo status $?", scripts(&document("docs/forensics.md"))[0].trim_end()));
+    assert!(
+        said.contains("311..320 lie behind an open transaction") && said.ends_with("status 1\n"),
+        "{said}"
+    );
+    let restored = consume(&mut kafka, &broker.boot, "orders-restored");
+    for (partition, records) in restored.iter().enumerate() {
+        let original = format!(
+            "topicfs cat '{}' orders/{partition}@committed/log",
+            aiven.join("compressed-encrypted/broker").display()
+        );
+        let values = super::topics::values(std::slice::from_ref(records)).concat();
+        assert_eq!(values, run(&original).lines().collect::<Vec<_>>());
+    }
+    assert!(restored.len() == 2 && restored[0].len() == 435 && restored[1].len() > 200);
+
+    let readme = document("README.md");
+    let first_screen = scripts(&readme)[..2].concat();
+    let before = "topicfs copy --create data orders kafka://localhost:9092; trap 'topicfs umount live; topicfs umount dead' EXIT";
+    let printed = run(&format!("{before}\n{first_screen}"));
+    for part in [r#""key":"order-5511""#, "orders/0/by-offset/1504:", "\n18.3\n"] {
+        assert!(printed.contains(part), "{part}: {printed:.2000}");
+    }
+    let logs = consume(&mut kafka, &broker.boot, "app-logs");
+    let original = run("topicfs cat data app-logs/0/log");
+    assert_eq!(super::topics::values(&logs)[0].join("\n"), original.trim_end());
+    broker.stop(&mut kafka);
 }

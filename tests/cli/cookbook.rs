@@ -13,9 +13,12 @@ use crate::common::script::sh;
 /// How the fence of a block of commands begins that need Python's packages.
 const PYTHON: &str = "```console python";
 
+pub fn document(name: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).expect("a document")
+}
+
 fn cookbook() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/cookbook.md");
-    std::fs::read_to_string(path).expect("docs/cookbook.md")
+    document("docs/cookbook.md")
 }
 
 /// Runs commands beside `data` and its mount `k`.
@@ -43,7 +46,7 @@ fn the_commands_of_the_cookbook_print_what_it_shows() {
 }
 
 /// The `sh` blocks of a document. They show no output, since it depends on the time or never ends.
-fn scripts(document: &str) -> Vec<&str> {
+pub fn scripts(document: &str) -> Vec<&str> {
     let blocks = document.split("```sh\n").skip(1);
     blocks.map(|block| block.split_once("```").expect("its end").0).collect()
 }
@@ -55,9 +58,9 @@ pub fn cluster_commands() -> String {
 
 /// The README's commands for a cluster, except those that never end, or need a stuck group or SQLite. `brokers::append` runs them.
 pub fn everyday_commands() -> String {
-    let readme =
-        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md")).expect("README.md");
-    let lines = scripts(&readme)[0].split_inclusive('\n');
+    let readme = document("README.md");
+    let (_, section) = readme.split_once("## Every day").expect("a section");
+    let lines = scripts(section)[0].split_inclusive('\n');
     lines.filter(|line| !["tail -qf", "--skip", "sqlite3"].iter().any(|word| line.contains(word))).collect()
 }
 
@@ -69,11 +72,8 @@ fn commands_without_output_run_too() {
     let data = sample::data();
     let Some(mount) = Mounted::new(data.path().join("data")) else { return };
     symlink(mount.point(), data.path().join("k")).expect("a link");
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
-    let readme = std::fs::read_to_string(readme).expect("README.md");
-    let (cookbook, (_, without_fuse)) =
-        (cookbook(), readme.split_once("## Without FUSE").expect("a section"));
-    let scripts = scripts(&cookbook).into_iter().chain(scripts(without_fuse));
+    let cookbook = cookbook();
+    let scripts = scripts(&cookbook).into_iter();
     let commands: Vec<_> =
         scripts.filter(|script| !script.contains("kafka://")).flat_map(str::lines).collect();
     assert!(commands.len() >= 6, "{commands:?}");
@@ -88,20 +88,6 @@ fn commands_without_output_run_too() {
         }
         assert_eq!(reader.stderr(), "", "$ {command}");
     }
-}
-
-#[test]
-fn the_readme_mounts_and_unmounts() {
-    if !mounted::can_mount() {
-        return;
-    }
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
-    let readme = std::fs::read_to_string(readme).expect("README.md");
-    let (_, section) = readme.split_once("## Mount your data").expect("a section");
-    let data = sample::data();
-    let script = scripts(section)[0].replace("/var/lib/kafka/data", "data");
-    let printed = sh(data.path(), &format!("set -e\n{script}")).env("HOME", data.path()).succeed();
-    assert!(printed.contains("\norders\n"), "{printed}");
 }
 
 #[test]
