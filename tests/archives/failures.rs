@@ -207,3 +207,18 @@ fn a_silent_store_delays_only_its_own_readers() {
         "the object is in cold storage",
     );
 }
+
+#[test]
+fn an_object_that_is_listed_but_always_gone_costs_one_more_listing() {
+    let Some(store) = Store::start() else { return };
+    let (data, _) = filled(&store);
+    store
+        .front
+        .answer(|head, real| Some(if head.contains(".log ") { refusal(404, "NoSuchKey") } else { real }));
+    store.front.take_requests();
+    let read = format!("t cat s3://logs/data{}", " orders/0/log".repeat(10));
+    let (code, output, said) = script(Some(&store), data.path(), &read).outcome();
+    assert!(code != 0 && output.is_empty() && said.contains("replaced"), "{said}");
+    let requests = store.front.take_requests();
+    assert_eq!(requests.iter().filter(|(head, _)| head.contains("list-type")).count(), 2, "{requests:?}");
+}

@@ -190,7 +190,12 @@ impl Rights {
     pub(super) fn permissions_of(&self, call: &Call<'_>, origin: &Origin) -> Option<Arc<Vec<Rules>>> {
         let (tree, spec, sought) = (call.source.tree(), call.source.spec.clone(), origin.clone());
         let follows_links = call.options.follow_symlinks;
-        let tars: Option<BTreeSet<_>> = call.source.paths().into_iter().map(attached::tar_around).collect();
+        let tars: BTreeSet<_> = match origin {
+            Origin::TarFiles => {
+                call.source.paths().into_iter().map(attached::tar_around).collect::<Option<_>>()?
+            }
+            _ => BTreeSet::new(),
+        };
         let look_up = move || {
             let of_topic = |topic: &str, label: Option<&str>| -> Vec<PathBuf> {
                 let partitions = tree.topics.get(topic).into_iter().flatten();
@@ -205,7 +210,7 @@ impl Rights {
                     BrokerFiles::of(&spec).metadata_partitions(follows_links).into_iter().collect()
                 }
                 Origin::ServerProperties => BrokerFiles::of(&spec).server_files,
-                Origin::TarFiles => tars?.into_iter().collect(),
+                Origin::TarFiles => tars.into_iter().collect(),
             };
             permission_cache::of_paths(&paths).map(Arc::new)
         };

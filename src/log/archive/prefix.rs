@@ -98,6 +98,8 @@ impl Prefix {
         let mut known = self.known.lock();
         if known.objects.contains_key(&number) {
             self.renew(&mut known);
+            // The listing may have failed, or still have the object. Then each further read would list the whole bucket.
+            known.objects.remove(&number);
         }
     }
 

@@ -44,8 +44,8 @@ pub(crate) struct Stat {
     pub(crate) state: FileState,
     /// The space on the disk, in units of 512 bytes.
     pub(crate) blocks: u64,
-    /// Whether this user owns the file, and its mode lets the owner read and enter it.
-    pub(crate) is_open_to_owner: bool,
+    /// `None` in an archive, where all members can be read.
+    pub(super) owner_and_mode: Option<(u32, u32)>,
 }
 
 impl Stat {
@@ -64,18 +64,23 @@ impl Stat {
     pub(crate) fn is_symlink(&self) -> bool {
         self.file_type.is_symlink()
     }
+
+    /// Whether this user may certainly list the directory. Then there is no need to try it.
+    pub(crate) fn is_surely_listable(&self) -> bool {
+        const READ_AND_ENTER: u32 = 0o500;
+        self.owner_and_mode
+            .is_none_or(|(uid, mode)| mode & READ_AND_ENTER == READ_AND_ENTER && uid == sys::effective_uid())
+    }
 }
 
 impl From<&Metadata> for Stat {
     fn from(metadata: &Metadata) -> Self {
-        const READ_AND_ENTER: u32 = 0o500;
         Self {
             file_type: FileType::from_raw_mode(metadata.mode()),
             id: FileId::of(metadata),
             state: state_of(metadata),
             blocks: metadata.blocks(),
-            is_open_to_owner: metadata.mode() & READ_AND_ENTER == READ_AND_ENTER
-                && metadata.uid() == sys::effective_uid(),
+            owner_and_mode: Some((metadata.uid(), metadata.mode())),
         }
     }
 }

@@ -140,7 +140,7 @@ impl<'a> Copier<'a> {
         let source = ReadSegment {
             name: segment.file_name(),
             base: segment.base,
-            modified: modified(segment),
+            modified: segment.modified(),
             limits: segment.limits(),
         };
         self.read(&source, file, len, segment.start(), progress).map_err(|error| match error {
@@ -414,7 +414,7 @@ impl<'a> Copier<'a> {
         if is_there || is_behind_gap {
             return Ok(());
         }
-        self.begin(base, modified(last))?.close()
+        self.begin(base, last.modified())?.close()
     }
 
     /// Adds a note if the source knew of later offsets than the log has now. There is no file to which this loss could be attributed.
@@ -455,11 +455,6 @@ fn notes(partition: &Partition, small: &mut SmallFiles) -> Vec<String> {
         format!("{file}: {}", note.cause)
     });
     of_files.chain(std::mem::take(&mut small.notes)).collect()
-}
-
-/// The modification time of a segment's log.
-fn modified(segment: &Segment) -> Option<SystemTime> {
-    segment.modified()
 }
 
 #[cfg(test)]

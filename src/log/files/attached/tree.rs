@@ -163,7 +163,7 @@ impl Tree {
             id: FileId { dev: self.device, ino: hash(path.components().collect::<Vec<_>>()), born: None },
             state: FileState { len: 0, changed: epoch, modified: epoch },
             blocks: 0,
-            is_open_to_owner: true,
+            owner_and_mode: None,
         };
         match (self.member(path)?, self.folders.get(path)) {
             // Listings are renewed when this time differs, and trusted if it is old. So the version becomes a time before 1973.

@@ -327,7 +327,7 @@ fn classify(path: &Path, follow_symlinks: bool) -> DirectoryEntry {
     if is_link && !follow_symlinks {
         return Foreign("a symbolic link: ignored without follow_symlinks");
     }
-    match (!meta.is_open_to_owner).then(|| files::read_dir(path)) {
+    match (!meta.is_surely_listable()).then(|| files::read_dir(path)) {
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Partitions(Vec::new()),
         Some(Err(error)) => Unreadable(partitions, error),
         _ => Partitions(partitions),
