@@ -1,4 +1,4 @@
-//! topicfs shows Kafka topics as plain files, from a live cluster or a data directory.
+//! topicfs shows Kafka topics as plain files, from a live cluster, a data directory, a tar file or a bucket.
 //!
 //! The layers. Each imports only from the layers to its right, which `tests/tidy.rs` checks:
 //!

@@ -33,7 +33,7 @@ pub use writing::{AppendArgs, CopyArgs};
 /// For example `0.2.0 (commit 446b328a1b2c, features: none)`.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("TOPICFS_BUILD"), ")");
 
-/// Kafka topics as plain files, from a live cluster or a data directory
+/// Kafka topics as plain files, from a live cluster, a data directory, a tar file or a bucket
 #[derive(Debug, Parser)]
 #[command(name = "topicfs", version = VERSION, propagate_version = true, max_term_width = 100, after_help = EXAMPLES)]
 pub struct TopicFs {
@@ -48,7 +48,7 @@ pub struct TopicFs {
 /// The commands of topicfs.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show a live cluster or a data directory as files in a directory
+    /// Show a live cluster, a data directory or an archive as files in a directory
     Mount(MountArgs),
     /// End a mount, also one whose process has died
     #[command(alias = "unmount")]
@@ -75,7 +75,7 @@ pub enum Command {
     Salvage(SalvageArgs),
     /// Append lines from standard input to a topic or a partition
     Append(AppendArgs),
-    /// Copy a topic to a cluster or a directory: back up, restore, migrate
+    /// Copy the records of a topic to a cluster or a directory
     Copy(CopyArgs),
     /// Repair logs after a crash; what is cut off is kept
     Recover(RecoverArgs),
@@ -472,7 +472,7 @@ pub struct ManArgs {
     pub out: Option<PathBuf>,
 }
 
-/// Mount a live cluster or a data directory, as mount(8) asks for it
+/// Mount a live cluster, a data directory or an archive, as mount(8) asks for it
 #[derive(Debug, Parser)]
 #[command(name = "mount.topicfs", version, after_help = FSTAB_EXAMPLE)]
 pub struct HelperArgs {

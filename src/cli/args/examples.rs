@@ -22,13 +22,16 @@ The exit status is 0 if a record matches, 1 if none does, and 2 if the search is
 
 pub(super) const COPY_EXAMPLES: &str = "\
 Examples:
-  topicfs copy --create kafka://localhost:9092 orders backup
-  topicfs copy --create backup orders kafka://localhost:9092 orders-restored
+  topicfs copy --create kafka://localhost:9092 orders saved
+  topicfs copy --create -o retention.ms=-1 saved orders kafka://localhost:9092 orders-restored
   topicfs copy --create --from last-1h prod.properties orders test.properties
-  topicfs copy --resume --follow prod.properties orders backup
+  topicfs copy --resume --follow prod.properties orders saved
 
-Partitions, order, keys, headers and timestamps stay; offsets differ. Only committed records are copied, unless you
-set -o isolation=read_uncommitted. The exit status is 1 if records of the source are damaged or missing.";
+Partitions, order, keys, headers and timestamps stay. A copy is no full backup: offsets differ, groups and schemas are left out, \
+and a directory keeps no configuration. Only committed records are copied, unless you set -o isolation=read_uncommitted.
+
+The exit status is 1 if the copy is known to lack records. It doesn't notice missing segment files, so run `topicfs verify` on \
+a directory or an archive first.";
 
 pub(super) const APPEND_EXAMPLES: &str = "\
 Examples:

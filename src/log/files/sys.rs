@@ -1,4 +1,4 @@
-//! Linux system calls that `std` doesn't have. This is the only unsafe code of the `log` layer.
+//! Linux system calls that `std` doesn't have. The only other unsafe code of the `log` layer is in `sidecar.rs`.
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io;
