@@ -32,6 +32,8 @@ const ROUTING_AGE: Duration = Duration::from_secs(300);
 pub struct Cluster {
     shared: Arc<Shared>,
     timeout: Duration,
+    /// See [`Self::with_unreplicated_records`].
+    counts_unreplicated: bool,
 }
 
 #[derive(Debug)]
@@ -87,12 +89,17 @@ impl Cluster {
             reach: Reach::default(),
             produced: AtomicU64::new(0),
         };
-        Self { shared: Arc::new(shared), timeout }
+        Self { shared: Arc::new(shared), timeout, counts_unreplicated: false }
     }
 
     /// The same cluster with another time limit for each call.
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { shared: Arc::clone(&self.shared), timeout }
+        Self { timeout, ..self.clone() }
+    }
+
+    /// The same cluster, in which a partition's end is the leader's log end offset instead of the high watermark.
+    pub(crate) fn with_unreplicated_records(&self) -> Self {
+        Self { counts_unreplicated: true, ..self.clone() }
     }
 
     /// The settings that the cluster was made with.
@@ -145,7 +152,7 @@ impl Cluster {
     /// Returns the `replica_id` of reading requests: -1 for a consumer, or -2 for a tool, which followers answer too. Numbers
     /// from 0 on belong to brokers, which also see records above the high watermark.
     pub(super) fn replica_id(&self) -> i32 {
-        if self.settings().replica.is_some() { -2 } else { -1 }
+        if self.settings().replica.is_some() || self.counts_unreplicated { -2 } else { -1 }
     }
 
     pub(super) const fn timeout(&self) -> Duration {

@@ -35,6 +35,11 @@ impl Cluster {
     /// # Errors
     /// If the batch isn't known to be written. It may be written all the same.
     pub fn produce(&self, partition: &TopicPartition, batch: Bytes) -> Result<Offset, ClientError> {
+        self.produce_with_doubt(partition, batch).0
+    }
+
+    /// Like [`Self::produce`]. Also returns whether an attempt that failed may have written the batch.
+    pub(crate) fn produce_with_doubt(&self, partition: &TopicPartition, batch: Bytes) -> (Produced, bool) {
         // The broker sets the offset, and refuses a batch that has another one than 0.
         let mut batch = BytesMut::from(batch);
         if let Some(base_offset) = batch.get_mut(BASE_OFFSET) {
@@ -56,7 +61,7 @@ impl Cluster {
         });
         self.count_produced();
         let written = written.map_err(|error| if is_in_doubt { error.in_doubt() } else { error });
-        written.map_err(|error| error.in_request("Produce", Some(partition)))
+        (written.map_err(|error| error.in_request("Produce", Some(partition))), is_in_doubt)
     }
 
     /// Sends the batches of many partitions to their leaders, in one round trip and without repeating anything. Returns the

@@ -119,7 +119,10 @@ fn report(state: &State, time: Duration) {
     }
     let foreign = state.foreign_records();
     if foreign > 0 {
-        eprintln!("topicfs: others have written {} between those of the copy", counted(foreign, "record"));
+        eprintln!(
+            "topicfs: others have written {} between those of the copy, or a broker has stored a delayed batch twice",
+            counted(foreign, "record")
+        );
     }
     eprintln!(
         "copied {} of {} in {:.1} s. Offsets differ in the copy wherever the source has gaps or a later start, so those of consumer \

@@ -2,9 +2,14 @@
 //!
 //! After an interruption, the destination may have records behind the saved state. They are compared with the next records of
 //! the source. If they differ, somebody else has written them, and the copy can't go on.
+//!
+//! A broker may also hold batches that nobody can read yet: in its queue of requests, or above the high watermark. Sequence
+//! numbers don't keep it from storing them twice. A broker judges a producer's age by the timestamps of its records, so it may
+//! forget a producer of old records at any moment. The copy therefore waits until the destination has come to rest.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 
@@ -17,15 +22,60 @@ use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::partition::{announce, look_at_all};
 use crate::log::source::on_demand::Detail;
-use crate::units::Offset;
+use crate::units::{Offset, PartitionId};
 use crate::view::find::cursor::{Cursor, Stop};
 use crate::view::records::snapshot::Snapshot;
 
 /// How many records are compared at once. Their hashes are kept in memory.
 const WINDOW: i64 = 1 << 20;
 
-/// Moves each partition behind the records that the destination has.
+/// How long a cluster's logs must stay unchanged. Kafka has no way to ask whether earlier requests are still under way.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+
+/// Moves each partition behind the records that the destination has, or is about to have.
 pub(super) fn catch_up(
+    source: &Source,
+    destination: &Destination<'_>,
+    log: &TopicLog,
+    state: &mut State,
+) -> anyhow::Result<()> {
+    pass_readable(source, destination, log, state)?;
+    let Some(remote) = &destination.cluster else { return Ok(()) };
+    let begun = Instant::now();
+    loop {
+        std::thread::sleep(QUIET_TIME);
+        let Some((id, offset)) = first_unexpected_record(log, state)? else { return Ok(()) };
+        if begun.elapsed() > remote.cluster.settings().timeout.saturating_add(QUIET_TIME) {
+            bail!(
+                "{}/{id}: the records from offset {offset} on have not reached all replicas within cluster_timeout, so they \
+                 can't be compared yet. The copy is incomplete; the same command with --resume goes on",
+                log.topic
+            );
+        }
+        pass_readable(source, destination, log, state)?;
+    }
+}
+
+/// Returns the place of a record that the destination has behind the state, whether it is replicated or not.
+pub(super) fn first_unexpected_record(
+    log: &TopicLog,
+    state: &State,
+) -> anyhow::Result<Option<(PartitionId, Offset)>> {
+    let ids: Vec<_> = state.partitions.keys().copied().collect();
+    // A service that only speaks Kafka's protocol may refuse this request.
+    let ends = log.unreplicated_ends(&ids).or_else(|error| {
+        eprintln!(
+            "topicfs: it is not known whether {} has records that are not replicated yet: {error}",
+            log.topic
+        );
+        log.ends(&ids)
+    })?;
+    let longer = state.partitions.iter().zip(ends).find(|((_, place), end)| end.0 > place.end);
+    Ok(longer.map(|((id, place), _)| (*id, Offset(place.end))))
+}
+
+/// Moves each partition behind the records that can be read in the destination.
+fn pass_readable(
     source: &Source,
     destination: &Destination<'_>,
     log: &TopicLog,
@@ -75,7 +125,8 @@ pub(super) fn catch_up(
         {
             bail!(
                 "{topic}/{id}: the record at offset {offset} is missing or not the next one of the source, so the copy can't go on. \
-                 Others have written to the destination, it is damaged, or the source has changed"
+                 Others have written to the destination, a broker has stored a batch twice or out of turn, the destination is damaged, \
+                 or the source has changed"
             );
         }
     }

@@ -58,9 +58,15 @@ impl Transfer<'_> {
         let (mut deadline, mut pauses, mut retention_ms) =
             (None, Pauses::new(), self.configs.retention_of_own_times());
         let mut before = state.records();
+        let mut has_resumed = self.args.resume;
         loop {
             let error = match self.attempt(&mut state, &mut retention_ms) {
-                Ok(Ended::Done) => return Ok(state),
+                Ok(Ended::Done) => {
+                    if has_resumed {
+                        warn_of_late_batch(&plain, &state);
+                    }
+                    return Ok(state);
+                }
                 Ok(Ended::NewPartitions) => {
                     topic::prepare(self.source, self.destination, self.topic, self.args)?;
                     self.add_partitions(
@@ -90,6 +96,7 @@ impl Transfer<'_> {
                 .producer
                 .take_if(|_| failure.and_then(|failure| failure.code()) == Some(code::UNKNOWN_PRODUCER_ID));
             resume::catch_up(self.source, self.destination, &plain, &mut state)?;
+            has_resumed = true;
         }
     }
 
@@ -166,6 +173,19 @@ impl Transfer<'_> {
         log.flush()?;
         state.left_out.extend(self.source.damage(&self.source.views()?));
         self.file.write(state)
+    }
+}
+
+/// Looks for a batch of an earlier attempt that has arrived after the last one of this attempt. No answer has revealed it.
+fn warn_of_late_batch(log: &TopicLog, state: &State) {
+    match resume::first_unexpected_record(log, state) {
+        Ok(None) => {}
+        Ok(Some((id, offset))) => eprintln!(
+            "topicfs: {}/{id} has records behind the copy, from offset {offset} on. Others have written them, or a broker has \
+             stored a delayed batch twice",
+            log.topic
+        ),
+        Err(error) => eprintln!("topicfs: the end of {} was not checked: {}", log.topic, with_causes(&error)),
     }
 }
 

@@ -17,6 +17,7 @@
 //! | `topic_sink`, `routing` | append records to a topic; choose the partition of each |
 //! | `topic_log`, `load` | store batches in many partitions at once, in directories or in a cluster |
 //! | `topic_producer` | sends such batches to a live cluster |
+//! | `repetition` | when a broker may store a repeated batch twice |
 //! | [`config`] | topic configurations that affect writing |
 //! | [`recovery`] | finds and repairs the damage of an unclean stop |
 //! | [`topics`] | creates and removes topics |
@@ -37,6 +38,7 @@ pub mod owned;
 pub mod producer;
 pub mod recovery;
 pub mod remote;
+mod repetition;
 pub(in crate::log) mod replay;
 mod resume;
 pub(crate) mod routing;

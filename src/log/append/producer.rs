@@ -25,6 +25,7 @@ use crate::format::compression::encoder::Compression;
 use crate::format::record::Record;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::{LogConfig, most_uncompressed};
+use crate::log::append::repetition::Repetition;
 use crate::log::files::disk;
 use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
@@ -106,6 +107,8 @@ struct SentBatch {
     base_timestamp: Timestamp,
     /// When the batch was made. Records without a timestamp of their own have this one.
     made: Timestamp,
+    /// Whether an attempt that failed may have written it.
+    is_in_doubt: bool,
 }
 
 /// Appends records in batches. It holds the partition's lock until it is finished or dropped.
@@ -207,7 +210,7 @@ impl PartitionProducer {
             Some(batch) => batch,
             None => self.next_batch(state, now, deadline)?,
         };
-        let mut sent = self.send(&batch, deadline);
+        let mut sent = self.send(&mut batch, deadline);
         if let Some(refusal) = sent.as_ref().err().filter(|error| is_sequence_refused(error)) {
             // The log has forgotten this producer, or has lost its last batches, for example when a replica that wasn't
             // in sync became the leader. So it refuses all further ones too.
@@ -221,13 +224,23 @@ impl PartitionProducer {
                 Some(false) => {
                     state.next = None;
                     batch = self.next_batch(state, now, deadline)?;
-                    sent = self.send(&batch, deadline);
+                    sent = self.send(&mut batch, deadline);
                 }
                 None => {}
             }
         }
         match sent {
             Ok(first) => {
+                if let Some(base_offset) = first.filter(|_| batch.is_in_doubt) {
+                    let repetition = Repetition {
+                        topic: &self.name.topic,
+                        partition: self.name.partition,
+                        timestamp: batch.base_timestamp,
+                        earlier_end: state.end,
+                        base_offset,
+                    };
+                    repetition.warn_if_in_doubt();
+                }
                 state.end = first.map(|first| first.plus(i64::from(batch.count))).or(state.end);
                 Ok(())
             }
@@ -261,6 +274,7 @@ impl PartitionProducer {
             records: Vec::new(),
             base_timestamp: state.builder.base_timestamp(),
             made: now,
+            is_in_doubt: false,
         })
     }
 
@@ -285,8 +299,10 @@ impl PartitionProducer {
 
     /// Sends a batch until all replicas in sync have it. Returns the offset of its first record, unless the broker only
     /// says that it has the batch already.
-    fn send(&self, batch: &SentBatch, deadline: Instant) -> Result<Option<Offset>, ClientError> {
-        match self.until(deadline).produce(&self.name, batch.bytes.clone()) {
+    fn send(&self, batch: &mut SentBatch, deadline: Instant) -> Result<Option<Offset>, ClientError> {
+        let (sent, is_in_doubt) = self.until(deadline).produce_with_doubt(&self.name, batch.bytes.clone());
+        batch.is_in_doubt |= is_in_doubt;
+        match sent {
             Err(error) if error.code() == Some(code::DUPLICATE_SEQUENCE_NUMBER) => Ok(None),
             sent => sent.map(Some),
         }

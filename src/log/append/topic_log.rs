@@ -75,12 +75,22 @@ impl TopicLog {
             Place::Directories(_) => {
                 partitions.iter().map(|partition| Ok(self.appender(*partition)?.end())).collect()
             }
-            Place::Cluster(cluster, _) => {
-                let names: Vec<_> = partitions.iter().map(|partition| self.name(*partition)).collect();
-                let ends = cluster.offsets(&names, At::End).into_iter();
-                ends.map(|end| Ok(end?.map_or(Offset(0), |(offset, _)| offset))).collect()
-            }
+            Place::Cluster(cluster, _) => self.ends_in(cluster, partitions),
         }
+    }
+
+    /// Like [`Self::ends`], but also counts records that a leader has and its followers still lack. Nobody can read those yet.
+    pub(crate) fn unreplicated_ends(&self, partitions: &[PartitionId]) -> Result<Vec<Offset>, AppendError> {
+        match &self.place {
+            Place::Directories(_) => self.ends(partitions),
+            Place::Cluster(cluster, _) => self.ends_in(&cluster.with_unreplicated_records(), partitions),
+        }
+    }
+
+    fn ends_in(&self, cluster: &Cluster, partitions: &[PartitionId]) -> Result<Vec<Offset>, AppendError> {
+        let names: Vec<_> = partitions.iter().map(|partition| self.name(*partition)).collect();
+        let ends = cluster.offsets(&names, At::End).into_iter();
+        ends.map(|end| Ok(end?.map_or(Offset(0), |(offset, _)| offset))).collect()
     }
 
     /// Appends batches. A partition that fails doesn't stop the others.

@@ -14,14 +14,12 @@ use crate::format::batch_builder::BatchProducer;
 use crate::format::new_batch::NewBatch;
 use crate::log::append::appender::AppendError;
 use crate::log::append::load::{Load, Stored, StoredPart, split_large};
-use crate::log::append::now;
 use crate::log::append::producer::{code, is_sequence_refused};
+use crate::log::append::repetition::{self, Repetition};
 use crate::units::{Offset, PartitionId, ProducerId};
 
 /// How many batches of a producer a broker remembers.
 const MAX_IN_FLIGHT: usize = 5;
-/// A broker may forget a producer whose last record is older. The default of `producer.id.expiration.ms` is longer.
-const REMEMBERED_MS: i64 = 10 * 60 * 1000;
 
 /// A topic of a cluster that is open for appending.
 #[derive(Debug)]
@@ -65,8 +63,8 @@ impl TopicProducer {
     /// Goes on as an earlier producer. `written` has the number of its records in each partition, and the offset behind them.
     ///
     /// Batches of the earlier one may still be on their way. They have the same sequence numbers as the same records here,
-    /// so a broker takes only one of the two. If a batch may be stored and a broker may not recognise it, this producer
-    /// fails with [`AppendError::Unconfirmed`] and doesn't send it again.
+    /// so a broker that remembers the producer takes only one of the two. It may have forgotten, so the caller must wait for those batches.
+    /// If a batch may be stored and a broker may not recognise it, this producer fails with [`AppendError::Unconfirmed`] and doesn't send it again.
     pub(crate) fn continuing(
         self,
         identity: Option<(ProducerId, i16)>,
@@ -205,6 +203,16 @@ impl TopicProducer {
         {
             return Err(AppendError::Truncated { partition: pending.partition, expected, got });
         }
+        if let Some(base_offset) = first.filter(|_| pending.stored.in_doubt > 0) {
+            let repetition = Repetition {
+                topic: &self.topic,
+                partition: pending.partition,
+                timestamp: batch.max_timestamp,
+                earlier_end: sequence.end,
+                base_offset,
+            };
+            repetition.warn_if_in_doubt();
+        }
         sequence.end = first.or(sequence.end).map(|first| first.plus(i64::from(batch.count)));
         (sequence.next, sequence.is_confirmed) = (after(sequence.next, count(&batch)), true);
         let StoredPart { records, in_doubt, end } = pending.stored;
@@ -234,7 +242,7 @@ impl TopicProducer {
             self.begin_epoch(pending.partition);
             return Ok(Some(error));
         }
-        let is_old = |batch: &NewBatch| batch.max_timestamp.0 < now().0 - REMEMBERED_MS;
+        let is_old = |batch: &NewBatch| repetition::may_be_forgotten(batch.max_timestamp);
         let recent = || pending.batches.iter().take(MAX_IN_FLIGHT);
         let may_be_forgotten = self.is_checked
             && (recent().any(is_old) || recent().map(count).sum::<u64>() < pending.stored.in_doubt);
