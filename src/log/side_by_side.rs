@@ -1,6 +1,6 @@
 //! Processes items on several threads, and passes on the results in the order of the items.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use parking_lot::{Condvar, Mutex};
 
@@ -37,8 +37,9 @@ impl Crew {
         make: impl Fn(&T) -> R + Sync,
         give: impl FnMut(R) -> Result<(), E> + Send,
     ) -> Result<(), E> {
-        let (crew, mut items) = (Self { threads: self.threads.min(items.len()), ..self }, items.iter());
-        crew.in_order(|| (), |()| items.next(), |(), item| make(item), give)
+        let crew = Self { threads: self.threads.min(items.len()), ..self };
+        let mut indexes = 0..items.len();
+        crew.in_order(|| (), |()| indexes.next(), |(), index| make(&items[index]), give)
     }
 
     /// Like [`Self::each`], but gets the items from `take`, until it returns `None`. Each thread creates its own state with `new`.
@@ -54,11 +55,22 @@ impl Crew {
     pub fn in_order<W, T, R: Send, E: Send>(
         self,
         new: impl Fn() -> W + Sync,
-        take: impl FnMut(&mut W) -> Option<T> + Send,
+        mut take: impl FnMut(&mut W) -> Option<T> + Send,
         make: impl Fn(&mut W, T) -> R + Sync,
-        give: impl FnMut(R) -> Result<(), E> + Send,
+        mut give: impl FnMut(R) -> Result<(), E> + Send,
     ) -> Result<(), E> {
-        let state = QueueState { next: 0, due: 0, finished: BTreeMap::new(), give: Some(give), ended: None };
+        self.run(&new, &mut take, &make, &mut give)
+    }
+
+    /// Takes trait objects, so that it isn't compiled again for each closure. An item costs far more than an indirect call.
+    fn run<W, T, R: Send, E: Send>(
+        self,
+        new: &(dyn Fn() -> W + Sync),
+        take: &mut (dyn FnMut(&mut W) -> Option<T> + Send),
+        make: &(dyn Fn(&mut W, T) -> R + Sync),
+        give: &mut (dyn FnMut(R) -> Result<(), E> + Send),
+    ) -> Result<(), E> {
+        let state = QueueState { next: 0, due: 0, finished: VecDeque::new(), give: Some(give), ended: None };
         let queue =
             ResultQueue { state: Mutex::new(state), moved: Condvar::new(), most: self.waiting.max(1) };
         let take = Mutex::new(take);
@@ -74,6 +86,12 @@ impl Crew {
                 queue.add(number, make(&mut own, item));
             }
         };
+        self.on_all_threads(&work);
+        let state = queue.state.into_inner();
+        state.ended.unwrap_or(Ok(()))
+    }
+
+    fn on_all_threads(self, work: &(dyn Fn() + Sync)) {
         std::thread::scope(|scope| {
             for _ in 1..self.threads {
                 // If a thread can't be started, the others do its work.
@@ -81,8 +99,6 @@ impl Crew {
             }
             work();
         });
-        let state = queue.state.into_inner();
-        state.ended.unwrap_or(Ok(()))
     }
 }
 
@@ -100,7 +116,8 @@ struct QueueState<R, G, E> {
     next: usize,
     /// The number of the item whose result is passed on next.
     due: usize,
-    finished: BTreeMap<usize, R>,
+    /// Has a place for the result of each item from `due` up to `next`.
+    finished: VecDeque<Option<R>>,
     /// `None` while a thread is calling it.
     give: Option<G>,
     /// The result of the whole work. Once it is set, no more items are taken.
@@ -118,6 +135,7 @@ impl<R, G: FnMut(R) -> Result<(), E>, E> ResultQueue<R, G, E> {
             return None;
         }
         state.next += 1;
+        state.finished.push_back(None);
         Some(state.next - 1)
     }
 
@@ -125,13 +143,15 @@ impl<R, G: FnMut(R) -> Result<(), E>, E> ResultQueue<R, G, E> {
     /// stores it.
     fn add(&self, number: usize, result: R) {
         let mut state = self.state.lock();
-        state.finished.insert(number, result);
+        let index = number - state.due;
+        state.finished[index] = Some(result);
         let Some(mut give) = state.give.take() else { return };
         while let Some(result) = state.next_due() {
             drop(state);
             let given = give(result);
             state = self.state.lock();
             state.due += 1;
+            state.finished.pop_front();
             if given.is_err() {
                 state.ended = Some(given);
             }
@@ -143,7 +163,7 @@ impl<R, G: FnMut(R) -> Result<(), E>, E> ResultQueue<R, G, E> {
 
 impl<R, G, E> QueueState<R, G, E> {
     fn next_due(&mut self) -> Option<R> {
-        if self.ended.is_some() { None } else { self.finished.remove(&self.due) }
+        if self.ended.is_some() { None } else { self.finished.front_mut()?.take() }
     }
 }
 

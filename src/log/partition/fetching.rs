@@ -45,8 +45,13 @@ enum Rest {
 
 /// Begins to request a detail of all these partitions, in one round trip.
 pub(crate) fn look_at_all<'a>(partitions: impl IntoIterator<Item = &'a Partition>, detail: Detail) {
+    look_at_each(&mut partitions.into_iter(), detail);
+}
+
+/// Takes a trait object, so that it isn't compiled again for each caller.
+fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail) {
     // A live cluster is never combined with another source.
-    let mut partitions = partitions.into_iter().peekable();
+    let mut partitions = partitions.peekable();
     if let Some(source) = partitions.peek().and_then(|first| first.on_demand()) {
         source.look_at_all(&partitions.map(|partition| &partition.info).collect::<Vec<_>>(), detail);
         return;
@@ -67,7 +72,12 @@ pub(crate) fn look_at_all<'a>(partitions: impl IntoIterator<Item = &'a Partition
 
 /// Begins to fetch offsets that will be read side by side.
 pub(crate) fn announce<'a>(wants: impl IntoIterator<Item = (&'a Partition, Range<Offset>)>) {
-    let mut wants = wants.into_iter().peekable();
+    announce_each(&mut wants.into_iter());
+}
+
+/// Takes a trait object, like [`look_at_each`].
+fn announce_each(wants: &mut dyn Iterator<Item = (&Partition, Range<Offset>)>) {
+    let mut wants = wants.peekable();
     if let Some(source) = wants.peek().and_then(|(first, _)| first.on_demand()) {
         source.announce(&wants.map(|(partition, offsets)| (&partition.info, offsets)).collect::<Vec<_>>());
         return;
