@@ -71,8 +71,7 @@ impl Output {
         }
         let more = new_len.saturating_sub(self.bytes.len());
         self.bytes.try_reserve_exact(more).map_err(|_| Stop::NoMemory(new_len))?;
-        self.bytes.resize(new_len, 0);
-        Ok(())
+        u8::extend_vec_zeroed(&mut self.bytes, more).map_err(|_| Stop::NoMemory(new_len))
     }
 
     /// Whether the buffer has reached its largest size.

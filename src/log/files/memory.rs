@@ -2,6 +2,8 @@
 
 use std::io;
 
+use zerocopy::FromZeros;
+
 use crate::format::batch::{BatchError, Decoder};
 
 /// Makes room for `more` bytes behind the end of `bytes`.
@@ -14,9 +16,11 @@ pub(crate) fn reserve(bytes: &mut Vec<u8>, more: usize) -> io::Result<()> {
 
 /// Sets the length of `bytes`. New bytes are zeros.
 pub(crate) fn resize(bytes: &mut Vec<u8>, len: usize) -> io::Result<()> {
-    reserve(bytes, len.saturating_sub(bytes.len()))?;
-    bytes.resize(len, 0);
-    Ok(())
+    bytes.truncate(len);
+    let more = len - bytes.len();
+    reserve(bytes, more)?;
+    // Without optimisation, `Vec::resize` writes one byte at a time, which slows most tests down.
+    u8::extend_vec_zeroed(bytes, more).map_err(|_| no_memory(len))
 }
 
 pub(crate) fn copy(bytes: &[u8]) -> io::Result<Vec<u8>> {

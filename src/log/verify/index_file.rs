@@ -156,7 +156,7 @@ fn read_data(file: &impl ReadAt, len: u64) -> io::Result<Vec<u8>> {
         if file.next_data(at as u64).is_none_or(|data| data >= len) {
             break;
         }
-        bytes.resize(at + PIECE, 0);
+        files::memory::resize(&mut bytes, at + PIECE)?;
         let read = files::read_full(file, &mut bytes[at..], at as u64)?;
         bytes.truncate(at + read);
         if read == 0 {
