@@ -17,5 +17,9 @@ pub mod fuse;
 pub mod log;
 pub mod mount;
 mod net;
+#[cfg(test)]
+#[expect(dead_code, reason = "the integration tests use more of it")]
+#[path = "../tests/common/skipping.rs"]
+mod skipping;
 pub mod units;
 pub mod view;

@@ -1,5 +1,5 @@
 //! All integration tests are one program, so that it is compiled and linked only once and the tests run in
-//! parallel. `cargo test --test suite changes::events::` runs the tests of `changes/events.rs`.
+//! parallel. `cargo test --workspace --test suite changes::events::` runs the tests of `changes/events.rs`.
 
 #![allow(
     unreachable_pub,
@@ -19,6 +19,7 @@ mod common;
 mod connect;
 mod damage;
 mod formats;
+mod harness;
 mod inspect;
 mod metadata;
 mod mount;

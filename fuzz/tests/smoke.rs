@@ -5,6 +5,10 @@
 //! FILE TARGET` runs a single input. After the first failure the exit status is 1, and the input is in
 //! `fuzz/artifacts/`.
 
+#[expect(dead_code, reason = "the integration tests use more of it")]
+#[path = "../../tests/common/size.rs"]
+mod size;
+
 use std::fs;
 use std::panic;
 use std::path::Path;
@@ -14,7 +18,7 @@ use topicfs_fuzz::archive::Archive;
 use topicfs_fuzz::damage::{self, Numbers};
 use topicfs_fuzz::{TARGETS, Target, oracle, seeds};
 
-/// The number of mutations for each target, unless an argument asks for more.
+/// The number of mutations for each target at full size, unless an argument gives it.
 const RUNS: usize = 20_000;
 /// The number of `directory` mutations for each thousand mutations of other targets, since they are slow.
 const DIRECTORIES: usize = 25;
@@ -23,13 +27,17 @@ const PROGRESS_INTERVAL: usize = 5000;
 
 fn main() {
     let words: Vec<String> = std::env::args().skip(1).collect();
+    // This test is not among the ignored ones.
+    if words.iter().any(|word| word == "--ignored") {
+        return;
+    }
     if let [file, target] = words.as_slice()
         && let Ok(input) = fs::read(file)
     {
         let (name, check, _) = TARGETS.iter().find(|(name, ..)| name == target).expect("a target");
         return run(name, *check, &input);
     }
-    let runs = words.iter().find_map(|word| word.parse().ok()).unwrap_or(RUNS);
+    let runs = words.iter().find_map(|word| word.parse().ok()).unwrap_or_else(|| size::scaled(RUNS));
     // Ignore options of the test harness, such as `--nocapture`.
     let is_name = |word: &&String| word.parse::<usize>().is_err() && !word.starts_with('-');
     let names: Vec<&String> = words.iter().filter(is_name).collect();
@@ -58,7 +66,7 @@ fn main() {
 fn try_all((name, check, max_len): &Target, seeds: &[Vec<u8>], runs: usize) {
     let runs = if *name == "directory" { runs * DIRECTORIES / 1000 } else { runs };
     let mut numbers = Numbers::new(1);
-    for seed in seeds {
+    for seed in size::some_of(seeds) {
         run(name, *check, seed);
     }
     for number in 1..=runs {
@@ -68,7 +76,7 @@ fn try_all((name, check, max_len): &Target, seeds: &[Vec<u8>], runs: usize) {
             eprintln!("{name}: {number} of {runs} mutations");
         }
     }
-    println!("{name}: {} seeds and {runs} mutations", seeds.len());
+    println!("{name}: {} seeds and {runs} mutations", size::some_of(seeds).count());
 }
 
 fn mutated(name: &str, seed: &[u8], max_len: usize, numbers: &mut Numbers) -> Vec<u8> {

@@ -609,14 +609,11 @@ mod tests {
 
     #[test]
     fn a_panic_becomes_eio_and_the_mount_continues() {
-        if std::fs::OpenOptions::new().read(true).write(true).open("/dev/fuse").is_err() {
-            assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "no /dev/fuse");
-            eprintln!("skipped: no /dev/fuse");
-            return;
-        }
         let directory = tempfile::tempdir().unwrap();
-        let session = fuser::Session::new(Panics, directory.path(), &fuser::Config::default()).unwrap();
-        let session = session.spawn().unwrap();
+        let session = match fuser::Session::new(Panics, directory.path(), &fuser::Config::default()) {
+            Ok(session) => session.spawn().unwrap(),
+            Err(error) => return crate::skipping::skip(&format!("FUSE can't be used: {error}")),
+        };
         for number in 0..10 {
             let error = std::fs::metadata(directory.path().join(number.to_string())).unwrap_err();
             assert_eq!(error.raw_os_error(), Some(libc::EIO));

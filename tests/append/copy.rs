@@ -9,6 +9,7 @@ use crate::common::fixtures::{self, Reading};
 use crate::common::mounted::wait_until;
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::{sample, shown};
 
 /// Defines `same A B`, which compares records apart from their topics and offsets.
@@ -25,11 +26,11 @@ fn run(directory: &TempDir, code: i32, script: &str) -> String {
 
 #[test]
 fn a_copy_of_each_fixture_has_the_records_that_kafka_commits() {
-    let (scratch, mut count) = (tempfile::tempdir().unwrap(), 0);
+    let (scratch, mut count) = (crate::common::salvaged::scratch_for(100 << 20), 0);
     let all = fixtures::cases().into_iter().flat_map(|case| case.partitions());
-    for partition in
-        all.filter(|partition| matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_)))
-    {
+    for partition in some_of(
+        all.filter(|partition| matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_))),
+    ) {
         let (source, name) =
             (partition.dir.parent().unwrap().display(), format!("{}/{}", partition.topic, partition.number));
         let (code, _, said) =
@@ -45,7 +46,7 @@ fn a_copy_of_each_fixture_has_the_records_that_kafka_commits() {
         assert!(got.eq(expected), "{source} {name}: {said}");
         count += 1;
     }
-    assert!(count > 50, "{count}");
+    assert!(count > scaled_minimum(50), "{count}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::common::disk::{Op, RecordingDisk, Tree};
 use crate::common::model::Numbers;
 use crate::common::recovered::{Case, Crash, check};
 use crate::common::salvaged::scratch;
+use crate::common::size::{is_chosen, scaled, scaled_minimum, some_of};
 use crate::common::story::{self, Shape, Story};
 use topicfs::format::batch::Codec;
 
@@ -128,7 +129,13 @@ fn check_each(
         for _ in 0..WORKERS {
             scope.spawn(work);
         }
-        make(&mut |case| sender.send(case).unwrap());
+        let mut index = 0;
+        make(&mut |case| {
+            if is_chosen(index) {
+                sender.send(case).unwrap();
+            }
+            index += 1;
+        });
         drop(sender);
     });
     let counts = counts.into_inner().unwrap();
@@ -142,7 +149,7 @@ fn check_all(shape: &Shape) {
     let make = |sink: &mut dyn FnMut(Case)| crashes(&initial_files(), &journal, 2, sink);
     let counts = check_each(make, |case| check(case, &story, shape));
     eprintln!("{:?}: {} operations, {counts:?}", shape.codec, journal.len());
-    assert!(counts.crashes.values().all(|count| *count > 50));
+    assert!(counts.crashes.values().all(|count| *count > scaled_minimum(50)));
 }
 
 #[test]
@@ -189,7 +196,7 @@ fn an_interrupted_recovery_is_completed_by_the_next() {
         }
     });
     assert!(cases.len() > 15);
-    for case in cases {
+    for case in some_of(cases) {
         let (whole, journal, _) = recover(&case.tree);
         check_nested(&case, &whole, &journal);
     }
@@ -201,7 +208,7 @@ fn an_interrupted_recovery_with_quarantine_is_completed_by_the_next() {
     let (_, journal) = run_story(SHAPES[3]);
     let mut tried = 0;
     crashes(&initial_files(), &journal, 2, |case| {
-        if tried < ENOUGH && case.crash == Crash::PowerFailure && case.count.is_multiple_of(3) {
+        if tried < scaled(ENOUGH) && case.crash == Crash::PowerFailure && case.count.is_multiple_of(3) {
             let (whole, journal, cut) = recover(&case.tree);
             if cut > 0 {
                 tried += 1;
@@ -209,5 +216,5 @@ fn an_interrupted_recovery_with_quarantine_is_completed_by_the_next() {
             }
         }
     });
-    assert_eq!(tried, ENOUGH);
+    assert_eq!(tried, scaled(ENOUGH));
 }

@@ -11,6 +11,7 @@ use crate::common::disk::{Fault, RecordingDisk};
 use crate::common::model::Numbers;
 use crate::common::recovered::{Case, Crash, check};
 use crate::common::salvaged::scratch;
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::story::{self, Shape, Story};
 use topicfs::format::batch::Codec;
 use topicfs::format::batch_builder::NewRecord;
@@ -35,6 +36,7 @@ fn fail_each(fault: Fault) -> (usize, usize) {
     let disk = RecordingDisk::new(root.path());
     Story::run(SHAPE, root.path(), &disk);
     let calls: Vec<usize> = if fault == Fault::Short { disk.writes() } else { (0..disk.calls()).collect() };
+    let calls: Vec<usize> = some_of(calls).collect();
     let (next, counts) = (AtomicUsize::new(0), Mutex::new((0, 0)));
     std::thread::scope(|scope| {
         for _ in 0..WORKERS {
@@ -92,27 +94,27 @@ fn fail_at(at: usize, fault: Fault) -> bool {
 #[test]
 fn no_record_is_lost_or_repeated_after_an_io_error() {
     let (told, _) = fail_each(Fault::Io);
-    assert!(told > 50);
+    assert!(told > scaled_minimum(50));
 }
 
 #[test]
 fn no_record_is_lost_or_repeated_after_a_full_disk() {
     let (told, _) = fail_each(Fault::NoSpace);
-    assert!(told > 50);
+    assert!(told > scaled_minimum(50));
 }
 
 #[test]
 fn no_record_is_lost_or_repeated_after_a_short_write() {
     let (told, _) = fail_each(Fault::Short);
-    assert!(told > 50);
+    assert!(told > scaled_minimum(50));
 }
 
 #[test]
 fn records_flushed_after_a_fault_are_durable() {
     let calls = flush_behind_fault(usize::MAX).0;
-    let durable: usize = (0..calls).map(|at| flush_behind_fault(at).1).sum();
+    let durable: usize = some_of(0..calls).map(|at| flush_behind_fault(at).1).sum();
     eprintln!("{calls} calls failed, {durable} power failures lost nothing");
-    assert!(durable > calls);
+    assert!(durable > scaled_minimum(calls));
 }
 
 /// Creates a partition, appends and flushes while one call fails. Returns the number of disk calls, and the

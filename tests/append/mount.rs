@@ -9,6 +9,8 @@ use std::process::{Command, Output};
 use crate::common::exposition::Metrics;
 use crate::common::mounted::{Mounted, has, is_root, topicfs, wait_until};
 use crate::common::process::Run;
+use crate::common::size::scaled;
+use crate::common::users::own_uid;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -253,7 +255,7 @@ print(count)
 ";
 
 /// Each line must be complete, appear once, and be in its writer's order. `TOPICFS_WRITERS` (8) and
-/// `TOPICFS_WRITERS_SECONDS` (3) change the load.
+/// `TOPICFS_WRITERS_SECONDS` (3 at full size) change the load.
 #[test]
 fn lines_of_concurrent_writers_stay_complete_and_in_order() {
     let Some(own) = AppendMount::new("segment.bytes=64MiB") else { return };
@@ -261,7 +263,7 @@ fn lines_of_concurrent_writers_stay_complete_and_in_order() {
         return;
     }
     let of = |name: &str, default: usize| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    let (writers, seconds) = (of("TOPICFS_WRITERS", 8), of("TOPICFS_WRITERS_SECONDS", 3));
+    let (writers, seconds) = (of("TOPICFS_WRITERS", 8), of("TOPICFS_WRITERS_SECONDS", scaled(3)));
     let begun: Vec<_> = (0..writers)
         .map(|writer| {
             let mut python = Command::new("python3");
@@ -360,7 +362,9 @@ fn directories_are_topics_and_partitions() {
     for bad in ["a.b/3", "a.b/x", "a_b", "with space", "\u{e9}"] {
         assert_eq!(kind(fs::create_dir(path(bad))), Some(libc::EINVAL), "{bad}");
     }
-    assert_eq!(kind(fs::create_dir(path("a.b/0/x"))), Some(libc::EPERM));
+    // A partition's directory is not writable, so only root's request gets past the kernel.
+    let refusal = if own_uid() == 0 { libc::EPERM } else { libc::EACCES };
+    assert_eq!(kind(fs::create_dir(path("a.b/0/x"))), Some(refusal));
     let id = |number: usize| {
         let metadata = own.data.path().join(format!("a.b-{number}/partition.metadata"));
         fs::read_to_string(metadata).unwrap()
@@ -385,18 +389,20 @@ fn directories_are_topics_and_partitions() {
 #[test]
 fn unsupported_changes_are_refused() {
     let Some(own) = AppendMount::new("") else { return };
+    // A partition's directory is not writable, and `append` is not readable. So the kernel passes some requests on only for root.
+    let for_root = |word| if own_uid() == 0 { word } else { "ermission denied" };
     for (command, word) in [
-        ("rm append", "not permitted"),
-        ("mv append x", "not permitted"),
-        ("ln -s a b", "not permitted"),
-        ("ln append b", "not permitted"),
-        ("touch new", "not permitted"),
+        ("rm append", for_root("not permitted")),
+        ("mv append x", for_root("not permitted")),
+        ("ln -s a b", for_root("not permitted")),
+        ("ln append b", for_root("not permitted")),
+        ("touch new", for_root("not permitted")),
         ("chmod 666 append", "not permitted"),
         ("truncate -s 10 log", "ermission denied"),
         ("echo x >> log", "ermission denied"),
         ("rmdir ../../t", "not permitted"),
         ("setfattr -n user.x -v y append", "not supported"),
-        ("fallocate -l 100 append", "not supported"),
+        ("fallocate -l 100 append", for_root("not supported")),
     ] {
         let program = command.split(' ').next().unwrap();
         if !["setfattr", "fallocate"].contains(&program) || has(program) {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::script;
+use crate::common::mounted::has;
 use crate::common::process::Run;
 use crate::common::store::Store;
 use crate::common::{fixtures, sample};
@@ -30,6 +31,7 @@ fn compare(store: &Store, directory: &Path, sources: &[String], commands: &str) 
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn all_fixtures_give_the_same_bytes() {
     let (Some(store), scratch) = (Store::start(), tempfile::tempdir().unwrap()) else { return };
     let whole = fixtures::cases().into_iter().flat_map(|case| case.data_dirs());
@@ -53,7 +55,11 @@ fn all_fixtures_give_the_same_bytes() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn all_commands_work_as_on_a_directory() {
+    if !has("jq") {
+        return;
+    }
     let (Some(store), data) = (Store::start(), sample::data()) else { return };
     let prepare = "mkdir up; tar -cSf up/b.tar data; gzip -1k up/b.tar; rclone copy up store:logs";
     script(Some(&store), data.path(), prepare).succeed();
@@ -101,6 +107,7 @@ fn all_commands_work_as_on_a_directory() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_segment_whose_name_is_too_high_loses_no_record_in_a_bucket() {
     let (Some(store), scratch) = (Store::start(), tempfile::tempdir().unwrap()) else { return };
     let data = fixtures::dir().join("damage/name-too-high/data");
@@ -127,6 +134,7 @@ fn a_segment_whose_name_is_too_high_loses_no_record_in_a_bucket() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_partition_or_segment_keeps_the_checkpoints_above_it() {
     let (Some(store), data) = (Store::start(), sample::data()) else { return };
     let hide = "printf '0\\n1\\norders 0 700\\n' > data/log-start-offset-checkpoint; tar -cSf b.tar data";
@@ -140,7 +148,11 @@ fn a_partition_or_segment_keeps_the_checkpoints_above_it() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn configurations_come_from_the_metadata_in_the_archive() {
+    if !has("jq") {
+        return;
+    }
     let (Some(store), scratch) = (Store::start(), tempfile::tempdir().unwrap()) else { return };
     for (case, name) in [("kraft", "metadata"), ("epochs", "data")] {
         fixtures::copy_into(

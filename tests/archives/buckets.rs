@@ -30,6 +30,7 @@ fn total(requests: &[(String, usize)]) -> usize {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
     let Some(store) = Store::start() else { return };
     let directory = large(&store);
@@ -65,6 +66,7 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn listings_read_no_segment_and_the_metrics_count_all_requests() {
     let (Some(store), data) = (Store::start(), sample::data()) else { return };
     store.upload(&data.path().join("data"), "data");
@@ -91,6 +93,7 @@ fn listings_read_no_segment_and_the_metrics_count_all_requests() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_listing_of_several_pages_is_complete() {
     let (Some(store), data) = (Store::start(), sample::data()) else { return };
     let make = "mkdir many; cd many; seq -f 'wide-%g' 0 1100 | xargs mkdir
@@ -104,6 +107,7 @@ fn a_listing_of_several_pages_is_complete() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_replaced_object_is_stale_and_new_ones_appear() {
     let Some(store) = Store::start() else { return };
     let directory = large(&store);
@@ -140,6 +144,7 @@ fn a_replaced_object_is_stale_and_new_ones_appear() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn other_layouts_are_refused_by_their_name() {
     let (Some(store), directory) = (Store::start(), tempfile::tempdir().unwrap()) else { return };
     let layouts = [

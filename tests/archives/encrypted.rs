@@ -41,6 +41,7 @@ fn all_variants_give_the_bytes_of_the_broker() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn all_variants_give_the_bytes_of_the_broker_from_a_bucket() {
     let Some(store) = Store::start() else { return };
     for variant in VARIANTS {

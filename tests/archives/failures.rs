@@ -23,6 +23,7 @@ fn filled(store: &Store) -> (TempDir, String) {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn the_server_refuses_wrong_logins_and_the_message_says_why() {
     let Some(store) = Store::start() else { return };
     let (data, _) = filled(&store);
@@ -55,6 +56,7 @@ fn the_server_refuses_wrong_logins_and_the_message_says_why() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn profiles_tunnels_tls_and_public_buckets_work() {
     let Some(store) = Store::start()
         .filter(|_| ["microsocks", "socat", "openssl", "curl"].iter().all(|tool| mounted::has(tool)))
@@ -104,6 +106,7 @@ fn profiles_tunnels_tls_and_public_buckets_work() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn an_object_that_cannot_be_read_is_an_error_and_never_damage() {
     let Some(store) = Store::start() else { return };
     let (data, _) = filled(&store);
@@ -149,6 +152,7 @@ fn an_object_that_cannot_be_read_is_an_error_and_never_damage() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn passing_failures_are_repeated_with_pauses() {
     let Some(store) = Store::start() else { return };
     let (data, records) = filled(&store);
@@ -174,6 +178,7 @@ fn passing_failures_are_repeated_with_pauses() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_silent_store_delays_only_its_own_readers() {
     let Some(store) = Store::start() else { return };
     let (data, records) = filled(&store);
@@ -209,6 +214,7 @@ fn a_silent_store_delays_only_its_own_readers() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn an_object_that_is_listed_but_always_gone_costs_one_more_listing() {
     let Some(store) = Store::start() else { return };
     let (data, _) = filled(&store);

@@ -208,6 +208,9 @@ fn archives_without_segments_and_writing_are_refused() {
         "copy data orders b.tar",
         "mount --rw b.tar k",
     ] {
+        if command.starts_with("mount") && !crate::common::mounted::can_mount() {
+            continue;
+        }
         let refused = ends_with(2, None, data.path(), &format!("mkdir -p k; t {command}"));
         assert_has(&refused, "buckets and tar files can only be read");
     }

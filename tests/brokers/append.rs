@@ -28,6 +28,7 @@ const ROUNDS: usize = 3;
 type Pair = (Option<String>, Option<String>);
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_broker_serves_and_continues_appended_logs() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(

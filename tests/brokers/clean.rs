@@ -16,6 +16,7 @@ const TXN: &str = "txn";
 const ROUNDS: usize = 3;
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_broker_serves_and_compacts_cleaned_logs() {
     let Some(mut kafka) = Kafka::start() else { return };
     // Keep the broker's own cleaner and retention idle until the last round.

@@ -73,6 +73,7 @@ fn segments(directory: &Path) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn fetched_batches_equal_the_brokers_files() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);
@@ -179,6 +180,7 @@ fn make_key(directory: &Path, name: &str) {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn kafkas_mechanisms_and_certificates_are_accepted() {
     let Some(mut kafka) = Kafka::start() else { return };
     let scratch = tempfile::tempdir().unwrap();
@@ -321,6 +323,7 @@ fn identity_provider() -> String {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn admin_requests_agree_with_kafkas_admin_client() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);

@@ -21,6 +21,7 @@ const PROPERTIES: &str = "metadata.log.max.record.bytes.between.snapshots=3000\n
 const IN_HOURS: [&str; 3] = ["retention.ms", "segment.ms", "segment.jitter.ms"];
 
 #[test]
+#[ignore = "needs a JVM"]
 fn topic_configs_equal_those_that_the_broker_reports() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);

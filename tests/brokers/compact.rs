@@ -26,6 +26,7 @@ const RETAINED: u64 = 100;
 const NOW: i64 = 2_000_000_000_000;
 
 #[test]
+#[ignore = "needs a JVM"]
 fn kafka_keeps_the_newest_record_of_each_key() {
     let Some(mut kafka) = Kafka::start() else { return };
     let (mut counts, mut faults) = (Counts::default(), Vec::new());
@@ -307,6 +308,7 @@ impl Before {
 
 /// Compacts all fixtures that Kafka can recover, in two rounds. In the second round tombstones may be removed.
 #[test]
+#[ignore = "needs a JVM"]
 fn fixtures_are_compacted_as_by_kafka() {
     let Some(mut kafka) = Kafka::start() else { return };
     let config = [
@@ -374,6 +376,7 @@ fn fixtures_are_compacted_as_by_kafka() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn retention_deletes_the_same_segments_as_kafka() {
     let Some(mut kafka) = Kafka::start() else { return };
     let mut deleted = 0;

@@ -29,6 +29,7 @@ fn table(source: &str, path: &str) -> Vec<Vec<String>> {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_live_cluster_reports_its_groups() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);
@@ -104,6 +105,7 @@ fn a_live_cluster_reports_its_groups() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_live_cluster_reports_configurations_and_sizes() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);
@@ -137,6 +139,7 @@ fn topics(boot: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn looking_at_an_empty_cluster_creates_nothing() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, &format!("{PROPERTIES}auto.create.topics.enable=true\n"));

@@ -13,7 +13,7 @@ use crate::common::kafka::{Broker, Brokers, Kafka, dump, reported_damage};
 use crate::common::model::Numbers;
 use crate::common::mounted::{can_mount, has, wait_until};
 use crate::common::process::Run;
-use crate::common::script::sh;
+use crate::common::script::{made_by, sh};
 use crate::common::store::Store;
 use crate::common::{fixtures, sample};
 
@@ -27,6 +27,7 @@ fn copied(cluster: &Cluster) -> i64 {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_copy_that_is_interrupted_at_random_equals_its_source() {
     let (Some(mut from), Some(mut to)) = (Kafka::start(), Kafka::start()) else { return };
     let source = Broker::with(&mut from, TRANSACTIONS);
@@ -130,6 +131,34 @@ fn a_copy_that_is_interrupted_at_random_equals_its_source() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
+fn a_resumed_copy_waits_for_a_batch_that_only_the_leader_has() {
+    let Some(mut kafka) = Kafka::start() else { return };
+    // The follower gets an answer only every five seconds, and the leader forgets the producer long before.
+    let slow = "producer.id.expiration.check.interval.ms=10\nreplica.fetch.min.bytes=1000000\nreplica.fetch.wait.max.ms=5000\n";
+    let brokers = Brokers::with(&mut kafka, 2, slow);
+    for node in ["100", "1", "2"] {
+        brokers.start(&mut kafka, node);
+    }
+    let boot = brokers.boot("1");
+    kafka.run(&["create", boot, "t", "1:2", "retention.ms=-1"]);
+    let scratch = made_by(
+        r#"mkdir data; printf '{"timestamp":1700000000000,"value":"%s"}\n' a b c | topicfs append --create data t/0/append.jsonl"#,
+    );
+    let copy = format!("exec topicfs copy --resume -o cache_dir=$PWD/cache data t kafka://{boot}");
+    let copying = sh(scratch.path(), &copy).stdout(Stdio::null()).start();
+    let segment = brokers.data("1").join("t-0/00000000000000000000.log");
+    wait_until("the leader has the batch", || segment.metadata().is_ok_and(|file| file.len() > 0));
+    drop(copying);
+    succeed(scratch.path(), &copy);
+    assert_eq!(super::topics::values(&consume(&mut kafka, boot, "t")), [["a", "b", "c"]]);
+    for node in ["1", "2", "100"] {
+        kafka.run(&["stop", node]);
+    }
+}
+
+#[test]
+#[ignore = "needs a JVM and an S3 server"]
 fn the_documents_restore_topics_from_a_bucket() {
     let (Some(mut kafka), Some(store)) =
         (Kafka::start().filter(|_| can_mount() && has("jq")), Store::start())

@@ -101,6 +101,7 @@ const FIRST: &str = "by-segment/00000000000000000000.jsonl";
 const FIRST_SOURCE: &str = "segments/00000000000000000000.log";
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_mount_follows_all_changes_by_a_broker() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, FAST_BROKER);
@@ -260,6 +261,7 @@ fn it_adds_partitions(live: &mut LiveMount<'_>) {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_mount_follows_the_recovery_of_a_killed_broker() {
     let (Some(mut kafka), Some(mut other)) = (Kafka::start(), Kafka::start()) else { return };
     let broker = Broker::with(&mut kafka, FAST_BROKER);
@@ -313,6 +315,7 @@ fn a_mount_follows_the_recovery_of_a_killed_broker() {
 /// The first broker takes records while the second one is stopped. Then the second one becomes leader without
 /// these records. When the first one follows it, it has to truncate its log and fetch other records.
 #[test]
+#[ignore = "needs a JVM"]
 fn a_mount_follows_the_truncation_of_a_follower() {
     let Some(mut kafka) = Kafka::start() else { return };
     let cluster = Brokers::with(&mut kafka, 2, FAST_BROKER);

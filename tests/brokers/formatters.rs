@@ -55,6 +55,7 @@ fn without_bytes(mut record: Value) -> Value {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn records_mean_what_kafkas_console_consumer_prints() {
     let Some(mut kafka) = Kafka::start() else { return };
     let mut counts: HashMap<&str, usize> = HashMap::new();

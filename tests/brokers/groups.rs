@@ -46,6 +46,7 @@ pub(super) fn compare_group(
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn groups_are_described_as_kafkas_tools_do() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);

@@ -69,6 +69,7 @@ fn shown_in(source: &OsStr) -> (BTreeSet<Place>, Vec<String>) {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn hanging_transactions_are_those_that_kafka_finds_and_the_command_ends_them() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);

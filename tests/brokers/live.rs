@@ -54,6 +54,7 @@ pub(super) fn compare(cluster: &Fs, directory: &Fs, partition: &str, names: &[&s
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_live_cluster_has_the_files_of_its_brokers_directory() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
     let broker = Broker::with(
@@ -144,6 +145,7 @@ fn read_through_a_crash(kafka: Kafka, broker: &Broker) {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn single_replicas_can_be_read_compared_and_verified() {
     let Some(mut kafka) = Kafka::start() else { return };
     let cluster = Brokers::with(&mut kafka, 2, "broker.session.timeout.ms=20000\n");

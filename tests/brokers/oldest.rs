@@ -44,6 +44,7 @@ impl Drop for Server {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn the_oldest_broker_can_be_read_and_appended_to() {
     if !["javac", "mvn", "kcat"].into_iter().all(has) {
         return;

@@ -72,6 +72,7 @@ fn now_ms() -> i64 {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn kafkas_consumer_reads_what_is_appended_to_a_live_cluster() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
     let broker = Broker::new(&mut kafka);
@@ -137,6 +138,7 @@ fn kafkas_consumer_reads_what_is_appended_to_a_live_cluster() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_restart_of_the_broker_neither_loses_nor_doubles_a_record() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::new(&mut kafka);
@@ -219,6 +221,7 @@ fn write(writer: &mut LineWriter, lines: &str) -> Result<(), (i32, String)> {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_lost_answer_doubles_no_record() {
     let Some(mut kafka) = Kafka::start() else { return };
     let relay = Relay::to("");
@@ -273,6 +276,7 @@ fn a_lost_answer_doubles_no_record() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn appending_goes_on_after_the_log_has_lost_records() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::new(&mut kafka);
@@ -297,6 +301,7 @@ fn appending_goes_on_after_the_log_has_lost_records() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_live_cluster_refuses_what_a_directory_refuses() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(

@@ -18,6 +18,7 @@ const CASES: u64 = 1000;
 const REFUSED: [&str; 3] = ["name-odd", "partition-metadata-bad", "partition-metadata-zero"];
 
 #[test]
+#[ignore = "needs a JVM"]
 fn recovery_keeps_as_much_as_kafka_and_kafka_loads_the_result() {
     let Some(mut kafka) = Kafka::start() else { return };
     check_fixtures(&mut kafka);

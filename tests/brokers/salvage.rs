@@ -25,6 +25,7 @@ use topicfs::log::salvage::{LeaderEpochs, Options};
 use topicfs::units::{LeaderEpoch, Offset, Timestamp};
 
 #[test]
+#[ignore = "needs a JVM"]
 fn kafka_loads_salvaged_directories() {
     let Some(mut kafka) = Kafka::start() else { return };
     check_fault_detection(&mut kafka);

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::common::kafka::{Broker, Kafka};
+use crate::common::mounted::has;
 use crate::common::script::bash;
 
 const PROPERTIES: &str = "offsets.topic.num.partitions=2\noffsets.topic.replication.factor=1\n\
@@ -40,7 +41,11 @@ fn exported(kafka: &mut Kafka, boot: &str, group: &str, how: &[&str]) -> String 
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn consumers_go_on_where_a_reset_has_put_them() {
+    if !has("jq") {
+        return;
+    }
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(&mut kafka, PROPERTIES);
     broker.start(&mut kafka);

@@ -33,6 +33,7 @@ pub(super) fn succeed(directory: &Path, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn random_keys_land_where_java_and_kcat_put_them() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat") && has("jq")) else { return };
     let broker = Broker::with(&mut kafka, "log.retention.ms=-1\n");
@@ -99,6 +100,7 @@ fn numbers(list: &str) -> BTreeSet<usize> {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn keys_keep_their_order_through_failures_and_a_message_names_the_missing_lines() {
     let Some(mut kafka) = Kafka::start() else { return };
     let brokers = Brokers::with(&mut kafka, 2, "");

@@ -40,6 +40,7 @@ struct Counts {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn fixtures_are_truncated_as_by_kafka() {
     let Some(mut kafka) = Kafka::start() else { return };
     let (mut counts, mut faults) = (Counts::default(), Vec::new());
@@ -67,6 +68,7 @@ fn fixtures_are_truncated_as_by_kafka() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn random_logs_are_truncated_as_by_kafka() {
     let Some(mut kafka) = Kafka::start() else { return };
     let (mut counts, mut faults) = (Counts::default(), Vec::new());
@@ -232,6 +234,7 @@ fn producers(path: &Path) -> Option<Vec<String>> {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn a_broker_serves_and_continues_truncated_logs() {
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::with(

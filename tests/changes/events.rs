@@ -17,6 +17,7 @@ use crate::common::reader::Reader;
 use crate::common::salvaged::scratch_for;
 use crate::common::shown;
 use crate::common::shown::offsets;
+use crate::common::size::some_of;
 use tempfile::TempDir;
 use topicfs::fs::error::FsError;
 
@@ -214,7 +215,7 @@ fn a_tail_that_keeps_deleted_segments_does_not_affect_other_formats() {
 
 #[test]
 fn a_truncation_never_mixes_old_and_new() {
-    for cut_to in [8, 6, 5, 4, 1] {
+    for cut_to in some_of([8, 6, 5, 4, 1]) {
         let Some(mut case) = Case::new(&[3, 3, 3]) else { return };
         case.log.fill(1, "record");
         let names = [
@@ -458,7 +459,7 @@ fn each_step_of_a_compaction_shows_all_old_or_all_new_records() {
 
 #[test]
 fn a_recreated_topic_has_new_files() {
-    for (looks_between, remains) in [(true, false), (true, true), (false, false), (false, true)] {
+    for (looks_between, remains) in some_of([(true, false), (true, true), (false, false), (false, true)]) {
         let Some(mut case) = Case::new(&[3, 3]) else { return };
         let names = [
             "log",
@@ -781,6 +782,7 @@ fn a_source_that_is_unmounted_is_empty_until_it_is_mounted_again() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn deleted_topics_release_memory_and_descriptors() {
     let data = tempfile::tempdir().expect("temporary directory");
     let mut log = Log::new(data.path(), "t-0");
@@ -836,6 +838,7 @@ fn deleted_topics_release_memory_and_descriptors() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn the_number_of_open_files_is_bounded() {
     let segments: i64 = 100_000;
     let data = scratch_for(segments.unsigned_abs() * 4096);

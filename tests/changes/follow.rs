@@ -669,6 +669,7 @@ fn inotify_reports_the_growth_of_files_in_a_mount() {
 
 /// Reads far beyond the measured part are served by other threads.
 #[test]
+#[ignore = "a long load"]
 fn reads_beyond_the_measured_part_return_the_right_bytes() {
     let mut growing = Growing::new();
     while fs::metadata(growing.segment(0)).unwrap().len() < 24 << 20 {

@@ -137,6 +137,7 @@ const LATE_FOLLOW: [(Program, &str, ExpectedOutput); 3] = [
 ];
 
 #[test]
+#[ignore = "needs a JVM"]
 fn all_kinds_of_readers_get_the_same_records_as_a_consumer() {
     let tools = ["tail", "busybox", "python3", "cat", "find", "grep", "ls", "timeout"];
     if !can_mount() || !tools.into_iter().all(has) {

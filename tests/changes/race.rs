@@ -13,6 +13,7 @@ use crate::common::growing::Growing;
 use crate::common::model::Directory;
 use crate::common::mounted::{Mounted, wait_until};
 use crate::common::shown::{self, ShownRecord, offsets};
+use crate::common::size::scaled;
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::open_files::follow::FollowRead;
@@ -96,7 +97,7 @@ fn concurrent_readers_of_a_growing_log_get_all_records() {
     let all = thread::scope(|scope| {
         scope.spawn(|| read_newest_records(&fs));
         read_during(&fs, &PATHS, || {
-            for number in 0..BATCHES {
+            for number in 0..scaled(BATCHES) {
                 if number % IN_SEGMENT == 0 {
                     growing.roll();
                 }

@@ -373,6 +373,7 @@ fn in_page_cache(path: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_scan_takes_its_share_of_the_page_cache_and_leaves_what_was_there() {
     const MIB: u64 = 1024 * 1024;
     const SHARE: u64 = 16 * MIB;
@@ -459,6 +460,7 @@ fn tail_by_name_prints_each_record_once_through_retention() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn names_of_records_that_nobody_uses_are_forgotten() {
     /// More than the kernel is left to know.
     const NAMES: u64 = 20_000;

@@ -91,6 +91,7 @@ fn commands_without_output_run_too() {
 }
 
 #[test]
+#[ignore = "needs Python packages"]
 fn the_queries_of_the_cookbook_print_what_it_shows() {
     let Some(python) = crate::common::python::with_packages() else { return };
     let document = cookbook();

@@ -23,6 +23,7 @@ fn lines(program: &str, words: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "packs the binary several times"]
 fn a_deb_is_installed_used_upgraded_and_removed() {
     if !(has("dpkg-deb") && has("cargo") && is_root() && can_mount()) {
         return;
@@ -52,6 +53,7 @@ fn architecture() -> &'static str {
 }
 
 #[test]
+#[ignore = "packs the binary several times"]
 fn all_packages_have_the_same_files() {
     if !(has("dpkg-deb") && has("rpmbuild") && has("rpm") && has("cargo")) {
         return;

@@ -48,12 +48,16 @@ fn the_commands_of_the_document_of_recovery_print_what_it_shows() {
 
 #[test]
 fn the_examples_of_the_terminal_run() {
-    check_document("docs/terminal.md", 4, sample::data().path());
+    if mounted::has("jq") {
+        check_document("docs/terminal.md", 4, sample::data().path());
+    }
 }
 
 #[test]
 fn the_examples_of_groups_run() {
-    check_document("docs/groups.md", 9, sample::data().path());
+    if mounted::has("jq") {
+        check_document("docs/groups.md", 9, sample::data().path());
+    }
 }
 
 #[test]

@@ -273,6 +273,7 @@ fn topics_can_have_the_names_of_special_files() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn ten_thousand_partitions_are_listed_in_bounded_time() {
     let dir = tempfile::tempdir().unwrap();
     for number in 0..10_000 {

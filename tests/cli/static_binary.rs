@@ -41,6 +41,7 @@ fn make_userland(root: &Path) {
 }
 
 #[test]
+#[ignore = "links a second binary"]
 fn brokers_providers_and_proxies_are_found_by_name() {
     if !(is_root() && has("rustc") && has("cc") && has("chroot") && has("openssl")) {
         return;

@@ -17,6 +17,7 @@ use crate::common::mounted::{Mounted, Volume, has, is_root, run, topicfs, wait_u
 use crate::common::process::Run;
 use crate::common::script::sh;
 use crate::common::shown::{self, ShownRecord, text};
+use crate::common::size::scaled;
 
 /// 2023-11-14T22:13:20Z, in milliseconds.
 const FIRST_TIME: i64 = 1_700_000_000_000;
@@ -274,7 +275,7 @@ fn follow_shows_each_record_without_waiting_for_the_next() {
     let fs = open(&cluster, None);
     let files =
         ["t/0/follow", "t/1@committed/follow"].map(|path| fs.content(0, &fs.resolve(path).unwrap()).unwrap());
-    for offset in 3..40 {
+    for offset in 3..3 + scaled(37) {
         cluster.serve(&log(0..=offset));
         for file in &files {
             let mut read = Vec::new();
@@ -457,7 +458,8 @@ fn merged_partitions_share_requests_for_offsets_and_still_see_changes() {
     assert_eq!(text(&fs, "t/all/log"), merged(5));
     assert!(cluster.shared_requests() >= 2 && cluster.take_fetches() <= 2);
     // The log grows, and then loses records, while the walk goes on.
-    for end in [7, 3] {
+    // It grows by one record at a time, since partitions may show their growth in different rounds of the merge.
+    for end in [6, 7, 3] {
         cluster.serve(&log(0..end));
         wait_until("the change is seen", || {
             shown::try_read(&fs, "t/all/log").is_ok_and(|read| read == merged(end).as_bytes())

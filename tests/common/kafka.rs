@@ -1,4 +1,4 @@
-//! The real Kafka 4.4. Maven downloads its jars to `target/tmp`, and JVMs run the commands of
+//! The real Kafka 4.4. Maven downloads its jars, and JVMs run the commands of
 //! `tests/brokers/*.java`.
 //!
 //! Tests are skipped with a message if `javac` or `mvn` is missing or Maven can't download. With `CI=true`
@@ -20,6 +20,7 @@ use tempfile::TempDir;
 
 use super::mounted::{has, skip};
 use super::relay::Relay;
+use super::skipping::assert_ignored_by_default;
 
 /// The same version as the newest fixtures in `tests/data`.
 const VERSION: &str = "4.4.0";
@@ -41,6 +42,7 @@ pub struct Kafka {
 impl Kafka {
     /// Returns `None` if Kafka is not available here.
     pub fn start() -> Option<Self> {
+        assert_ignored_by_default("a JVM");
         let classes = if has("javac") && has("mvn") { classes() } else { None }?;
         let idle = IDLE.lock().pop();
         Some(Self { jvm: Some(idle.unwrap_or_else(|| Jvm::start(&classes))) })
@@ -279,7 +281,11 @@ pub fn classes() -> Option<String> {
         fetched_jars("tests/data/make/pom.xml", VERSION)
             .map(|jars| format!("{}:{}/*", compiled_driver(&jars).display(), jars.display()))
     };
-    CLASSES.get_or_init(made).clone()
+    let classes = CLASSES.get_or_init(made).clone();
+    if classes.is_none() {
+        skip("Kafka's jars are missing");
+    }
+    classes
 }
 
 /// Compiles the driver once. If `java` compiled the source at every start, that would take twenty times as
@@ -312,6 +318,7 @@ fn move_finished(part: TempDir, path: &Path) {
 
 /// Prepares Maven. Without settings of the user, it fetches everything from Maven Central.
 pub fn maven() -> Command {
+    assert_ignored_by_default("a JVM");
     let has_settings = env::home_dir().is_some_and(|home| home.join(".m2/settings.xml").exists());
     let settings = concat!("--settings=", env!("CARGO_MANIFEST_DIR"), "/tests/brokers/maven-settings.xml");
     let options = format!("{} {}", JVM_OPTIONS.join(" "), env::var("MAVEN_OPTS").unwrap_or_default());
@@ -325,7 +332,7 @@ pub fn fetched_jars(pom: &str, version: &str) -> Option<PathBuf> {
     // Two Maven processes at the same time would damage Maven's local repository.
     static MAVEN: Mutex<()> = Mutex::new(());
     let _one_at_a_time = MAVEN.lock();
-    let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let target = super::downloads::directory();
     let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join(pom);
     let wanted = crc32c::crc32c(&fs::read(&pom).expect("a list of jars"));
     let jars = target.join(format!("kafka-{version}-{wanted:08x}"));

@@ -271,7 +271,7 @@ pub fn large_log() -> impl Strategy<Value = LogPlan> {
 
 pub fn config(cases: u32, seed: u64) -> Config {
     Config {
-        cases,
+        cases: super::size::scaled(cases),
         rng_seed: RngSeed::Fixed(seed),
         max_shrink_iters: 200,
         failure_persistence: None,

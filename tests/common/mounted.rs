@@ -3,32 +3,35 @@
 //! Where nothing can be mounted, tests are skipped with a message. With `CI=true` they fail instead.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
 use super::process::Run;
+pub(crate) use super::skipping::skip;
 
 /// An operation that takes longer than this counts as hanging. The limit stays below a minute, after which several
 /// caches of topicfs expire and could hide a fault.
 pub const PATIENCE: Duration = Duration::from_secs(50);
 
-/// Prints why a test is skipped. Panics if `CI=true`, because CI must run all tests.
-pub fn skip(reason: &str) {
-    assert!(std::env::var_os("CI").is_none_or(|ci| ci != "true"), "{reason}");
-    eprintln!("skipped: {reason}");
-}
-
 /// Whether this process can mount. If not, the test is reported as skipped.
 pub fn can_mount() -> bool {
-    let opened = OpenOptions::new().read(true).write(true).open("/dev/fuse");
-    if let Err(error) = &opened {
-        skip(&format!("/dev/fuse can't be opened: {error}"));
-    }
-    opened.is_ok()
+    static TRIAL: LazyLock<io::Result<()>> = LazyLock::new(mount_empty_file_system);
+    TRIAL.as_ref().inspect_err(|error| skip(&format!("FUSE can't be used: {error}"))).is_ok()
+}
+
+/// Access to `/dev/fuse` is not enough: a user also needs `fusermount3`, and root in a container `CAP_SYS_ADMIN`. This
+/// trial doesn't use topicfs, so that a fault in topicfs can't make tests skip.
+fn mount_empty_file_system() -> io::Result<()> {
+    struct Empty;
+    impl fuser::Filesystem for Empty {}
+    OpenOptions::new().read(true).write(true).open("/dev/fuse")?;
+    let point = tempfile::tempdir()?;
+    fuser::Session::new(Empty, point.path(), &fuser::Config::default())?.spawn()?.umount_and_join()
 }
 
 /// If not, the test is reported as skipped.

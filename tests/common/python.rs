@@ -1,10 +1,11 @@
-//! A Python with the libraries that tests use as users' tools and as oracles. pip puts it below `target` the first time.
+//! A Python with the libraries that tests use as users' tools and as oracles. pip installs them the first time.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
 use super::mounted::{has, skip};
+use super::skipping::assert_ignored_by_default;
 
 const PACKAGES: [&str; 4] =
     ["duckdb", "polars", "confluent-kafka[avro,protobuf,json,schemaregistry]==2.16.2", "grpcio-tools"];
@@ -13,11 +14,17 @@ const PACKAGES: [&str; 4] =
 pub fn with_packages() -> Option<PathBuf> {
     /// Two tests must not install at the same time.
     static PYTHON: OnceLock<Option<PathBuf>> = OnceLock::new();
-    PYTHON.get_or_init(|| has("python3").then(install)?).clone()
+    assert_ignored_by_default("Python packages");
+    let python = has("python3").then(|| PYTHON.get_or_init(install))?;
+    if python.is_none() {
+        skip(&format!("pip can't install {PACKAGES:?} here"));
+    }
+    python.clone()
 }
 
 fn install() -> Option<PathBuf> {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("python");
+    let name = format!("python-{:08x}", crc32c::crc32c(PACKAGES.join(" ").as_bytes()));
+    let directory = super::downloads::directory().join(name);
     let python = directory.join("bin/python3");
     let run = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
     let works = || {
@@ -30,9 +37,5 @@ fn install() -> Option<PathBuf> {
                 .args(["-m", "pip", "install", "--quiet", "--no-compile"])
                 .args(PACKAGES))
     };
-    if works() || make() && works() {
-        return Some(directory.join("bin"));
-    }
-    skip(&format!("pip can't install {PACKAGES:?} here"));
-    None
+    (works() || make() && works()).then(|| directory.join("bin"))
 }

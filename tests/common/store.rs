@@ -46,6 +46,7 @@ struct FrontState {
 impl Store {
     /// `None` if the programs are not installed.
     pub fn start() -> Option<Self> {
+        super::skipping::assert_ignored_by_default("an S3 server");
         if !mounted::has("minio") || !mounted::has("rclone") {
             return None;
         }

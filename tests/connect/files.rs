@@ -62,6 +62,7 @@ struct Lab {
 
 /// One test with one broker, since making the certificates and starting the broker take longer than all cases.
 #[test]
+#[ignore = "needs a JVM"]
 fn each_kind_of_file_connects_or_is_refused_with_its_cause() {
     let Some(mut kafka) = Kafka::start().filter(|_| ["openssl", "keytool", "kcat"].into_iter().all(has))
     else {

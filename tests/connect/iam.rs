@@ -24,6 +24,7 @@ struct Lab {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn both_mechanisms_are_signed_with_credentials_from_the_usual_places() {
     let Some(mut kafka) = Kafka::start() else { return };
     let [plain, port, named_port, controller] = free_ports();

@@ -24,6 +24,7 @@ const CLOSED: &str = "127.0.0.1:1";
 const NODES: [&str; 3] = ["1", "2", "3"];
 
 #[test]
+#[ignore = "needs a JVM"]
 fn the_only_broker_is_reached_at_the_typed_address_if_its_own_fails() {
     let Some(mut kafka) = Kafka::start() else { return };
     let [plain, typed, controller] = free_ports();
@@ -67,6 +68,7 @@ fn the_only_broker_is_reached_at_the_typed_address_if_its_own_fails() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn three_brokers_are_reached_through_each_kind_of_tunnel() {
     let tools = ["ssh", "ssh-keygen", "sshd", "socat", "microsocks", "unshare", "kcat"];
     let Some(mut kafka) = Kafka::start().filter(|_| is_root() && tools.into_iter().all(has)) else { return };

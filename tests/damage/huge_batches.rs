@@ -53,6 +53,7 @@ fn cat_in_little_memory(directory: &Path, path: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn cat_takes_about_the_size_of_the_batch_with_each_codec() {
     if !has("time") {
         return;
@@ -65,6 +66,7 @@ fn cat_takes_about_the_size_of_the_batch_with_each_codec() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn each_kind_of_file_takes_about_the_size_of_the_batch() {
     if !has("time") {
         return;
@@ -82,6 +84,7 @@ fn each_kind_of_file_takes_about_the_size_of_the_batch() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn without_memory_for_a_batch_each_command_fails_and_says_why() {
     for codec in [Compression::None, Compression::Zstd] {
         let (directory, _) = source(codec, 400);
@@ -104,6 +107,7 @@ fn without_memory_for_a_batch_each_command_fails_and_says_why() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn output_that_has_no_room_beside_its_batch_is_an_error_too() {
     let (directory, _) = source(Compression::Zstd, 1);
     for path in ["0/log.jsonl", "0/log.tsv", "0/log.dump", "0/by-offset/1", "0/by-key/k.csv", "all/log.csv"] {

@@ -9,6 +9,7 @@ use crate::common::fixtures::{self, DamageCase};
 use crate::common::model::{Directory, Numbers};
 use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled, some_of};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::topic_options::TopicOptions;
@@ -95,7 +96,7 @@ fn each_byte_flipped_in_segments_of_each_magic() {
         let mut end = 0;
         for (number, entry) in entries.iter().enumerate() {
             let others = || entries.iter().enumerate().filter(move |(other, _)| *other != number);
-            for at in end..end + entry.bytes.len() {
+            for at in some_of(end..end + entry.bytes.len()) {
                 // No checksum covers the base offset, nor the epoch in magic 2. A wrong offset is noticed
                 // because the following batch contradicts it, but nothing follows the last batch.
                 let is_offset = at - end < 8;
@@ -126,7 +127,7 @@ fn each_length_cut_in_segments_of_each_magic() {
     for (magic, codec) in all_kinds() {
         let (entries, directory) = (small_log(magic, codec), Directory::default());
         let whole: Vec<u8> = entries.iter().flat_map(|entry| entry.bytes.clone()).collect();
-        for len in 0..=whole.len() {
+        for len in some_of(0..=whole.len()) {
             let mut end = 0;
             let complete = entries.iter().filter(|entry| {
                 end += entry.bytes.len();
@@ -422,7 +423,7 @@ fn random_damage_to_real_segments() {
     assert!(segments.len() > 8, "{}", segments.len());
     let (mut compared, mut failures) = (0, Vec::new());
     let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    for round in 0..ROUNDS {
+    for round in 0..scaled(ROUNDS) {
         let real = &segments[round % segments.len()];
         let mut numbers = Numbers::new(round as u64 + 1);
         let mut bytes = real.bytes.clone();

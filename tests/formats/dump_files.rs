@@ -13,6 +13,7 @@ use crate::common::model::Numbers;
 use crate::common::mounted::{self, Mounted, topicfs};
 use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::names::node::Node;
@@ -65,7 +66,7 @@ fn every_dump_file_equals_the_output_of_the_dump_command() {
     let mut sources: Vec<_> = fixtures::cases().iter().flat_map(fixtures::Case::data_dirs).collect();
     sources.extend(fixtures::damage_cases().iter().map(fixtures::DamageCase::data));
     let mut count = 0;
-    for source in sources {
+    for source in some_of(sources) {
         let fs = shown::open_default(&source);
         for (partition, directory) in partitions(&fs) {
             for name in shown::names(&fs, &format!("{partition}/dump")) {
@@ -90,7 +91,7 @@ fn every_dump_file_equals_the_output_of_the_dump_command() {
         }
     }
     println!("{count} dumps in the tree");
-    assert!(count > 4500, "{count}");
+    assert!(count > scaled_minimum(4500), "{count}");
 }
 
 /// A data directory with one segment.

@@ -81,6 +81,7 @@ fn records_of_compressed_batches_are_shown_without_an_option() {
 
 /// KAFKA-6834, KAFKA-5316: batches larger than `max.message.bytes`, or than a tool's own limit of 5 MiB.
 #[test]
+#[ignore = "a long load"]
 fn a_record_of_20_mib_is_read_without_an_option() {
     let value = Numbers::new(22).bytes(20 << 20);
     let large = Plan::of(vec![record(1, &value)], Compression::None);

@@ -260,12 +260,14 @@ proptest! {
     #![proptest_config(config(3, 2))]
 
     #[test]
+    #[ignore = "a long load"]
     fn large_logs_show_their_records(plan in large_log()) {
         let model = plan.model();
         check_everything(&plan.write(&model), &model, plan.seed);
     }
 
     #[test]
+    #[ignore = "a long load"]
     fn saved_measurements_equal_new_ones(plan in large_log()) {
         let model = plan.model();
         let directory = plan.write(&model);

@@ -19,6 +19,7 @@ fn source() -> TempDir {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn commands_warn_of_the_first_record_that_is_in_the_file() {
     let directory = source();
     let cases = [

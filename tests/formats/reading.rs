@@ -4,6 +4,7 @@ use crate::common::fixtures::{self, ExpectedRecord, Partition, Reading};
 use crate::common::memory::Memory;
 use crate::common::mounted::topicfs;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled_minimum, some_of};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use topicfs::format::batch::Codec;
@@ -30,7 +31,7 @@ enum Place {
 /// on the directory. Returns the number of partitions in directories.
 fn for_each_partition(options: &Options, mut check: impl FnMut(&Fs, &str, &Partition)) -> usize {
     let in_memory = for_each_partition_in(Place::Memory, options, &mut check);
-    assert!(in_memory > 250, "{in_memory} partitions in memory");
+    assert!(in_memory > scaled_minimum(250), "{in_memory} partitions in memory");
     assert_eq!(for_each_partition_in(Place::Made, options, &mut check), in_memory);
     for_each_partition_in(Place::Directory, options, check)
 }
@@ -41,7 +42,10 @@ fn for_each_partition_in(
     mut check: impl FnMut(&Fs, &str, &Partition),
 ) -> usize {
     let mut checked = 0;
-    for case in fixtures::cases() {
+    // Directories are what users read, so they get all fixtures at any size.
+    let cases = fixtures::cases();
+    let cases = if place == Place::Directory { cases } else { some_of(cases).collect() };
+    for case in cases {
         for data in case.data_dirs() {
             let fs = match place {
                 Place::Directory => shown::open(data.to_str().expect("UTF-8"), options.clone()),
@@ -121,14 +125,14 @@ fn the_suffix_at_committed_selects_read_committed() {
 fn by_offset_returns_the_exact_value() {
     let mut records = 0;
     for_each_partition(&Options::default(), |fs, path, partition| {
-        for record in partition.records() {
+        for record in some_of(partition.records()) {
             let file = format!("{path}/by-offset/{}", record.offset);
             assert_eq!(shown::read(fs, &file), record.value.clone().unwrap_or_default(), "{file}");
             records += 1;
         }
     });
     println!("{records} records");
-    assert!(records > 10_000, "{records}");
+    assert!(records > scaled_minimum(10_000), "{records}");
 }
 
 #[test]
@@ -173,7 +177,7 @@ fn segments_are_the_files() {
 
 #[test]
 fn topicfs_cat_prints_what_the_library_reads() {
-    for case in fixtures::cases() {
+    for case in some_of(fixtures::cases()) {
         for data in case.data_dirs() {
             let partitions = case.partitions();
             let here: Vec<_> =

@@ -151,6 +151,7 @@ fn yaml(templates: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn templates_render_what_kcat_prints() {
     if !has("kcat") {
         return;

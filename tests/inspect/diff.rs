@@ -12,6 +12,7 @@ use crate::common::mounted::topicfs;
 use crate::common::process::Run;
 use crate::common::recovering::{hashes, logs};
 use crate::common::salvaged::{batches, scratch};
+use crate::common::size::scaled;
 use crate::common::truncating::{data_of, truncate};
 use serde_json::Value;
 
@@ -76,7 +77,7 @@ fn the_predicted_truncation_equals_the_brokers() {
 #[test]
 fn random_differences_equal_those_of_the_records() {
     let mut numbers = Numbers::new(1);
-    for seed in 1..=CASES {
+    for seed in 1..=scaled(CASES) {
         let root = scratch();
         let [a, b] = ["a", "b"].map(|copy| {
             let made = scratch();

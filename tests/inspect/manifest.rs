@@ -10,6 +10,7 @@ use std::process::{Command, Output};
 use crate::common::fixtures::{self, Dump, DumpKind, Reading};
 use crate::common::mounted::{self, Mounted, has, topicfs};
 use crate::common::process::Run;
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::users::{NOBODY, topicfs_as};
 use serde_json::Value;
 
@@ -44,6 +45,7 @@ fn found(directory: &Path) -> BTreeMap<PathBuf, (u64, String)> {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn checksums_sizes_and_times_equal_those_of_other_tools() {
     if !["sha256sum", "find"].into_iter().all(has) {
         return;
@@ -133,7 +135,7 @@ fn batches_in_manifest(line: &Value) -> Batches {
 #[test]
 fn segment_statistics_equal_those_of_kafkas_dump() {
     let mut compared = 0;
-    for case in fixtures::cases() {
+    for case in some_of(fixtures::cases()) {
         let lines: BTreeMap<_, _> = case.data_dirs().iter().flat_map(|data| lines(data)).collect();
         for dump in case.dumps() {
             let is_log = dump.source.extension().is_some_and(|extension| extension == "log");
@@ -148,7 +150,7 @@ fn segment_statistics_equal_those_of_kafkas_dump() {
         }
     }
     println!("{compared} segments compared with kafka-dump-log");
-    assert!(compared > 200, "{compared}");
+    assert!(compared > scaled_minimum(200), "{compared}");
 }
 
 #[test]
@@ -188,7 +190,7 @@ fn segment_counts_and_timestamps_equal_those_of_the_records() {
 #[test]
 fn damage_is_reported_and_makes_the_exit_code_1() {
     let mut told = 0;
-    for case in fixtures::damage_cases() {
+    for case in some_of(fixtures::damage_cases()) {
         let output = manifest(&["--format", "json", case.data().to_str().unwrap()]);
         let lines = lines(&case.data());
         let damaged: Vec<_> = lines.values().filter(|line| !line["damage"].is_null()).collect();
@@ -213,7 +215,7 @@ fn damage_is_reported_and_makes_the_exit_code_1() {
         told += 1;
     }
     println!("{told} damaged segments reported");
-    assert!(told > 35, "{told}");
+    assert!(told > scaled_minimum(35), "{told}");
     for name in ["sound", "sound-gzip"] {
         let case = fixtures::damage_cases().into_iter().find(|case| case.name == name).unwrap();
         assert_eq!(manifest(&[case.data().to_str().unwrap()]).status.code(), Some(0));

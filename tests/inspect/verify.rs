@@ -11,6 +11,7 @@ use crate::common::batches::{self, Plan as BatchPlan};
 use crate::common::fixtures::{self, DamageCase};
 use crate::common::model::{Directory, Numbers};
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled, scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
 use topicfs::format::batch::Limits;
 use topicfs::log::append::lock::DirectoryLock;
@@ -635,7 +636,7 @@ fn each_flipped_bit_in_an_index_is_found() {
     {
         let path = copy.path().join("seg-size-0/00000000000000000025.log").with_extension(extension);
         let sound = std::fs::read(&path).unwrap();
-        for at in (0..sound.len()).filter(|at| is_checked(*at)) {
+        for at in some_of((0..sound.len()).filter(|at| is_checked(*at))) {
             for bit in 0..8 {
                 let mut bytes = sound.clone();
                 bytes[at] ^= 1 << bit;
@@ -667,7 +668,7 @@ fn problems_after_random_damage_have_valid_positions() {
         let copy = fixtures::copy(&fixtures::case(version, name).data());
         let mut files: Vec<PathBuf> = states(copy.path()).into_keys().collect();
         files.retain(|path| path.metadata().unwrap().len() < 1 << 20);
-        for _ in 0..60 {
+        for _ in 0..scaled(60) {
             let path = &files[numbers.below(files.len())];
             let sound = std::fs::read(path).unwrap();
             let mut bytes = sound.clone();
@@ -697,7 +698,7 @@ fn problems_after_random_damage_have_valid_positions() {
         }
     }
     println!("{rounds} rounds, {told} lines");
-    assert!(told > 100, "{told}");
+    assert!(told > scaled_minimum(100), "{told}");
 }
 
 // Problems that users of other tools have reported.
@@ -1010,7 +1011,7 @@ fn notes_are_no_problem_and_can_be_left_out() {
 #[test]
 fn json_has_the_documented_keys() {
     let mut seen = 0;
-    for case in fixtures::damage_cases() {
+    for case in some_of(fixtures::damage_cases()) {
         let output = topicfs(&["verify", "--format", "json", case.data().to_str().unwrap()]);
         for line in text(&output.stdout).lines() {
             let object: serde_json::Map<String, serde_json::Value> = serde_json::from_str(line).unwrap();
@@ -1028,7 +1029,7 @@ fn json_has_the_documented_keys() {
         let problems = summary["problems"].as_u64().unwrap();
         assert_eq!(output.status.code(), Some(i32::from(problems > 0)), "{}", case.name);
     }
-    assert!(seen > 100, "{seen}");
+    assert!(seen > scaled_minimum(100), "{seen}");
 }
 
 #[test]

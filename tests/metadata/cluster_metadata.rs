@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::common::metadata::{MetadataDirectory, config, marker, topic};
 use crate::common::process::Run;
+use crate::common::size::some_of;
 use crate::common::{fixtures, mounted, shown};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -157,7 +158,7 @@ fn damaged_metadata_is_used_as_far_as_possible_and_reported() {
     let log = metadata.join("00000000000000000000.log");
     let sound = fs::read(&log).unwrap();
     // The snapshots already contain all topics, so damage in the log changes nothing.
-    for at in (0..sound.len()).step_by(31) {
+    for at in some_of((0..sound.len()).step_by(31)) {
         let mut bytes = sound.clone();
         bytes[at] ^= 0x55;
         fs::write(&log, bytes).unwrap();
@@ -165,7 +166,7 @@ fn damaged_metadata_is_used_as_far_as_possible_and_reported() {
     }
     // Without snapshots, damage may hide topics, but then it has to be reported.
     snapshots(&metadata).iter().for_each(|path| fs::remove_file(path).unwrap());
-    for at in (0..sound.len()).step_by(31) {
+    for at in some_of((0..sound.len()).step_by(31)) {
         let mut bytes = sound.clone();
         bytes[at] ^= 0x55;
         fs::write(&log, bytes).unwrap();

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::batches::Plan;
-use crate::common::mounted::{Mounted, wait_until};
+use crate::common::mounted::{Mounted, has, wait_until};
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
 use crate::common::shown::ShownRecord;
@@ -273,6 +273,9 @@ fn a_consumer_is_not_said_to_wait_behind_damage() {
 
 #[test]
 fn a_commit_in_a_transaction_is_shown_and_does_not_bring_a_deleted_group_back() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::new();
     data.log("orders-0", 0, 0).add(values(10));
     let (mut log, at) = (data.log(OFFSETS, 0, 0), |group, partition, offset| {

@@ -10,6 +10,7 @@ use std::thread;
 use crate::common::fixtures::{self, Case, ExpectedRecord, Partition, Reading};
 use crate::common::mounted::{self, Mounted};
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled_minimum, some_of};
 use topicfs::fs::mounted::Fs;
 use topicfs::fs::options::Isolation;
 use topicfs::fs::options::topic_options::TopicOptions;
@@ -52,6 +53,7 @@ fn for_each_partition(
         .map(|(partitions, data)| (data, partitions.into_iter().filter(|it| wanted(it)).collect()))
         .filter(|(_, partitions): &(_, Vec<_>)| !partitions.is_empty())
         .collect();
+    let sources: Vec<_> = some_of(sources).collect();
     let (next, checked) = (AtomicUsize::new(0), AtomicUsize::new(0));
     thread::scope(|scope| {
         for _ in 0..WORKERS {
@@ -126,7 +128,7 @@ fn all_fixtures_read_correctly_through_a_mount() {
         },
     );
     if let Some(checked) = checked {
-        assert!(checked > 250, "{checked} partitions");
+        assert!(checked > scaled_minimum(250), "{checked} partitions");
     }
 }
 
@@ -147,7 +149,7 @@ fn read_committed_works_through_a_mount() {
         }
     });
     if let Some(checked) = checked {
-        assert!(checked > 10, "{checked} partitions");
+        assert!(checked > scaled_minimum(10), "{checked} partitions");
     }
 }
 

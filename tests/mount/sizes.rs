@@ -24,6 +24,7 @@ use crate::common::mounted::{Mounted, has, run, wait_until};
 use crate::common::reader::Reader;
 use crate::common::script::bash;
 use crate::common::shown::ShownRecord;
+use crate::common::size::some_of;
 
 /// Commands that print the file `$f`, which they have copied by way of `$w`.
 const COPIES: [&str; 9] = [
@@ -73,7 +74,7 @@ fn assert_copies_are_whole(source: &str, files: &[(&str, String)]) {
     if !["busybox", "rsync", "python3"].into_iter().all(has) {
         return;
     }
-    for copy in COPIES {
+    for copy in some_of(COPIES) {
         let scratch = tempfile::tempdir().unwrap();
         let Some(mounted) = Mounted::with(source, "measure_wait=0s,tail_records=50") else { return };
         for (number, (file, expected)) in files.iter().enumerate() {
@@ -191,7 +192,9 @@ fn a_partition_without_a_leader_has_its_names_and_fails_when_read() {
     assert!(code == 1 && printed.contains("t/7/log: "), "{printed}");
     let Some(mounted) = Mounted::with(cluster.spec(), "cluster_timeout=200ms") else { return };
     assert_eq!(output(&mounted, "echo t/[67]/by-offset/1"), "t/6/by-offset/1 t/7/by-offset/1\n");
-    assert_eq!(bash(mounted.point(), "busybox tar cf - t/7/log").0, 1);
+    if has("busybox") {
+        assert_eq!(bash(mounted.point(), "busybox tar cf - t/7/log").0, 1);
+    }
     cluster.lead_last_by(1);
     wait_until("the partition is back", || bash(mounted.point(), "cat t/7/log").1 == "0\n1\n2\n");
 }
@@ -309,6 +312,7 @@ fn tail_neither_ends_nor_repeats_while_new_records_cannot_be_fetched() {
 }
 
 #[test]
+#[ignore = "needs Python packages"]
 fn duckdb_and_polars_get_all_rows_of_a_pattern() {
     let Some(python) = crate::common::python::with_packages() else { return };
     let (cluster, directory) = (

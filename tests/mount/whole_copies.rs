@@ -40,6 +40,7 @@ fn copy(mounted: &Mounted, command: &str, target: &Path) -> (bool, Vec<u8>) {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn programs_that_rely_on_the_size_of_the_look_up_copy_all() {
     if !has("busybox") {
         return;
@@ -66,6 +67,7 @@ fn programs_that_rely_on_the_size_of_the_look_up_copy_all() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_copy_is_whole_while_others_look_at_the_file() {
     if !has("busybox") {
         return;
@@ -93,6 +95,7 @@ fn a_copy_is_whole_while_others_look_at_the_file() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_copy_is_whole_while_the_log_grows() {
     if !has("busybox") {
         return;

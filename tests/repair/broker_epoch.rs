@@ -13,6 +13,7 @@ use crate::common::mounted::{Mounted, Volume, can_mount, is_root, wait_until};
 use crate::common::process::Run;
 use crate::common::salvaged::scratch;
 use crate::common::script::{Scripts, sh};
+use crate::common::size::some_of;
 use crate::common::story;
 use topicfs::format::batch_builder::NewRecord;
 use topicfs::log::append::config::LogConfig;
@@ -97,7 +98,7 @@ fn a_compaction_that_failed_keeps_the_epoch_and_is_finished_by_the_next() {
         let job = Job { owned: &owned, name, directory, config: &LogConfig::KAFKAS, policy, now: now() };
         job.retain().is_ok() && job.compact(1 << 20, &|_| {}).is_ok() && owned.close().is_ok()
     };
-    for at in 0.. {
+    for at in some_of(0..) {
         let root = scratch();
         let data = story::data(root.path());
         copy_into(&scripts.path("data"), &data);
@@ -209,7 +210,7 @@ fn the_epoch_stays_whichever_disk_operation_fails() {
     let scripts = Scripts::new();
     prepare(&scripts);
     for fault in [Fault::Io, Fault::Short] {
-        for at in 0.. {
+        for at in some_of(0..) {
             let root = scratch();
             let data = story::data(root.path());
             copy_into(&scripts.path("data"), &data);

@@ -10,6 +10,7 @@ use crate::common::mounted::topicfs;
 use crate::common::recovering::{assert_nothing_is_lost, hashes, logs, quarantined, states};
 use crate::common::salvaged::{files, scratch};
 use crate::common::shown::ShownRecord;
+use crate::common::size::{scaled, scaled_minimum};
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
 use topicfs::format::batch::Limits;
@@ -23,7 +24,7 @@ const CASES: u64 = 800;
 #[test]
 fn recovery_of_random_damage_loses_nothing_and_is_idempotent() {
     let (mut cuts, mut faults) = (0, Vec::new());
-    for seed in 1..=CASES {
+    for seed in 1..=scaled(CASES) {
         let crash = Crash::new(seed);
         let (partition, quarantine) = (crash.partition(), crash.quarantine());
         let before = logs(&partition);
@@ -43,8 +44,8 @@ fn recovery_of_random_damage_loses_nothing_and_is_idempotent() {
         }
     }
     assert!(faults.is_empty(), "{} faults\n{}", faults.len(), faults.join("\n"));
-    println!("{CASES} cases, {cuts} cuts");
-    assert!(cuts > 200, "{cuts}");
+    println!("{cuts} cuts");
+    assert!(cuts > scaled_minimum(200), "{cuts}");
 }
 
 /// A temporary partition.
@@ -300,6 +301,7 @@ fn orphaned_indexes_and_leftovers_are_removed_and_foreign_files_stay() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_large_zero_tail_takes_no_space_in_the_quarantine() {
     use std::os::unix::fs::MetadataExt;
     let own = TestPartition::new(&[(0, log(0, 10))]);

@@ -15,6 +15,7 @@ use crate::common::model::Numbers;
 use crate::common::mounted::topicfs;
 use crate::common::recovering::{hashes, logs};
 use crate::common::salvaged::{files, scratch};
+use crate::common::size::scaled;
 use crate::common::story;
 use crate::common::truncating::{data_of, name_of, own};
 use topicfs::format::batch::Limits;
@@ -51,7 +52,7 @@ fn random(seed: u64, root: &Path) -> PathBuf {
 
 #[test]
 fn missing_and_damaged_files_are_rebuilt_as_by_recovery() {
-    for seed in 1..=CASES {
+    for seed in 1..=scaled(CASES) {
         let root = scratch();
         let partition = random(seed, root.path());
         let (all, before) = (logs(&partition), files_except_logs(&partition));
@@ -170,6 +171,7 @@ fn indexes_are_limited_by_segment_index_bytes() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn rebuilt_files_equal_those_of_kafkas_loader() {
     let Some(mut kafka) = Kafka::start() else { return };
     let mut partitions: Vec<(String, PathBuf)> = Vec::new();

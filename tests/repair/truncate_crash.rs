@@ -13,6 +13,7 @@ use crate::common::disk::{Fault, Op, RecordingDisk, Tree};
 use crate::common::model::Numbers;
 use crate::common::recovering::logs;
 use crate::common::salvaged::{files, scratch};
+use crate::common::size::{scaled, scaled_minimum, some_of};
 use crate::common::story::problems;
 use crate::common::truncating::{checkpoint, data_of, name_of, own, truncate};
 use topicfs::log::append::written_down;
@@ -160,7 +161,7 @@ fn check_kept_records(partition: &Path, root: &Path, old: &Logs) -> Result<(), S
 #[test]
 fn a_crash_after_each_step_leaves_the_old_log_or_the_new_one() {
     let mut counts = BTreeMap::new();
-    for seed in 1..=CASES {
+    for seed in 1..=scaled(CASES) {
         let mut numbers = Numbers::new(seed);
         // Every fourth log begins above offset 0.
         let case = Case::new(
@@ -187,7 +188,7 @@ fn a_crash_after_each_step_leaves_the_old_log_or_the_new_one() {
         }
     }
     println!("{counts:?}");
-    assert!(counts.values().all(|count| *count > 100), "{counts:?}");
+    assert!(counts.values().all(|count| *count > scaled_minimum(100)), "{counts:?}");
 }
 
 #[test]
@@ -197,7 +198,7 @@ fn a_failed_operation_leaves_the_old_log_or_the_new_one() {
     let case = Case::new(9, &mut numbers);
     for fault in [Fault::Io, Fault::NoSpace, Fault::Short] {
         // The first two operations open the directory.
-        for at in 2.. {
+        for at in some_of(2..) {
             let root = scratch();
             case.tree.write(root.path());
             let partition = root.path().join("data/t-0");
@@ -222,7 +223,7 @@ fn a_failed_operation_leaves_the_old_log_or_the_new_one() {
         }
     }
     println!("{failed} faults: {counts:?}");
-    assert!(failed > 60, "{failed}");
+    assert!(failed > scaled_minimum(60), "{failed}");
 }
 
 fn name_of_op(op: &Op) -> String {

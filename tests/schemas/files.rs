@@ -58,6 +58,7 @@ fn decoded_shows_each_file_as_the_options_do() {
 
 /// Long logs are rendered on all cores, and a partition is searched for schemas only from its first framed record on.
 #[test]
+#[ignore = "a long load"]
 fn a_long_log_decodes_from_the_first_record_that_names_a_schema() {
     let data = Data::new();
     data.register(&[1, 2, 3].map(|id| version("t-value", id, id, r#""string""#, &json!({}))));
@@ -160,6 +161,7 @@ fn a_terminal_is_told_once_which_name_decodes() {
 }
 
 #[test]
+#[ignore = "needs Python packages"]
 fn duckdb_reads_a_decoded_topic() {
     let data = sample::data();
     let Some((python, mount)) = python::with_packages().zip(Mounted::new(data.path().join("data"))) else {

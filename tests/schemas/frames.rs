@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::fixture::{Data, MESSAGES, ORDER, ORDER_BYTES, ORDER_JSON, hex, order, value, version};
+use crate::common::mounted::has;
 use crate::common::python;
 use crate::common::shown::ShownRecord;
 
@@ -19,6 +20,9 @@ fn a_search_for_a_key_is_incomplete_without_the_schema_of_the_keys() {
 
 #[test]
 fn keys_and_values_get_members_beside_their_bytes() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::with_schemas();
     data.partition("t-0", [ShownRecord { key: Some(hex("00 00000002 02 02 0a0161")), ..order(1) }]);
     let expected = format!(
@@ -37,6 +41,9 @@ fn keys_and_values_get_members_beside_their_bytes() {
 
 #[test]
 fn a_header_names_a_schema_by_its_hash() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::with_schemas();
     data.write("order.avsc", ORDER);
     let guid = data.output("md5sum order.avsc | cut -c 1-32");
@@ -60,6 +67,9 @@ fn a_header_names_a_schema_by_its_hash() {
 
 #[test]
 fn glue_has_its_schemas_in_a_folder() {
+    if !has("jq") {
+        return;
+    }
     let (data, other) = (Data::new(), UUID.replace('1', "2"));
     data.write(&format!("s/{UUID}.avsc"), r#""string""#);
     data.write(&format!("s/{other}.proto"), MESSAGES);
@@ -76,7 +86,11 @@ fn glue_has_its_schemas_in_a_folder() {
 }
 
 #[test]
+#[ignore = "needs Python packages"]
 fn a_container_has_its_own_schema() {
+    if !has("jq") {
+        return;
+    }
     let Some(python) = python::with_packages() else { return };
     let data = Data::new();
     data.write("order.avsc", ORDER);
@@ -99,6 +113,9 @@ for codec, count in ('null', 1), ('deflate', 2), ('null', 0), ('bzip2', 1):
 
 #[test]
 fn a_record_that_does_not_fit_stays_as_it_is_and_each_cause_is_named_once() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::with_schemas();
     let wrong = [
         format!("00 00000001 {ORDER_BYTES} 00"),
@@ -125,6 +142,9 @@ fn a_record_that_does_not_fit_stays_as_it_is_and_each_cause_is_named_once() {
 
 #[test]
 fn fields_that_the_schema_lacks_are_reported() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::with_schemas();
     data.values(&["00 00000002 00 0a0161 1801"]);
     assert_eq!(data.query("", ".value_json"), [r#"{"z":"a"}"#]);
@@ -133,6 +153,9 @@ fn fields_that_the_schema_lacks_are_reported() {
 
 #[test]
 fn a_small_value_cannot_claim_much_time_or_memory() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::new();
     let doubling = (0..40).fold(r#"{"type":"record","name":"R0","fields":[]}"#.to_owned(), |inner, n| {
         format!(r#"{{"type":"record","name":"R{}","fields":[{{"name":"a","type":{inner}}},{{"name":"b","type":"R{n}"}}]}}"#, n + 1)

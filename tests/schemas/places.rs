@@ -5,7 +5,7 @@ use serde_json::json;
 use super::fixture::{
     Data, MESSAGES, ORDER, ORDER_BYTES, ORDER_JSON, hex, order, schema_record, value, version,
 };
-use crate::common::mounted::{self, Mounted};
+use crate::common::mounted::{self, Mounted, has};
 use crate::common::python;
 use crate::common::shown::ShownRecord;
 use crate::common::users::{NOBODY, command_as};
@@ -17,6 +17,9 @@ fn record(name: &str, field: &str, of: &str) -> String {
 
 #[test]
 fn deleted_versions_stay_usable() {
+    if !has("jq") {
+        return;
+    }
     let (data, first) = (Data::new(), version("t-value", 1, 1, ORDER, &json!({})));
     let soft = version("t-value", 2, 2, ORDER, &json!({"deleted": true}));
     let other = |key: &str, content: Option<&str>| ShownRecord {
@@ -48,6 +51,9 @@ fn deleted_versions_stay_usable() {
 
 #[test]
 fn ids_and_references_are_resolved_in_their_context() {
+    if !has("jq") {
+        return;
+    }
     let (data, none) = (Data::new(), json!({}));
     let refers = json!({"references": [{"name": "Part", "subject": "part", "version": 1}]});
     data.register(&[
@@ -77,6 +83,9 @@ fn ids_and_references_are_resolved_in_their_context() {
 /// Confluent's registry writes maps as nested types, and lists no reference for the imports that it has built in.
 #[test]
 fn a_protobuf_schema_as_the_registry_stores_it_compiles() {
+    if !has("jq") {
+        return;
+    }
     let schema = r#"syntax = "proto3"; package shop;
         import "confluent/meta.proto"; import "confluent/type/decimal.proto"; import "google/type/money.proto"; import "validate/validate.proto";
         option java_package = "x"; option (confluent.file_meta) = { doc: "a" };
@@ -103,7 +112,11 @@ fn a_protobuf_schema_as_the_registry_stores_it_compiles() {
 }
 
 #[test]
+#[ignore = "needs Python packages"]
 fn a_folder_has_schemas_by_id_by_topic_and_by_rule() {
+    if !has("jq") {
+        return;
+    }
     let data = Data::new();
     data.write("s/1.avsc", format!("\u{feff}/* Licence\r\n */ {} // end\r\n", ORDER.replace('\n', "\r\n")));
     data.write("s/deep/by-name-value.avsc", record("Wrapper", "order", "shop.Order"));
@@ -210,6 +223,7 @@ fn a_saved_size_is_used_only_with_the_same_schemas_and_options() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn memory_stays_bounded_with_ten_thousand_schemas() {
     let data = Data::new();
     let schema = |id: u32| {

@@ -29,6 +29,7 @@ fn is_same(own: &Value, theirs: &Value) -> bool {
 
 /// `SCHEMAS_SEED` chooses other schemas.
 #[test]
+#[ignore = "needs Python packages"]
 fn values_decode_as_other_libraries_read_them_and_encode_to_the_same_bytes() {
     let Some(python) = python::with_packages().map(|bin| bin.join("python3")) else { return };
     let seed = std::env::var("SCHEMAS_SEED").unwrap_or_else(|_| "1".to_owned());

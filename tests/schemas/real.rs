@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Data, ORDER, ORDER_JSON, json_lines, serialized, version};
 use crate::common::kafka::{self, Broker, JVM_OPTIONS, Kafka, free_ports};
-use crate::common::mounted::{self, Mounted, wait_until};
+use crate::common::mounted::{self, Mounted, has, wait_until};
 use crate::common::process::{Process, Run};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schemas/apicurio");
@@ -19,7 +19,7 @@ const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schemas/apicur
 fn built() -> Option<PathBuf> {
     let pom = fs::read(Path::new(SOURCES).join("pom.xml")).unwrap();
     let directory =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("apicurio-{:08x}", crc32c::crc32c(&pom)));
+        crate::common::downloads::directory().join(format!("apicurio-{:08x}", crc32c::crc32c(&pom)));
     if !directory.join("done").exists() {
         fs::create_dir_all(directory.join("target/classes")).unwrap();
         fs::write(directory.join("pom.xml"), pom).unwrap();
@@ -52,7 +52,11 @@ fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
 fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
+    if !has("jq") {
+        return;
+    }
     let Some(target) = (mounted::has("javac") && mounted::has("mvn")).then(built).flatten() else { return };
     let (data, [port]) = (Data::new(), free_ports());
     let (registry, url) =

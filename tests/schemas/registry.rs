@@ -12,7 +12,7 @@ use serde_json::json;
 use super::fixture::{Data, ORDER, ORDER_JSON, hex, order, value, version};
 use crate::common::kafka::free_ports;
 use crate::common::model::Numbers;
-use crate::common::mounted::{self, Mounted, wait_until};
+use crate::common::mounted::{self, Mounted, has, wait_until};
 use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
 
@@ -86,6 +86,9 @@ fn orders() -> Data {
 
 #[test]
 fn references_are_followed_and_answers_are_kept_on_disk() {
+    if !has("jq") {
+        return;
+    }
     let (data, registry) = (Data::new(), Registry::start());
     let references = json!([{"name": "shop.Order", "subject": "a/b", "version": 3}]);
     registry.answer(
@@ -134,6 +137,9 @@ fn references_are_followed_and_answers_are_kept_on_disk() {
 
 #[test]
 fn a_schema_that_the_subject_lacks_is_kept_too() {
+    if !has("jq") {
+        return;
+    }
     let (data, registry) = (orders(), Registry::start());
     registry.state().has_no_subjects = true;
     for outage in [None, Some(503)] {
@@ -246,6 +252,9 @@ fn the_topic_of_schemas_stands_in_for_the_registry() {
 
 #[test]
 fn random_bytes_cost_few_requests_and_hide_no_schema() {
+    if !has("jq") {
+        return;
+    }
     let (data, registry, mut numbers) = (Data::new(), Registry::start(), Numbers::new(1));
     let random = |n: usize| {
         value(
@@ -266,6 +275,9 @@ fn random_bytes_cost_few_requests_and_hide_no_schema() {
 
 #[test]
 fn the_clients_file_has_the_address_and_the_login() {
+    if !has("jq") {
+        return;
+    }
     let (data, registry) = (orders(), Registry::start());
     registry.answer("/token", r#"{"access_token":"issued"}"#);
     let ([closed], address) = (free_ports(), format!("127.0.0.1:{}", registry.port));

@@ -7,12 +7,13 @@ use std::process::Stdio;
 use super::{NOTHING, offsets, run};
 use crate::common::process::Run;
 use crate::common::script::{bash, made_by, sh};
+use crate::common::size::{scaled_minimum, some_of};
 use crate::common::{fixtures, sample};
 
 #[test]
 fn damage_that_costs_records_is_named_once() {
     let mut named = 0;
-    for case in fixtures::damage_cases() {
+    for case in some_of(fixtures::damage_cases()) {
         let (topic, _) = case.expect.topic.rsplit_once('-').unwrap();
         let (_, shown, warned) = bash(&case.dir, &format!("topicfs cat data '{topic}/*/log.jsonl'"));
         for order in ["", "--newest-first"] {
@@ -34,7 +35,7 @@ fn damage_that_costs_records_is_named_once() {
             }
         }
     }
-    assert!(named > 20, "{named}");
+    assert!(named > scaled_minimum(20), "{named}");
 }
 
 #[test]
@@ -73,6 +74,7 @@ fn long_logs() -> tempfile::TempDir {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn an_interrupted_search_says_how_far_it_came() {
     let made = long_logs();
     let mut search = sh(made.path(), "exec topicfs grep . d 2> said").stdout(Stdio::piped()).start();
@@ -99,6 +101,7 @@ fn an_interrupted_search_says_how_far_it_came() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn records_that_retention_deletes_meanwhile_are_named_and_the_rest_is_searched() {
     let made = long_logs();
     let mut search = sh(made.path(), "exec topicfs grep . d 2> said").stdout(Stdio::piped()).start();

@@ -3,7 +3,7 @@
 use std::os::unix::process::ExitStatusExt;
 
 use super::{offsets, run};
-use crate::common::mounted::wait_until;
+use crate::common::mounted::{has, wait_until};
 use crate::common::process::Run;
 use crate::common::sample;
 use crate::common::script::{made_by, sh};
@@ -23,6 +23,9 @@ fn the_path_of_a_hit_opens_its_record() {
 
 #[test]
 fn values_with_a_schema_are_searched_as_json() {
+    if !has("rg") {
+        return;
+    }
     let data = sample::data();
     for (topic, pattern) in
         [("sensors", r#"^\{"sensor":"[^"]*humidity".*"battery":9.\}$"#), ("shipments", r#""weightGrams":15"#)]
@@ -44,6 +47,9 @@ fn values_with_a_schema_are_searched_as_json() {
 
 #[test]
 fn hits_in_each_format_are_lines_of_that_file_and_can_be_appended() {
+    if !has("rg") {
+        return;
+    }
     let data = sample::data();
     for (format, header) in [("jsonl", ""), ("tsv", ""), ("txt", ""), ("csv", "^partition,|")] {
         let theirs =
@@ -73,6 +79,9 @@ fn names_and_patterns_select_topics_and_only_they_reach_internal_ones() {
 
 #[test]
 fn from_to_and_key_narrow_a_search() {
+    if !has("rg") {
+        return;
+    }
     let data = sample::data();
     let period = run(data.path(), 0, "topicfs cat data 'orders/*/by-time/2026-11-26.txt' | rg paid").0;
     assert_eq!(

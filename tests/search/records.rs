@@ -10,7 +10,9 @@ use super::{NOTHING, offsets, run};
 use crate::common::batches::{self, Plan};
 use crate::common::fixtures::{self, Reading};
 use crate::common::model::{Directory, Model, Numbers, Segment, offset_index};
+use crate::common::mounted::has;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled, scaled_minimum, some_of};
 
 const WORDS: [&str; 12] = ["order", "Order", "4711", "47", "paid", "é", "É", "a", " ", "-", "=", "\n"];
 const CODECS: [Compression; 5] =
@@ -69,12 +71,15 @@ fn random_pattern(numbers: &mut Numbers, records: &[ShownRecord]) -> String {
 
 #[test]
 fn random_patterns_find_the_records_in_whose_fields_ripgrep_finds_them() {
+    if !has("rg") {
+        return;
+    }
     let mut numbers = Numbers::new(43);
     let records: Vec<_> = (0..400).map(|offset| random_record(&mut numbers, offset)).collect();
     let (directory, scratch) =
         (directory_of(&records, 6, &mut numbers), tempfile::NamedTempFile::new().unwrap());
     let mut with_some_hits = 0;
-    for _ in 0..200 {
+    for _ in 0..scaled(200) {
         let pattern = random_pattern(&mut numbers, &records);
         let parts = ["key,value,headers", "key,value,headers", "key", "value", "headers"][numbers.below(5)];
         let mut flags: Vec<_> = ["-i", "-F", "-x"].into_iter().filter(|_| numbers.below(6) == 0).collect();
@@ -110,13 +115,16 @@ fn random_patterns_find_the_records_in_whose_fields_ripgrep_finds_them() {
         );
         with_some_hits += usize::from((1..400).contains(&expected.len()));
     }
-    assert!(with_some_hits > 80, "{with_some_hits}");
+    assert!(with_some_hits > scaled_minimum(80), "{with_some_hits}");
 }
 
 #[test]
 fn neighbours_and_limits_are_those_of_ripgrep_in_both_directions() {
+    if !has("rg") {
+        return;
+    }
     let mut numbers = Numbers::new(5);
-    for _ in 0..40 {
+    for _ in 0..scaled(40) {
         let rarity = 2 + numbers.below(30);
         let value = |numbers: &mut Numbers, offset| {
             format!("{} {offset}", if numbers.below(rarity) == 0 || offset == 99 { "hit" } else { "other" })
@@ -154,9 +162,9 @@ fn neighbours_and_limits_are_those_of_ripgrep_in_both_directions() {
 fn each_fixture_gives_the_records_that_kafka_gives_in_both_directions() {
     let mut count = 0;
     let all = fixtures::cases().into_iter().flat_map(|case| case.partitions());
-    for partition in
-        all.filter(|partition| matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_)))
-    {
+    for partition in some_of(
+        all.filter(|partition| matches!(partition.reading, Reading::AsOnDisk | Reading::AboveLogStart(_))),
+    ) {
         let (flags, expected): (_, Vec<_>) = match count % 3 {
             0 => ("", partition.records()),
             1 => ("--newest-first", partition.records().into_iter().rev().collect()),
@@ -171,10 +179,11 @@ fn each_fixture_gives_the_records_that_kafka_gives_in_both_directions() {
         assert!(shown::records(output.as_bytes()) == expected, "{}: {script}", partition.dir.display());
         count += 1;
     }
-    assert!(count > 50, "{count}");
+    assert!(count > scaled_minimum(50), "{count}");
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_segment_that_threads_share_gives_each_record_once_and_in_order() {
     const RECORDS: i64 = 7 * 720;
     let record = |offset| ShownRecord::new(offset, offset, format!("{offset} {}", "x".repeat(10_000)));

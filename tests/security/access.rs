@@ -326,7 +326,7 @@ fn read_only_sources_can_be_read_and_stay_unchanged() {
     if ["mkfs.ext4", "losetup"].into_iter().all(has) && namespace.run(ROOT, image).status.success() {
         sources.push("ext4");
     } else {
-        println!("skipped: an image can't be mounted here");
+        crate::common::skipping::skip("an image can't be mounted here");
     }
     for source in sources {
         for user in [ROOT, OWNER, MOUNTER] {

@@ -2,6 +2,7 @@
 
 use crate::common::mounted::{Volume, can_mount, has, is_root};
 use crate::common::script::Scripts;
+use crate::common::size::some_of;
 
 /// The ways to close all files of `d` to user 7001 of group 7002, and to open them to user 4242.
 const CLOSINGS: [&str; 4] = [
@@ -37,7 +38,7 @@ fn reset(scripts: &Scripts, change: &str) {
 #[test]
 fn new_files_let_in_the_same_users_as_the_old_ones() {
     let Some(scripts) = prepared() else { return };
-    for closing in CLOSINGS {
+    for closing in some_of(CLOSINGS) {
         for script in [
             "topicfs salvage -o out d",
             // The checkpoint for a single segment is made from no file, and stays private.

@@ -149,6 +149,7 @@ proptest! {
     #![proptest_config(config(2, 22))]
 
     #[test]
+    #[ignore = "a long load"]
     fn large_partitions_are_merged_by_time(plans in prop::collection::vec(large_log(), 2..3)) {
         check(&plans);
     }

@@ -12,6 +12,7 @@ use crate::common::mounted::{self, Mounted, topicfs};
 use crate::common::process::Run;
 use crate::common::reader::Reader;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled, scaled_minimum, some_of};
 use kafka_protocol::records::Compression;
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
@@ -229,7 +230,7 @@ fn options(max_memory: u64, cache: Option<&Path>) -> Options {
 
 #[test]
 fn by_key_shows_the_records_of_random_logs() {
-    for seed in 0..60 {
+    for seed in 0..scaled(60) {
         let model = RandomLog::new(seed).log();
         let directory = Directory::of(&model);
         let fs = shown::open(directory.spec(), options([0, 1 << 20][usize::from(seed % 2 == 0)], None));
@@ -239,7 +240,7 @@ fn by_key_shows_the_records_of_random_logs() {
 
 #[test]
 fn by_key_follows_appends_rolls_retention_and_compaction() {
-    for seed in 100..130 {
+    for seed in 100..100 + scaled(30) {
         let mut random = RandomLog::new(seed);
         let mut model = random.log();
         model.checkpoint = None;
@@ -384,7 +385,7 @@ fn damaged_saved_indexes_never_cause_wrong_answers() {
         damaged.push(bytes);
         damaged.push(sound[..at].to_vec());
     }
-    for bytes in damaged {
+    for bytes in some_of(damaged) {
         for path in saved(cache.path()) {
             std::fs::remove_file(path).unwrap();
         }
@@ -495,7 +496,7 @@ fn without_the_option_only_the_readme_is_listed_and_nothing_is_built() {
 #[test]
 fn the_brokers_partitions_are_shown_as_their_consumers_read_them() {
     let (mut partitions, mut seen) = (0, 0);
-    for case in fixtures::cases() {
+    for case in some_of(fixtures::cases()) {
         for data in case.data_dirs() {
             let fs = shown::open(data.to_str().unwrap(), options(1 << 20, None));
             for partition in case.partitions().iter().filter(|partition| partition.dir.starts_with(&data)) {
@@ -515,7 +516,10 @@ fn the_brokers_partitions_are_shown_as_their_consumers_read_them() {
         }
     }
     println!("{partitions} partitions, {seen} keys");
-    assert!(partitions > 250 && seen > 5000, "{partitions} partitions, {seen} keys");
+    assert!(
+        partitions > scaled_minimum(250) && seen > scaled_minimum(5000),
+        "{partitions} partitions, {seen} keys"
+    );
 }
 
 /// Checks the latest values, the histories and the listing of a partition. Returns the number of keys.

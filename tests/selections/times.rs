@@ -357,12 +357,14 @@ proptest! {
     #![proptest_config(config(2, 12))]
 
     #[test]
+    #[ignore = "a long load"]
     fn time_ranges_of_large_logs_equal_the_model(plan in large_log()) {
         let model = plan.model();
         check_everything(&plan.write(&model), &model, plan.seed);
     }
 
     #[test]
+    #[ignore = "a long load"]
     fn saved_time_indexes_equal_new_ones(plan in large_log()) {
         let model = plan.model();
         let directory = plan.write(&model);
@@ -534,6 +536,7 @@ fn days_list_hours_as_files_and_hours_list_records() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_period_with_more_than_ten_thousand_records_lists_parts() {
     let directory = Directory::default();
     let records: Vec<_> = (0..25_000).map(|offset| record(offset, 1_700_000_000_000)).collect();

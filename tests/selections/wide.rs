@@ -196,6 +196,7 @@ fn inotify_reports_the_growth_of_an_added_partition() {
 
 /// The first blocks of these partitions don't fit into a reader's memory together, and neither do their large records.
 #[test]
+#[ignore = "a long load"]
 fn blocks_that_are_rendered_in_parts_give_each_record_once() {
     const PARTITIONS: usize = 300;
     let value = |offset: i64| format!("{offset} {}", "x".repeat(if offset == 150 { 250_000 } else { 1000 }));

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::{open, text};
-use crate::common::mounted::{Mounted, wait_until};
+use crate::common::mounted::{Mounted, has, wait_until};
 use crate::common::reader::Reader;
 use crate::common::script::bash;
 use crate::common::simulated::{BROKERS, Log, SimulatedCluster, Traffic, line, record};
@@ -99,6 +99,9 @@ fn the_overview_takes_few_requests_and_no_records() {
 
 #[test]
 fn the_description_of_a_topic_takes_few_requests_and_no_records() {
+    if !has("jq") {
+        return;
+    }
     let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
     let numbers = "jq -c '[.partitions, .records, ([.histogram[].records] | add)]'";
     let script = format!("set -o pipefail; topicfs topics --json {} t | {numbers}", cluster.spec());

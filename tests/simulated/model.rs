@@ -19,8 +19,9 @@ use crate::common::model::Numbers;
 use crate::common::mounted::wait_until;
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::{BROKERS, FIRST_TIME, Fault, Log, SimulatedCluster, line, record};
+use crate::common::size::scaled;
 
-const SEEDS: Range<u64> = 0..24;
+const SEEDS: u64 = 24;
 const STEPS: usize = 120;
 /// Most of the time goes to the pauses between retries.
 const THREADS: usize = 8;
@@ -33,7 +34,7 @@ const ALL_OFFSETS: Selection = Selection::Offsets(0..i64::MAX);
 
 #[test]
 fn readers_get_exactly_the_records_of_a_cluster_that_changes_and_fails() {
-    let seeds = std::env::var("TOPICFS_CLUSTER_SEEDS").map_or(SEEDS, |range| {
+    let seeds = std::env::var("TOPICFS_CLUSTER_SEEDS").map_or(0..scaled(SEEDS), |range| {
         let (first, end) = range.split_once("..").expect("a range such as 100..400");
         first.parse().unwrap()..end.parse().unwrap()
     });

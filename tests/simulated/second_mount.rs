@@ -64,6 +64,7 @@ fn maps_times_transactions_and_keys_are_not_made_again() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn a_thousand_partitions_are_not_measured_again() {
     let (cluster, cache) = (SimulatedCluster::start(1000, 0), tempfile::tempdir().unwrap());
     let expected: String = (0..1000).map(|partition| cluster.fill(partition, 0..3, 200)).collect();

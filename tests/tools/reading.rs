@@ -14,6 +14,7 @@ use super::script::{is_installed, run};
 use crate::common::growing::Growing;
 use crate::common::mounted::{self, Mounted};
 use crate::common::shown;
+use crate::common::size::some_of;
 
 /// Creates a partition with three segments of at least `bytes` bytes each.
 pub fn source(bytes: u64) -> Growing {
@@ -111,7 +112,8 @@ fn every_tool_reads_a_mount_as_it_reads_plain_files() {
     let files: Vec<_> = columns.iter().flat_map(|column| column.1).map(|file| (*file).to_owned()).collect();
     let plain = copies(&growing, &files);
     let mut seen = document::TableResults::new(matrix::READING);
-    for tool in matrix::READING.iter().flat_map(|group| group.1).filter(|tool| is_installed(tool.1)) {
+    for tool in some_of(matrix::READING.iter().flat_map(|group| group.1)).filter(|tool| is_installed(tool.1))
+    {
         for (column, files) in columns {
             let results = files.iter().map(|file| compare(tool, &mounted.path("t"), plain.path(), file));
             let wrong: Vec<_> = results.filter_map(Result::err).collect();
@@ -131,8 +133,9 @@ fn tools_read_unmeasured_files_correctly() {
     let growing = source(1_300_000);
     let files = ["0/log.jsonl", "0/by-time/2000..2100.jsonl", "all/log.jsonl"].map(str::to_owned);
     let plain = copies(&growing, &files);
-    let tools =
-        matrix::READING.iter().flat_map(|group| group.1).filter(|tool| is_installed(tool.1)).enumerate();
+    let tools = some_of(matrix::READING.iter().flat_map(|group| group.1))
+        .filter(|tool| is_installed(tool.1))
+        .enumerate();
     let tools: Vec<_> = tools.map(|(number, tool)| (tool, &files[number % files.len()])).collect();
     let next = AtomicUsize::new(0);
     let seen = Mutex::new(document::TableResults::new(matrix::READING));

@@ -7,13 +7,11 @@ use std::process::{Output, Stdio};
 
 use crate::common::mounted::{has, interruptible, skip};
 
-/// The directory with the `coreutils` binary of uutils: `TOPICFS_UUTILS`, `target/uutils/bin`, or a directory
-/// in `PATH`.
+/// The directory with the `coreutils` binary of uutils: `TOPICFS_UUTILS`, or a directory in `PATH`.
 fn uutils() -> Option<PathBuf> {
     let given = env::var_os("TOPICFS_UUTILS").map(PathBuf::from);
-    let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/uutils/bin");
     let path = env::var_os("PATH").unwrap_or_default();
-    let mut directories = given.into_iter().chain([built]).chain(env::split_paths(&path));
+    let mut directories = given.into_iter().chain(env::split_paths(&path));
     directories.find(|directory| directory.join("coreutils").is_file())
 }
 
@@ -25,9 +23,7 @@ pub fn is_installed(program: &str) -> bool {
     }
     let found = uutils().is_some();
     if !found {
-        skip(
-            "uutils are not installed: .ci/run does it, or name a directory that has `coreutils` in TOPICFS_UUTILS",
-        );
+        skip("uutils are not installed: name a directory that has `coreutils` in TOPICFS_UUTILS");
     }
     found
 }
@@ -64,5 +60,5 @@ pub fn describe_output(output: &Output) -> String {
 /// Whether a tool that works better than the matrix says is an error. Only in CI, because other versions of a
 /// tool may work better.
 pub fn is_strict() -> bool {
-    env::var_os("CI").is_some_and(|ci| ci == "true")
+    crate::common::skipping::is_ci()
 }

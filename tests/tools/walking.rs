@@ -11,6 +11,7 @@ use super::script::{describe_output, is_installed, run};
 use crate::common::fixtures;
 use crate::common::mounted::{self, Mounted, has};
 use crate::common::shown;
+use crate::common::size::some_of;
 
 /// A directory of records. It is not listed, but can be opened by its name.
 const RECORDS: &str = "0/by-offset/0..40";
@@ -28,7 +29,7 @@ fn plain_records(mounted: &Mounted) -> tempfile::TempDir {
         let offset: usize = name.parse().expect("an offset");
         fs::copy(from.join(&name), to.join(&name)).expect("a record can be copied");
         let time = UNIX_EPOCH + Duration::from_millis(times[offset].try_into().expect("a time"));
-        let file = fs::File::options().write(true).open(to.join(&name));
+        let file = fs::File::open(to.join(&name));
         file.and_then(|file| file.set_modified(time)).expect("time can be set");
     }
     copy
@@ -57,7 +58,8 @@ fn every_tool_lists_and_copies_a_topics_directory() {
     let records = shown::records(&mounted::read(&mounted.path("t/0/log.jsonl")));
     let time = records[20].timestamp / 1000;
     let mut seen = document::TableResults::new(matrix::WALKING);
-    for tool in matrix::WALKING.iter().flat_map(|group| group.1).filter(|tool| is_installed(tool.1)) {
+    for tool in some_of(matrix::WALKING.iter().flat_map(|group| group.1)).filter(|tool| is_installed(tool.1))
+    {
         let script = |records: &str| format!("t={time}.5; r={records}; {}", tool.2);
         let listed = plain_records.path().to_str().expect("UTF-8");
         let expected = run(&script(listed), plain.path(), ".", plain.path());
@@ -124,7 +126,7 @@ fn tree_walks_end_and_do_not_change_the_source() {
         let mounted = Mounted::new(source.path()).expect("there is a device");
         let all = tempfile::tempdir().expect("temporary directory");
         copy_tree(mounted.point(), all.path());
-        for (_, script) in WALKS.iter().filter(|walk| has(walk.0)) {
+        for (_, script) in some_of(WALKS).filter(|walk| has(walk.0)) {
             let output = run(script, mounted.point(), ".", all.path());
             assert!(
                 output.status.success() && output.stderr.is_empty(),
@@ -138,6 +140,7 @@ fn tree_walks_end_and_do_not_change_the_source() {
 }
 
 #[test]
+#[ignore = "a long load"]
 fn all_fixtures_in_one_mount_are_listed_in_bounded_memory() {
     let sources: Vec<_> = fixtures::cases().iter().flat_map(fixtures::Case::data_dirs).collect();
     let spec: Vec<_> = sources.iter().map(|path| path.to_str().expect("UTF-8")).collect();

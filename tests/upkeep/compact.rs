@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::common::model::Numbers;
 use crate::common::salvaged::scratch;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{scaled, scaled_minimum};
 use crate::common::upkept::name;
 use topicfs::format::batch::{Codec, Limits};
 use topicfs::format::batch_builder::NewRecord;
@@ -88,7 +89,7 @@ impl Model {
 #[test]
 fn compaction_keeps_the_last_record_of_each_key() {
     let (mut rounds, mut gone) = (0, 0);
-    for seed in 1..=CASES {
+    for seed in 1..=scaled(CASES) {
         let mut numbers = Numbers::new(seed);
         let root = scratch();
         let owned = open(root.path());
@@ -144,12 +145,16 @@ fn compaction_keeps_the_last_record_of_each_key() {
         }
         owned.close().unwrap();
     }
-    assert!(rounds > 100 && gone > 1000, "{rounds} rounds, {gone} records are gone");
+    assert!(
+        rounds > scaled_minimum(100) && gone > scaled_minimum(1000),
+        "{rounds} rounds, {gone} records are gone"
+    );
 }
 
 /// Several threads compact one segment, and each takes some of its batches. One batch is larger than what a
 /// thread takes at once.
 #[test]
+#[ignore = "a long load"]
 fn parallel_compaction_keeps_the_last_record_of_each_key() {
     for codec in [Codec::None, Codec::Lz4] {
         let mut numbers = Numbers::new(7);

@@ -14,6 +14,7 @@ use crate::common::disk::{Fault, Op, RecordingDisk, Tree};
 use crate::common::model::Numbers;
 use crate::common::salvaged::{base_of, files, scratch};
 use crate::common::shown::{self, ShownRecord};
+use crate::common::size::{is_chosen, scaled_minimum, some_of};
 use crate::common::story;
 use crate::common::upkept::name;
 use topicfs::format::batch_builder::NewRecord;
@@ -247,6 +248,9 @@ fn a_crash_leaves_the_old_segments_or_the_new_ones() {
         let mut numbers = Numbers::new(work.seed);
         let mut cases = 0;
         after_each(&before, &journal, |count, machine| {
+            if !is_chosen(count) {
+                return;
+            }
             let is_verified = count % 5 == 0;
             check(work, &expected, &machine.killed(), is_verified);
             for _ in 0..POWER_FAILURES {
@@ -255,7 +259,7 @@ fn a_crash_leaves_the_old_segments_or_the_new_ones() {
             cases += 1 + POWER_FAILURES;
         });
         // For a kill in the middle of a write, the journal ends with the first part of that write.
-        for (count, op) in journal.iter().enumerate() {
+        for (count, op) in some_of(journal.iter().enumerate()) {
             let Some(op) = beginning(op, &mut numbers) else { continue };
             let cut: Vec<Op> = journal[..count].iter().cloned().chain([op]).collect();
             after_each(&before, &cut, |done, machine| {
@@ -283,7 +287,7 @@ fn a_disk_error_loses_no_records() {
             disk.calls()
         };
         let mut failed = 0;
-        for at in 0..calls {
+        for at in some_of(0..calls) {
             for fault in [Fault::Io, Fault::NoSpace] {
                 let root = scratch();
                 before.write(root.path());
@@ -298,7 +302,7 @@ fn a_disk_error_loses_no_records() {
                 check(work, &expected, &Tree::read(root.path()), at % 7 == 0);
             }
         }
-        assert!(failed > 20, "{failed}");
+        assert!(failed > scaled_minimum(20), "{failed}");
     });
 }
 

@@ -508,7 +508,7 @@ fn salvage_reports_unreadable_partitions() {
     fill(&data, "t", 0, 1, Keys::Five);
     fill(&data, "secret", 0, 1, Keys::Five);
     set_modes(&data, 0o644, 0o755);
-    fs::set_permissions(data.join("secret-0"), Permissions::from_mode(0o700)).unwrap();
+    fs::set_permissions(data.join("secret-0"), Permissions::from_mode(0o000)).unwrap();
     for (out, partitions, expected) in [("all", &[][..], 1), ("t", &["t/0"], 0), ("secret", &["secret/0"], 1)]
     {
         let mut command = users::topicfs_as(user);
@@ -520,6 +520,8 @@ fn salvage_reports_unreadable_partitions() {
         assert_eq!(output.status.code(), Some(expected), "{out}: {text}");
         assert!(text.contains("secret-0"), "{text}");
     }
+    // Otherwise only root could remove the temporary directory.
+    fs::set_permissions(data.join("secret-0"), Permissions::from_mode(0o700)).unwrap();
 }
 
 #[test]

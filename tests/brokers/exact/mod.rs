@@ -45,6 +45,7 @@ const DISRUPTIVE: [Case; 3] = [
 const SLOW: Case = ("compaction", topics::followers_survive_the_cleaner_and_later_readers);
 
 #[test]
+#[ignore = "needs a JVM"]
 fn readers_of_three_brokers_stay_exact() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat") && can_mount()) else { return };
     let brokers = Brokers::with(&mut kafka, 3, PROPERTIES);
