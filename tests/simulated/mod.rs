@@ -1,5 +1,6 @@
 //! A simulated cluster of three brokers: readers stay exact whatever it does, and cost it little.
 
+mod copy;
 mod costs;
 mod faults;
 mod history;

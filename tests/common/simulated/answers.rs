@@ -1,4 +1,4 @@
-//! The simulated brokers' answers to all requests but `Fetch`.
+//! The simulated brokers' answers to all requests but `Fetch` and `Produce`.
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
@@ -33,6 +33,8 @@ pub(super) fn api_versions() -> ApiVersionsResponse {
         (ApiKey::OffsetForLeaderEpoch, 3, 4),
         (ApiKey::DescribeConfigs, 1, 4),
         (ApiKey::DescribeLogDirs, 3, 4),
+        (ApiKey::InitProducerId, 0, 5),
+        (ApiKey::Produce, 3, 12),
     ])
 }
 
@@ -100,7 +102,7 @@ impl State {
         let partitions = requested.iter().map(|one| {
             let answer = ListOffsetsPartitionResponse::default().with_partition_index(one.partition_index);
             let found = match mentions[one.partition_index as usize] {
-                1 => self.offset_of(broker, one),
+                1 => self.offset_of(broker, one, request.replica_id),
                 _ => Err(ResponseError::InvalidRequest.code()),
             };
             match found {
@@ -116,11 +118,24 @@ impl State {
         ListOffsetsResponse::default().with_topics(vec![topic]).with_throttle_time_ms(throttle_ms)
     }
 
-    fn offset_of(&mut self, broker: usize, one: &ListOffsetsPartition) -> Result<(i64, i64, i32), i16> {
+    fn offset_of(
+        &mut self,
+        broker: usize,
+        one: &ListOffsetsPartition,
+        sender: BrokerId,
+    ) -> Result<(i64, i64, i32), i16> {
         let log = self.log_for(ApiKey::ListOffsets, broker, one.partition_index, one.current_leader_epoch)?;
         let found = log.offset_at(one.timestamp);
         log.count_answer();
-        found.map_err(|error| error.code())
+        let (mut offset, time, epoch) = found.map_err(|error| error.code())?;
+        if one.timestamp == -1 {
+            // A consumer has the id -1, and learns only the high watermark.
+            if sender != BrokerId(-1) {
+                offset += self.writes.unreplicated(one.partition_index);
+            }
+            self.advance_held_batch(one.partition_index);
+        }
+        Ok((offset, time, epoch))
     }
 
     pub(super) fn ends_of_epochs(

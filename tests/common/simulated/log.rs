@@ -110,6 +110,10 @@ impl Log {
         self.batches.iter().map(|batch| batch.plan.last + 1).collect()
     }
 
+    pub fn records(&self) -> impl Iterator<Item = &ShownRecord> {
+        self.batches.iter().flat_map(|batch| &batch.plan.records)
+    }
+
     /// The size of all batches in bytes.
     pub fn size(&self) -> usize {
         self.batches.iter().map(|batch| batch.bytes.len()).sum()

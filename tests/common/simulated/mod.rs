@@ -5,17 +5,19 @@ mod answers;
 mod faults;
 mod fetch;
 mod log;
+mod produce;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::ApiKey;
+use kafka_protocol::messages::{ApiKey, InitProducerIdResponse};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 pub use self::faults::{Damage, Fault};
 pub use self::log::Log;
+pub use self::produce::{Stage, Writes};
 use super::fake_broker::{FakeBroker, Received, Reply};
 use super::model::Numbers;
 use super::shown::ShownRecord;
@@ -45,6 +47,7 @@ pub struct State {
     pub fetch_max_bytes: usize,
     /// The brokers accept connections, but answer nothing.
     pub is_silent: bool,
+    pub writes: Writes,
     traffic: Traffic,
     ports: Vec<i32>,
     sessions: fetch::Sessions,
@@ -70,6 +73,7 @@ impl SimulatedCluster {
             faults: Vec::new(),
             fetch_max_bytes: 55 << 20,
             is_silent: false,
+            writes: Writes::default(),
             traffic: Traffic::default(),
             ports: Vec::new(),
             sessions: fetch::Sessions::default(),
@@ -143,6 +147,13 @@ impl Shared {
             ApiKey::OffsetForLeaderEpoch => request.encode(&state.ends_of_epochs(broker, &request.decode())),
             ApiKey::DescribeConfigs => request.encode(&answers::refused_configs(&request.decode())),
             ApiKey::DescribeLogDirs => request.encode(&answers::refused_log_dirs()),
+            ApiKey::InitProducerId => {
+                request.encode(&InitProducerIdResponse::default().with_producer_id(7.into()))
+            }
+            ApiKey::Produce => match state.produce(&request.decode()) {
+                Some(answer) => request.encode(&answer),
+                None => return Reply::Raw(b""),
+            },
             other => panic!("the broker has not offered {other:?}"),
         };
         match state.take_fault(|fault| (fault == Fault::CutConnection(request.api)).then_some(())) {
