@@ -192,7 +192,7 @@ fn a_copy_follows_new_records_and_partitions_and_survives_signals() {
     for (round, (name, number)) in
         [("KILL", libc::SIGKILL), ("INT", libc::SIGINT), ("KILL", libc::SIGKILL)].into_iter().enumerate()
     {
-        let mut copy = sh(scratch.path(), "exec topicfs copy --create --resume --follow a t b")
+        let mut copy = sh(scratch.path(), "exec topicfs copy --create --resume --follow a t b 2> said")
             .stdout(Stdio::null())
             .start();
         run(&scratch, 0, "seq 20000 | topicfs append a t");
@@ -200,7 +200,9 @@ fn a_copy_follows_new_records_and_partitions_and_survives_signals() {
         run(&scratch, 0, &format!("echo new | topicfs append --create a t/{}", round + 2));
         wait_until("the new partition is copied", || copy.has_ended() || count() == (round + 1) * 20_001);
         copy.signal(name);
-        assert_eq!(copy.end().signal(), Some(number));
+        let (status, said) = (copy.end(), run(&scratch, 0, "cat said"));
+        assert_eq!(status.signal(), Some(number), "{said}");
+        assert!(!said.contains("not checked"), "{said}");
     }
     run(
         &scratch,

@@ -62,7 +62,7 @@ impl Transfer<'_> {
         loop {
             let error = match self.attempt(&mut state, &mut retention_ms) {
                 Ok(Ended::Done) => {
-                    if has_resumed {
+                    if has_resumed && self.destination.cluster.is_some() {
                         warn_of_late_batch(&plain, &state);
                     }
                     return Ok(state);
