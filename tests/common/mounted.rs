@@ -46,8 +46,7 @@ pub fn is_root() -> bool {
 /// Whether a program is installed. If not, the test is reported as skipped.
 pub fn has(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut directories = std::env::split_paths(&path).chain(["/sbin", "/usr/sbin"].map(PathBuf::from));
-    let found = directories.any(|directory| directory.join(program).is_file());
+    let found = std::env::split_paths(&path).any(|directory| directory.join(program).is_file());
     if !found {
         skip(&format!("{program} is not installed"));
     }

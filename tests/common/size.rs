@@ -14,7 +14,7 @@ pub(crate) fn scaled_minimum(full: usize) -> usize {
     if percent() >= 100 { full } else { scaled(full) / 2 }
 }
 
-/// Keeps that percentage of an exhaustive list of cases. The first one is always kept.
+/// Keeps `TOPICFS_TEST_PERCENT` of an exhaustive list of cases. The first one is always kept.
 pub(crate) fn some_of<T>(cases: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
     cases.into_iter().enumerate().filter(|(index, _)| is_chosen(*index)).map(|(_, case)| case)
 }

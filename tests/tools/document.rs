@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use super::matrix::{self, Column, Group, Note};
-use super::script;
+use crate::common::skipping::is_ci;
 
 /// The tables stand between these two lines of the document.
 const MARKS: [&str; 2] =
@@ -53,7 +53,7 @@ impl TableResults {
             println!("{line}");
         }
         // Other versions of a tool may work where ours doesn't.
-        if script::is_strict() {
+        if is_ci() {
             wrong.append(&mut fine);
         }
         println!("right, though: {fine:?}");

@@ -56,9 +56,3 @@ pub fn describe_output(output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(500)]).into_owned();
     format!("{}: {}{}", output.status, text(&output.stdout), text(&output.stderr))
 }
-
-/// Whether a tool that works better than the matrix says is an error. Only in CI, because other versions of a
-/// tool may work better.
-pub fn is_strict() -> bool {
-    crate::common::skipping::is_ci()
-}
