@@ -101,33 +101,56 @@ fn a_copy_sends_nothing_while_a_batch_stays_unreplicated_and_can_be_resumed_late
 
 #[test]
 fn a_batch_that_arrives_too_late_is_reported() {
-    for (records, status, place) in
-        [(100, 1, "between those of the copy"), (3, 0, "behind the copy, from offset 3 on")]
-    {
+    for (records, place) in [(100, "between those of the copy"), (3, "behind the copy, from offset 3 on")] {
         let transfer = Transfer::new(1, records);
         transfer.interrupt(0, Stage::Overtaken);
-        let said = transfer.ends_with(status, "");
+        let said = transfer.ends_with(1, "");
         assert!(said.contains(place) && said.contains("a delayed batch twice"), "{said}");
     }
 }
 
 #[test]
+fn a_batch_that_may_arrive_after_the_copy_is_announced_and_then_found_by_resuming() {
+    let transfer = Transfer::new(1, 3);
+    transfer.interrupt(0, Stage::Stuck);
+    let said = transfer.ends_with(0, "");
+    assert!(said.contains("may still be under way"), "{said}");
+    transfer.assert_exact();
+    transfer.cluster.with(|state| state.release_held_batch(0));
+    let said = transfer.ends_with(2, "--resume");
+    assert!(said.contains("t/0: the record at offset 3"), "{said}");
+}
+
+#[test]
+fn a_copy_whose_requests_were_all_answered_is_resumed_without_a_warning() {
+    let transfer = Transfer::new(1, 100);
+    for flags in ["--resume --to 50", "--resume"] {
+        let said = transfer.ends_with(0, flags);
+        assert!(!said.contains("under way"), "{said}");
+    }
+    transfer.assert_exact();
+}
+
+#[test]
 fn append_warns_of_old_records_that_it_may_have_doubled() {
+    let append = |target, stage, flags| {
+        let transfer = Transfer::new(1, 3);
+        transfer.interrupt(0, stage);
+        let cluster = transfer.cluster.spec();
+        let script = format!(
+            "topicfs cat data t/0/log.jsonl | topicfs append -o cache_dir=$PWD/cache {flags} {cluster} {target}"
+        );
+        let (code, _, said) = bash(transfer.directory.path(), &script);
+        assert_eq!(code, 0, "{said}");
+        said
+    };
     for target in ["t/0/append.jsonl", "t/append.jsonl"] {
-        for (flags, is_old) in [("", true), ("--timestamp now", false)] {
-            let transfer = Transfer::new(1, 3);
-            transfer.interrupt(0, Stage::Unreplicated(1));
-            let cluster = transfer.cluster.spec();
-            let script = format!(
-                "topicfs cat data t/0/log.jsonl | topicfs append -o cache_dir=$PWD/cache {flags} {cluster} {target}"
-            );
-            let (code, _, said) = bash(transfer.directory.path(), &script);
-            assert_eq!(code, 0, "{said}");
-            assert_eq!(
-                said.contains("t/0: the batch at offset 3 was sent again"),
-                is_old,
-                "{target}: {said}"
-            );
+        for (stage, offset) in [(Stage::Unreplicated(1), 3), (Stage::Overtaken, 0), (Stage::Stuck, 0)] {
+            let said = append(target, stage, "");
+            let warning = format!("t/0: the batch at offset {offset} was sent again");
+            assert!(said.contains(&warning), "{target}, {stage:?}: {said}");
         }
+        let said = append(target, Stage::Unreplicated(1), "--timestamp now");
+        assert!(!said.contains("sent again"), "{target}: {said}");
     }
 }

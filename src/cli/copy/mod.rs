@@ -74,7 +74,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let is_exact = gap.is_none()
         && state.left_out.is_empty()
         && state.unavailable.is_empty()
-        && (args.append || state.foreign_records() == 0);
+        && (args.append || state.foreign_records() == 0 && !state.has_late_records);
     match signal.load(Ordering::Relaxed) {
         0 => Ok(ExitCode::from(if is_exact { 0 } else { FOUND_WRONG })),
         signal => end_by(signal),

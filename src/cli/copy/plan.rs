@@ -21,6 +21,7 @@ impl Transfer<'_> {
             destination_id: self.destination.topic_id(topic)?,
             from: self.args.from.clone(),
             isolation,
+            is_answered: true,
             ..State::default()
         };
         if !self.args.resume {
@@ -53,7 +54,10 @@ impl Transfer<'_> {
             None => new,
         };
         self.add_partitions(&mut state, None)?;
+        let counted = state.records();
         resume::catch_up(self.source, self.destination, log, &mut state)?;
+        // Records that the state has not counted show an attempt of which it knows nothing.
+        state.is_answered &= state.records() == counted;
         Ok(state)
     }
 

@@ -4,8 +4,8 @@
 //! the source. If they differ, somebody else has written them, and the copy can't go on.
 //!
 //! A broker may also hold batches that nobody can read yet: in its queue of requests, or above the high watermark. Sequence
-//! numbers don't keep it from storing them twice. A broker judges a producer's age by the timestamps of its records, so it may
-//! forget a producer of old records at any moment. The copy therefore waits until the destination has come to rest.
+//! numbers don't always keep it from storing them twice, see [`crate::log::append::repetition`]. The copy therefore waits until
+//! the destination has come to rest.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
@@ -17,7 +17,9 @@ use super::source::Source;
 use super::state::{Place, State};
 use crate::cli::destination::Destination;
 use crate::cli::mount;
+use crate::client::ErrorKind;
 use crate::format::record::Record;
+use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::partition::{announce, look_at_all};
@@ -62,14 +64,17 @@ pub(super) fn first_unexpected_record(
     state: &State,
 ) -> anyhow::Result<Option<(PartitionId, Offset)>> {
     let ids: Vec<_> = state.partitions.keys().copied().collect();
-    // A service that only speaks Kafka's protocol may refuse this request.
-    let ends = log.unreplicated_ends(&ids).or_else(|error| {
-        eprintln!(
-            "topicfs: it is not known whether {} has records that are not replicated yet: {error}",
-            log.topic
-        );
-        log.ends(&ids)
-    })?;
+    let ends = match log.unreplicated_ends(&ids) {
+        // A service that only speaks Kafka's protocol may refuse this request.
+        Err(AppendError::Cluster(error)) if !error.is_passing() && error.kind() != ErrorKind::TimedOut => {
+            let topic = &log.topic;
+            eprintln!(
+                "topicfs: it is not known whether {topic} has records that are not replicated yet: {error}"
+            );
+            log.ends(&ids)?
+        }
+        answer => answer?,
+    };
     let longer = state.partitions.iter().zip(ends).find(|((_, place), end)| end.0 > place.end);
     Ok(longer.map(|((id, place), _)| (*id, Offset(place.end))))
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
 use crate::log::files::disk::{self, SystemDisk};
-use crate::units::PartitionId;
+use crate::units::{PartitionId, Timestamp};
 
 /// The state of a copy.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -29,12 +29,21 @@ pub(super) struct State {
     pub(super) isolation: String,
     /// The producer's id and epoch in a live cluster.
     pub(super) producer: Option<(i64, i16)>,
+    /// Whether the last attempt has got an answer to each of its requests.
+    #[serde(default)]
+    pub(super) is_answered: bool,
     pub(super) partitions: BTreeMap<PartitionId, Place>,
     /// Describes records of the source that the copy has passed over.
     pub(super) left_out: BTreeSet<String>,
     /// Describes records that this run can't copy, but a later one may.
     #[serde(skip)]
     pub(super) unavailable: BTreeSet<String>,
+    /// The oldest timestamp of the batches that this run has sent.
+    #[serde(skip)]
+    pub(super) oldest_sent: Option<Timestamp>,
+    /// Whether this run has found records behind its last one.
+    #[serde(skip)]
+    pub(super) has_late_records: bool,
 }
 
 /// The state of one partition.

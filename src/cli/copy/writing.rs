@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 
 use super::reading::{BatchCost, Ended, Piece, Reading};
 use super::source::Source;
@@ -18,11 +18,11 @@ use crate::client::Pauses;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
-use crate::log::append::now;
 use crate::log::append::producer::code;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::append::topic_producer::TopicProducer;
-use crate::units::{Offset, ProducerId};
+use crate::log::append::{now, repetition};
+use crate::units::{Offset, ProducerId, Timestamp};
 use crate::view::reports::configs::ConfigSource;
 
 /// The shortest time between two saves of the state.
@@ -58,12 +58,13 @@ impl Transfer<'_> {
         let (mut deadline, mut pauses, mut retention_ms) =
             (None, Pauses::new(), self.configs.retention_of_own_times());
         let mut before = state.records();
-        let mut has_resumed = self.args.resume;
+        let mut has_open_requests = false;
         loop {
+            has_open_requests |= !state.is_answered && self.destination.cluster.is_some();
             let error = match self.attempt(&mut state, &mut retention_ms) {
                 Ok(Ended::Done) => {
-                    if has_resumed && self.destination.cluster.is_some() {
-                        warn_of_late_batch(&plain, &state);
+                    if has_open_requests {
+                        check_for_late_batch(&plain, &mut state)?;
                     }
                     return Ok(state);
                 }
@@ -96,7 +97,6 @@ impl Transfer<'_> {
                 .producer
                 .take_if(|_| failure.and_then(|failure| failure.code()) == Some(code::UNKNOWN_PRODUCER_ID));
             resume::catch_up(self.source, self.destination, &plain, &mut state)?;
-            has_resumed = true;
         }
     }
 
@@ -113,6 +113,7 @@ impl Transfer<'_> {
     fn attempt(&self, state: &mut State, retention_ms: &mut Option<u64>) -> anyhow::Result<Ended> {
         let log = self.open_log(state)?;
         let (lanes, offsets) = self.lanes(state)?;
+        state.is_answered = false;
         self.file.write(state)?;
         let reading = Reading {
             source: self.source,
@@ -145,6 +146,7 @@ impl Transfer<'_> {
             Ok(())
         });
         bar.finish_and_clear();
+        state.is_answered = ended.is_ok();
         let saved = self.save(&log, state);
         ended.and_then(|ended| saved.map(|()| ended))
     }
@@ -177,20 +179,32 @@ impl Transfer<'_> {
 }
 
 /// Looks for a batch of an earlier attempt that has arrived after the last one of this attempt. No answer has revealed it.
-fn warn_of_late_batch(log: &TopicLog, state: &State) {
-    match resume::first_unexpected_record(log, state) {
-        Ok(None) => {}
-        Ok(Some((id, offset))) => eprintln!(
-            "topicfs: {}/{id} has records behind the copy, from offset {offset} on. Others have written them, or a broker has \
-             stored a delayed batch twice",
-            log.topic
-        ),
-        Err(error) => eprintln!("topicfs: the end of {} was not checked: {}", log.topic, with_causes(&error)),
+fn check_for_late_batch(log: &TopicLog, state: &mut State) -> anyhow::Result<()> {
+    let topic = &log.topic;
+    let late = resume::first_unexpected_record(log, state).with_context(|| {
+        format!("checking the end of {topic}; the same command with --resume repeats that")
+    })?;
+    state.has_late_records = late.is_some();
+    let may_be_doubled = |oldest| state.producer.is_none() || repetition::may_be_forgotten(oldest);
+    if let Some((id, offset)) = late {
+        eprintln!(
+            "topicfs: {topic}/{id} has records behind the copy, from offset {offset} on. Others have written them, or a broker \
+             has stored a delayed batch twice"
+        );
+    } else if state.oldest_sent.is_some_and(may_be_doubled) {
+        eprintln!(
+            "topicfs: {topic}: requests of an earlier attempt may still be under way, and brokers don't always recognise their \
+             records as copied. To check, run the same command with --resume in a few minutes"
+        );
     }
+    Ok(())
 }
 
 /// Stores a piece, and moves the state behind it. Returns by how many offsets of the source.
-fn store(log: &TopicLog, Piece { load, next, .. }: Piece, state: &mut State) -> Result<u64, AppendError> {
+fn store(log: &TopicLog, Piece { load, next, oldest }: Piece, state: &mut State) -> Result<u64, AppendError> {
+    // To a broker, a batch without a timestamp is older than any other.
+    let oldest = (!load.is_empty()).then(|| oldest.unwrap_or(Timestamp::NONE));
+    state.oldest_sent = state.oldest_sent.into_iter().chain(oldest).min();
     let stored = log.store(load);
     stored.error.map_or(Ok(()), Err)?;
     for (id, part) in stored.partitions {

@@ -38,7 +38,7 @@ pub mod owned;
 pub mod producer;
 pub mod recovery;
 pub mod remote;
-mod repetition;
+pub(crate) mod repetition;
 pub(in crate::log) mod replay;
 mod resume;
 pub(crate) mod routing;

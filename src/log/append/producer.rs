@@ -25,7 +25,7 @@ use crate::format::compression::encoder::Compression;
 use crate::format::record::Record;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::{LogConfig, most_uncompressed};
-use crate::log::append::repetition::Repetition;
+use crate::log::append::repetition;
 use crate::log::files::disk;
 use crate::units::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 
@@ -232,14 +232,8 @@ impl PartitionProducer {
         match sent {
             Ok(first) => {
                 if let Some(base_offset) = first.filter(|_| batch.is_in_doubt) {
-                    let repetition = Repetition {
-                        topic: &self.name.topic,
-                        partition: self.name.partition,
-                        timestamp: batch.base_timestamp,
-                        earlier_end: state.end,
-                        base_offset,
-                    };
-                    repetition.warn_if_in_doubt();
+                    let TopicPartition { topic, partition } = &self.name;
+                    repetition::warn_if_in_doubt(topic, *partition, batch.base_timestamp, base_offset);
                 }
                 state.end = first.map(|first| first.plus(i64::from(batch.count))).or(state.end);
                 Ok(())

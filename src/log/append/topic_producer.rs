@@ -15,7 +15,7 @@ use crate::format::new_batch::NewBatch;
 use crate::log::append::appender::AppendError;
 use crate::log::append::load::{Load, Stored, StoredPart, split_large};
 use crate::log::append::producer::{code, is_sequence_refused};
-use crate::log::append::repetition::{self, Repetition};
+use crate::log::append::repetition;
 use crate::units::{Offset, PartitionId, ProducerId};
 
 /// How many batches of a producer a broker remembers.
@@ -204,14 +204,7 @@ impl TopicProducer {
             return Err(AppendError::Truncated { partition: pending.partition, expected, got });
         }
         if let Some(base_offset) = first.filter(|_| pending.stored.in_doubt > 0) {
-            let repetition = Repetition {
-                topic: &self.topic,
-                partition: pending.partition,
-                timestamp: batch.max_timestamp,
-                earlier_end: sequence.end,
-                base_offset,
-            };
-            repetition.warn_if_in_doubt();
+            repetition::warn_if_in_doubt(&self.topic, pending.partition, batch.max_timestamp, base_offset);
         }
         sequence.end = first.or(sequence.end).map(|first| first.plus(i64::from(batch.count)));
         (sequence.next, sequence.is_confirmed) = (after(sequence.next, count(&batch)), true);

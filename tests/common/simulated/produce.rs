@@ -24,6 +24,8 @@ pub struct Writes {
 /// How far a batch has come. Requests for its partition's end move it on, so that tests don't depend on time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
+    /// It arrives only when the test releases it.
+    Stuck,
     /// It arrives only after the partition's next batch.
     Overtaken,
     /// The leader appends it after one such request.
@@ -63,7 +65,7 @@ impl State {
     pub(super) fn advance_held_batch(&mut self, partition: i32) {
         let Some((stage, _)) = self.writes.held.get_mut(&partition) else { return };
         match stage {
-            Stage::Overtaken => {}
+            Stage::Stuck | Stage::Overtaken => {}
             Stage::Queued => *stage = Stage::Unreplicated(1),
             Stage::Unreplicated(0 | 1) => self.release_held_batch(partition),
             Stage::Unreplicated(requests) => *requests -= 1,
@@ -78,11 +80,14 @@ impl State {
     }
 
     fn take_batch(&mut self, batch: &PartitionProduceData) -> PartitionProduceResponse {
-        if !matches!(self.writes.held.get(&batch.index), Some((Stage::Overtaken, _))) {
+        let stage = self.writes.held.get(&batch.index).map(|(stage, _)| *stage);
+        if matches!(stage, Some(Stage::Queued | Stage::Unreplicated(_))) {
             self.release_held_batch(batch.index);
         }
         let base_offset = self.store(batch.index, decode(batch));
-        self.release_held_batch(batch.index);
+        if stage == Some(Stage::Overtaken) {
+            self.release_held_batch(batch.index);
+        }
         PartitionProduceResponse::default().with_index(batch.index).with_base_offset(base_offset)
     }
 
