@@ -15,10 +15,11 @@ fn damage_that_costs_records_is_named_once() {
     let mut named = 0;
     for case in some_of(fixtures::damage_cases()) {
         let (topic, _) = case.expect.topic.rsplit_once('-').unwrap();
-        let (_, shown, warned) = bash(&case.dir, &format!("topicfs cat data '{topic}/*/log.jsonl'"));
+        let scratch = made_by(&format!("ln -s {:?} data", case.data()));
+        let (_, shown, warned) = bash(scratch.path(), &format!("topicfs cat data '{topic}/*/log.jsonl'"));
         for order in ["", "--newest-first"] {
             let script = format!("set -o pipefail; topicfs grep {order} --format jsonl -v {NOTHING} data");
-            let (code, output, said) = bash(&case.dir, &script);
+            let (code, output, said) = bash(scratch.path(), &script);
             assert!(
                 output.lines().count() >= case.expect.sound_records.min(shown.lines().count()),
                 "{} {order}",

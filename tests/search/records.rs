@@ -171,10 +171,13 @@ fn each_fixture_gives_the_records_that_kafka_gives_in_both_directions() {
             _ => ("-o isolation=read_committed", partition.committed()),
         };
         let script = format!(
-            "topicfs grep {flags} --ignore-missing-schemas --format jsonl -v {NOTHING} . {}/{}",
-            partition.topic, partition.number
+            "topicfs grep {flags} --ignore-missing-schemas --format jsonl -v {NOTHING} {:?} {}/{}",
+            partition.dir.parent().unwrap(),
+            partition.topic,
+            partition.number
         );
-        let (output, _) = run(partition.dir.parent().unwrap(), i32::from(expected.is_empty()), &script);
+        let scratch = tempfile::tempdir().unwrap();
+        let (output, _) = run(scratch.path(), i32::from(expected.is_empty()), &script);
         let expected: Vec<_> = expected.iter().map(ShownRecord::from).collect();
         assert!(shown::records(output.as_bytes()) == expected, "{}: {script}", partition.dir.display());
         count += 1;
