@@ -15,7 +15,7 @@ fn damage_that_costs_records_is_named_once() {
     let mut named = 0;
     for case in some_of(fixtures::damage_cases()) {
         let (topic, _) = case.expect.topic.rsplit_once('-').unwrap();
-        let scratch = made_by(&format!("ln -s {:?} data", case.data()));
+        let scratch = made_by(&format!("ln -s '{}' data", case.data().display()));
         let (_, shown, warned) = bash(scratch.path(), &format!("topicfs cat data '{topic}/*/log.jsonl'"));
         for order in ["", "--newest-first"] {
             let script = format!("set -o pipefail; topicfs grep {order} --format jsonl -v {NOTHING} data");

@@ -171,8 +171,8 @@ fn each_fixture_gives_the_records_that_kafka_gives_in_both_directions() {
             _ => ("-o isolation=read_committed", partition.committed()),
         };
         let script = format!(
-            "topicfs grep {flags} --ignore-missing-schemas --format jsonl -v {NOTHING} {:?} {}/{}",
-            partition.dir.parent().unwrap(),
+            "topicfs grep {flags} --ignore-missing-schemas --format jsonl -v {NOTHING} '{}' {}/{}",
+            partition.dir.parent().unwrap().display(),
             partition.topic,
             partition.number
         );
