@@ -1,9 +1,24 @@
 //! topicfs shows Kafka topics as plain files, from a live cluster, a data directory, a tar file or a bucket.
 //!
-//! The layers. Each imports only from the layers to its right, which `tests/tidy.rs` checks:
+//! Programs read records through [`Topics`]:
+//!
+//! ```no_run
+//! use std::ops::ControlFlow;
+//!
+//! let topics = topicfs::Topics::open("backup.tar", &["isolation=read_committed"])?;
+//! topics.select("orders").since("last-1h")?.for_each(|record| {
+//!     println!("{} {:?}", record.offset(), record.value());
+//!     ControlFlow::Continue(())
+//! })?;
+//! # Ok::<(), topicfs::Error>(())
+//! ```
+//!
+//! Missing records are an [`Error`], unless the program asks for [`Selection::skip_gaps`].
+//!
+//! The modules are the internal layers. Each imports only from those to its right, which `tests/tidy.rs` checks:
 //!
 //! ```text
-//! main -> cli -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> net -> format -> units
+//! main -> cli -> reader -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> net -> format -> units
 //! ```
 
 pub mod cli;
@@ -17,9 +32,15 @@ pub mod fuse;
 pub mod log;
 pub mod mount;
 mod net;
+mod reader;
 #[cfg(test)]
 #[expect(dead_code, reason = "the integration tests use more of it")]
 #[path = "../tests/common/skipping.rs"]
 mod skipping;
 pub mod units;
 pub mod view;
+
+pub use crate::log::gap::{Cause, Gap};
+pub use reader::error::Error;
+pub use reader::record::Record;
+pub use reader::topics::{Outcome, Selection, Topics};

@@ -19,6 +19,7 @@ mod common;
 mod connect;
 mod damage;
 mod formats;
+mod gaps;
 mod harness;
 mod inspect;
 mod metadata;

@@ -6,8 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 12] =
-    ["cli", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "net", "format", "units"];
+const LAYERS: [&str; 13] = [
+    "cli", "reader", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "net", "format",
+    "units",
+];
 
 /// Layers at the same level, which may not import from each other.
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
@@ -212,6 +214,19 @@ fn what_is_above_the_log_reads_any_source() {
                     import.lines().next().unwrap_or_default()
                 );
             }
+        }
+    }
+}
+
+#[test]
+fn commands_leave_reading_to_the_reader_and_the_reader_never_prints() {
+    let rules = [
+        ("cli", &["Cursor", "announce", "take_gone", "makes_segments", "archives.gap"][..]),
+        ("reader", &["println!", "clap", "anyhow"]),
+    ];
+    for (path, text) in sources() {
+        for word in rules.iter().filter(|(layer, _)| path.starts_with(layer)).flat_map(|(_, words)| *words) {
+            assert!(!text.contains(word), "{} uses {word}", path.display());
         }
     }
 }

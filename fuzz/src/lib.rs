@@ -25,7 +25,7 @@ pub const MEMORY: usize = 1 << 20;
 pub type Target = (&'static str, fn(&[u8]), usize);
 
 /// All targets. Each also has a program in `fuzz_targets/`.
-pub const TARGETS: [Target; 31] = [
+pub const TARGETS: [Target; 33] = [
     ("batch", targets::batch::check, 512),
     ("message_set", targets::message_set::check, 512),
     ("gzip", targets::compressed::gzip, 512),
@@ -56,5 +56,7 @@ pub const TARGETS: [Target; 31] = [
     ("avro", targets::schemas::avro, 1024),
     ("protobuf", targets::schemas::protobuf, 1024),
     ("answers", targets::answers::check, 512),
+    ("tar_file", targets::archives::tar_file, 8192),
+    ("tiered_manifest", targets::archives::tiered_manifest, 512),
     ("directory", targets::directory::check, 8192),
 ];

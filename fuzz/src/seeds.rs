@@ -13,7 +13,7 @@ use topicfs::format::batch::{Batch, Codec, Decoder, Limits};
 
 use crate::archive::Archive;
 use crate::oracle;
-use crate::targets::{answers, client_files, schemas};
+use crate::targets::{answers, archives, client_files, schemas};
 
 /// The largest number of seeds for a target.
 const MOST: usize = 150;
@@ -64,6 +64,9 @@ pub fn all() -> Corpora {
     }
     for (target, seed) in client_files::seeds() {
         add(&mut corpora, target, seed, MAX_LEN);
+    }
+    for (target, seed) in archives::seeds() {
+        add(&mut corpora, target, seed, MAX_DIRECTORY);
     }
     for seeds in corpora.values_mut() {
         if let Some(first_left_out) = seeds.keys().nth(MOST).copied() {

@@ -7,7 +7,6 @@ use super::args::CatArgs;
 use super::mount::open_named;
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::Look;
-use super::status::FOUND_WRONG;
 use crate::fs::names::walk::ReadError;
 use crate::units::printable::Printable;
 
@@ -28,11 +27,6 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
                 is_empty &= piece.is_empty();
                 out.write_all(piece)
             });
-            let is_strict = file.node.topic().is_some_and(|topic| fs.of_topic(topic).scope().fail_on_damage);
-            if let Some(gap) = is_strict.then(|| fs.source.archives.gap()).flatten() {
-                eprintln!("topicfs: {} may lack records: {gap}", file.path);
-                code = ExitCode::from(FOUND_WRONG);
-            }
             match read {
                 Ok(()) if is_empty => {
                     fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));

@@ -27,7 +27,7 @@ fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let mut lines = vec![format!("{}: fine", args.file.display())];
     if let Some(source) = &args.source {
         let (source, mut own) = Config::load_for(source, Some(&args.file), &[], Caller::Person)?;
-        let source = super::mount::open_catalog(&source, &mut own.options)?;
+        let source = crate::reader::opening::open_catalog(&source, &mut own.options)?;
         let topics: BTreeSet<String> = source.tree().topics.keys().cloned().collect();
         lines.extend(config.options.topics.iter().map(|rule| matched(rule, &topics)));
     }

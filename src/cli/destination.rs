@@ -11,6 +11,7 @@ use crate::config::Config;
 use crate::format::names;
 use crate::fs::appending::topics::cluster_of;
 use crate::fs::appending::{chosen_config, replicas_warning};
+use crate::fs::mounted::Fs;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::append::config::LogConfig;
 use crate::log::append::owned::OwnedDirectory;
@@ -18,7 +19,7 @@ use crate::log::append::remote::RemoteCluster;
 use crate::log::append::sink::Sink;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::append::{topics, written_down};
-use crate::log::metadata::ClusterConfigs;
+use crate::log::metadata::{ClusterConfigs, TopicInCluster};
 use crate::log::source::services::TopicConfigs as _;
 use crate::mount::sys;
 use crate::units::{PartitionId, TopicPartition};
@@ -78,11 +79,19 @@ impl<'a> Destination<'a> {
     }
 
     pub(super) fn configs(&self, topic: &str) -> TopicConfigs {
-        let known = match &self.cluster {
+        TopicConfigs::of(&self.config.options.chosen_for(topic), self.own_configs(topic))
+    }
+
+    /// Returns the configuration of a topic without the user's options.
+    pub(super) fn own_configs(&self, topic: &str) -> TopicInCluster {
+        match &self.cluster {
             Some(remote) => remote.cluster.topic(topic),
             None => self.configs.cluster.of_topic(topic),
-        };
-        TopicConfigs::of(&self.config.options.chosen_for(topic), known)
+        }
+    }
+
+    pub(super) fn open_for_reading(&self) -> anyhow::Result<Arc<Fs>> {
+        super::mount::open(self.spec, self.config).inspect(|fs| fs.source.keep_first_copies())
     }
 
     /// Returns the cluster's metadata in the data directories; `None` for a live cluster.

@@ -34,7 +34,7 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;
     let open = |spec: &str| {
         let (spec, config) = args.options.resolve(spec, &common)?;
-        anyhow::Ok(super::mount::open_catalog(&spec, &mut config.into_owned().options)?)
+        anyhow::Ok(crate::reader::opening::open_catalog(&spec, &mut config.into_owned().options)?)
     };
     let sources = [open(&args.a)?, open(&args.b)?];
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
@@ -171,7 +171,9 @@ fn text_of(name: &str, compared: &Comparison, specs: [&str; 2], paths: &[String;
             let _ = writeln!(text, "  epochs of {name}: {}", epochs(&copy.epochs));
         }
     }
-    if compared.divergence.is_some() {
+    if compared.divergence.is_some() && compared.are_replicas == Some(false) {
+        text.push_str("  they differ in topic id or partition, so they are not replicas, and their offsets needn't agree\n");
+    } else if compared.divergence.is_some() {
         for (which, predicted) in compared.predicted.iter().enumerate() {
             let (own, leader) = (NAMES[which], NAMES[1 - which]);
             let cut = cut(own, &compared.copies[which], predicted);
@@ -274,6 +276,7 @@ fn json_of(name: &str, compared: &Comparison) -> Value {
     json!({
         "partition": name,
         "equal": compared.are_equal(),
+        "replicas": compared.are_replicas,
         "parts": divergence,
         "same": count(&compared.same),
         "a": copy(0),

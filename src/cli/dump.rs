@@ -8,7 +8,6 @@ use std::sync::Arc;
 use anyhow::bail;
 
 use super::args::{DecoderArgs, DumpArgs};
-use super::mount::archive_access;
 use super::output::Stdout;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::client::Settings;
@@ -20,6 +19,7 @@ use crate::log::files;
 use crate::log::segment::beside::{self, MAX_INDEX_BYTES, SiblingFiles};
 use crate::log::source::CLUSTER_HAS_NO_FILES;
 use crate::log::source::cluster::CLUSTER_SCHEME;
+use crate::reader::opening::archive_access;
 use crate::units::Position;
 use crate::units::printable::Printable;
 use crate::view::dump::entry::{Decoding, Level, ShownParts};

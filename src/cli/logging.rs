@@ -55,8 +55,8 @@ pub fn start(to: LogDestination, level: Option<Level>, usual: Level) -> anyhow::
 
 /// Starts logging for a command that names damage and undecoded records itself.
 pub(super) fn start_without_misses(level: Option<Level>) -> anyhow::Result<()> {
-    let usual =
-        directives(Level::Warn) + ",topicfs::view::records::damage=error,topicfs::decode::notes=error";
+    let usual = directives(Level::Warn)
+        + ",topicfs::view::records::damage=error,topicfs::log::gap=error,topicfs::decode::notes=error";
     start_filtered(LogDestination::Stderr, level, usual)
 }
 
@@ -128,7 +128,7 @@ pub(super) fn open_own_file() -> anyhow::Result<File> {
     // sudo may keep the caller's HOME. A log of root in there would block the caller's own mounts from logging.
     let directory = match sys::effective_uid() {
         0 => PathBuf::from("/var/log/topicfs"),
-        _ => super::directories::state().context("there is no syslog, and HOME is not set")?,
+        _ => crate::config::directories::state().context("there is no syslog, and HOME is not set")?,
     };
     DirBuilder::new()
         .recursive(true)

@@ -4,7 +4,6 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use super::args::{ManifestArgs, ManifestFormat};
-use super::mount::archive_access;
 use super::output::Stdout;
 use super::progress;
 use super::status::FOUND_WRONG;
@@ -13,6 +12,7 @@ use crate::log::archive::Archives;
 use crate::log::files::tiered::keys::Keys;
 use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::manifest::{self, Entry, Examination, Item, Links};
+use crate::reader::opening::archive_access;
 use crate::units::printable::escape_lines;
 use crate::view::reports::manifest::Form;
 

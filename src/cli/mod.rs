@@ -21,13 +21,12 @@
 //! | [`diff`] | compares two copies of partitions |
 //! | [`truncate`] | truncates a log at an offset |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
-//! | `own`, `named`, `bounds` | lock data directories for writing; select partitions by name, and records by offset or time |
+//! | `own`, `named` | lock data directories for writing; select partitions by name |
 //! | [`dump`] | prints single files like kafka-dump-log |
 //! | [`verify`] | checks all files |
 //! | [`config`] | checks a configuration file |
 //! | [`documents`], `completion` | print completion scripts and manual pages; answer a shell's Tab |
 //! | `pretty`, `columns`, `local_time` | records and tables for people; the note that a time was taken as UTC |
-//! | `directories` | the user's directories for the cache and for state |
 //! | [`progress`] | progress bars |
 //! | `readers` | tells the user who can read a mount |
 //! | `output` | standard output, which remembers a failed write |
@@ -51,7 +50,6 @@ macro_rules! eprintln {
 
 pub mod append;
 pub mod args;
-mod bounds;
 pub mod cat;
 pub mod clean;
 mod closed;
@@ -62,7 +60,6 @@ mod copy;
 pub mod demo;
 mod destination;
 pub mod diff;
-mod directories;
 pub mod documents;
 pub mod dump;
 mod grep;

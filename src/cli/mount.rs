@@ -18,13 +18,10 @@ use crate::client::Settings;
 use crate::config::{Caller, Config, MountOptions};
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
-use crate::fs::options::Options;
 use crate::fuse::{Adapter, forget, touch};
-use crate::log::LogError;
 use crate::log::append::appender::AppendError;
 use crate::log::append::remote::RemoteCluster;
-use crate::log::archive::{self, Access};
-use crate::log::catalog::Catalog;
+use crate::log::archive;
 use crate::log::source::cluster::{CLUSTER_SCHEME, names_cluster, registry_of};
 use crate::mount::MountError;
 use crate::mount::background::{self, Process, Reporter};
@@ -35,6 +32,7 @@ use crate::mount::session::{self, MountPlan, Mounted};
 use crate::mount::signals::{Hangup, Signals};
 use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
+use crate::reader::opening;
 
 #[doc(hidden)]
 pub use run_as_mount_helper as help_mount;
@@ -116,46 +114,17 @@ pub fn unmount(args: &UmountArgs) -> anyhow::Result<ExitCode> {
 /// # Errors
 /// If the source can't be read, or contains no Kafka data.
 pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
-    let mut config = config.clone();
-    match open_catalog(source, &mut config.options) {
-        Ok(catalog) => {
-            let text = config.to_yaml();
-            config.options.cache_dir = config.options.cache_dir.or_else(default_cache_dir);
-            catalog.unpack_in(config.options.unpack_room());
-            Ok(Arc::new(Fs::of(catalog, config.options, text)))
-        }
-        Err(error) => {
-            // A source in a topicfs mount explains the error better.
-            checks::check_outside_mounts(&source_paths(source))?;
-            Err(error.into())
-        }
-    }
-}
-
-/// Opens a SOURCE for a command that needs no file system.
-pub(super) fn open_catalog(source: &str, options: &mut Options) -> Result<Catalog, LogError> {
-    options.open_source(source, &archive_access(options))
-}
-
-/// Returns the access to archives, with the user's cache directory as the default.
-pub(super) fn archive_access(options: &Options) -> Access {
-    let mut access = options.archive_access();
-    access.room.directories.splice(..0, default_cache_dir().filter(|_| options.cache_dir.is_none()));
-    access
+    opening::open(source, config).or_else(|error| {
+        // A source in a topicfs mount explains the error better.
+        checks::check_outside_mounts(&source_paths(source))?;
+        Err(error.into())
+    })
 }
 
 /// Like [`open`], for a SOURCE and options as the user has typed them.
 pub(super) fn open_named(source: &str, options: &OptionArgs) -> anyhow::Result<Arc<Fs>> {
     let (source, config) = options.load_for(source)?;
     open(&source, &config)
-}
-
-/// Returns the default cache directory: the system's for root, and otherwise the user's own.
-pub(super) fn default_cache_dir() -> Option<PathBuf> {
-    if sys::effective_uid() == 0 {
-        return Some(PathBuf::from("/var/cache/topicfs"));
-    }
-    super::directories::cache()
 }
 
 fn log_file(named: Option<&Path>, config: &Config) -> anyhow::Result<Option<std::fs::File>> {

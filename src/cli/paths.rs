@@ -6,6 +6,7 @@ use super::local_time;
 use super::pretty::Look;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG, report_path_error};
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
 
@@ -28,7 +29,11 @@ pub(super) fn file_to_print(
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
     let log = fs.log_in(found).map_err(|error| *code = report_path_error(&found.path, &error)).ok()?;
-    let file = log.unwrap_or_else(|| found.clone());
+    let mut file = log.unwrap_or_else(|| found.clone());
+    // The kernel repeats such a look-up for a mount. Opening the file reports any error.
+    while gaps::compare_uploads(&fs.call(), &file.node).unwrap_or(false) {
+        file.node = fs.resolve(&file.path).unwrap_or(file.node);
+    }
     if look == Look::Plain || file.node.is_dir() {
         return Some(file);
     }

@@ -52,7 +52,8 @@ struct Results {
 }
 
 fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Results) -> anyhow::Result<()> {
-    let source = super::mount::open_catalog(&args.source, &mut config.options.clone())?;
+    let source = crate::reader::opening::open_catalog(&args.source, &mut config.options.clone())?;
+    source.keep_first_copies();
     let partitions = named::partitions(&source, &args.partitions);
     // These directories may be partitions, or hold some.
     for note in source.tree().notes.iter().filter(|note| note.kind == Kind::Unreadable) {

@@ -27,7 +27,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let (spec, config) =
         Config::load_for(&args.source, args.config.as_deref(), &args.options, Caller::Person)?;
     let mut config = config.options;
-    let source = super::mount::open_catalog(&spec, &mut config)?;
+    let source = crate::reader::opening::open_catalog(&spec, &mut config)?;
     if !source.has_local_files() {
         bail!("{}: a live cluster has no files to salvage; copy records from a mount of it", args.source);
     }

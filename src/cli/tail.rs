@@ -14,6 +14,7 @@ use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::Look;
 use super::status::{missing_path, report_path_error};
 use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::gaps::Moment;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError};
@@ -63,7 +64,11 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
                 continue;
             }
         };
-        match opened.print_new(&fs, None) {
+        let check = |moment| fs.check_gaps(&shown.node, moment).map_err(ReadError::Fs);
+        match check(Moment::Start)
+            .and_then(|()| opened.print_new(&fs, None))
+            .and_then(|()| check(Moment::End))
+        {
             Ok(()) => {
                 // Only one file is checked, since each may cost a round trip.
                 if followed.is_empty() && std::io::stdout().is_terminal() {

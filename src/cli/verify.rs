@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use super::args::{ReportFormat, VerifyArgs};
 use super::messages::counted;
-use super::mount::archive_access;
 use super::output::Stdout;
 use super::progress;
 use super::status::FOUND_WRONG;
@@ -17,6 +16,7 @@ use crate::log::catalog::Catalog;
 use crate::log::problem::{Problem, Severity};
 use crate::log::verify::sources::Sources;
 use crate::log::verify::{self, Counts, Plan, Report};
+use crate::reader::opening::archive_access;
 use crate::units::printable::escape_json;
 
 /// A problem in JSON format. `docs/verify.md` documents the keys and their order.

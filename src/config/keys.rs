@@ -73,7 +73,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("isolation", "which records of transactions are shown", choice!(Isolation, isolation)),
     key("up_to", "where a partition ends", choice!(UpTo, up_to)),
     key("from", "where it starts; first-segment shows deleted records too", choice!(From, from)),
-    key("on_damage", "skip a damaged batch, or fail there", choice!(OnDamage, on_damage)),
+    key("on_damage", "go on behind damaged or lost records, or fail there", choice!(OnDamage, on_damage)),
     key("by_time", "exact reads the rest of a cluster's log for late records", choice!(ByTime, by_time)),
     key("tail_records", "records in `tail`", of_topic!(Count, tail_records)),
     key(

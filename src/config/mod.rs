@@ -11,6 +11,7 @@
 //! | `client` | the options that say how a cluster is reached |
 //! | `archives` | the options for buckets and encrypted segments |
 //! | `named` | `@prod` and `@`, from the user's own file |
+//! | `directories` | the user's directories for the cache and for state |
 //! | `text` | reads the text of a file, and recognizes files of other programs |
 //! | `value` | values as users write them: `64MiB`, `10s`, lists |
 //! | `words` | `-o opt,opt=value`, and the options that fstab and mount(8) add |
@@ -20,6 +21,7 @@
 
 mod archives;
 mod client;
+pub(crate) mod directories;
 mod keys;
 mod kind;
 mod named;

@@ -179,6 +179,12 @@ pub(super) fn checksum_v2(entry: &[u8]) -> u32 {
 const MIN_SIZE_V2: i32 = 49;
 
 impl Header {
+    /// Whether no cleaner can have rewritten the batch, so that it has the same checksum in all replicas and at all times.
+    pub(crate) fn is_as_written(&self) -> bool {
+        let is_full = |count| self.first_known().plus(i64::from(count)) == self.last_offset.next();
+        !self.has_delete_horizon && self.record_count.is_some_and(is_full)
+    }
+
     /// The first offset if the header has it. For a compressed message set this is the last offset: the first
     /// one is inside the compressed data.
     pub const fn first_known(&self) -> Offset {

@@ -62,8 +62,13 @@ impl<'a> Headers<'a> {
         self.count == 0
     }
 
+    /// Restores headers from their [`Self::len`] and a copy of their [`Self::bytes`].
+    pub(crate) const fn from_parts(count: usize, bytes: &'a [u8]) -> Self {
+        Self { count, bytes }
+    }
+
     /// The encoded headers, without their count.
-    pub(super) const fn bytes(&self) -> &'a [u8] {
+    pub(crate) const fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 

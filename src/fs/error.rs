@@ -166,7 +166,11 @@ impl FsError {
                 libc::EROFS
             }
             Self::Open(OpenError::NeedsRecovery { .. }) => libc::EIO,
-            Self::View(ViewError::Damaged { .. } | ViewError::Log(LogError::NotASource { .. })) => libc::EIO,
+            Self::View(
+                ViewError::Damaged { .. }
+                | ViewError::Incomplete(_)
+                | ViewError::Log(LogError::NotASource { .. }),
+            ) => libc::EIO,
             Self::View(ViewError::Log(LogError::Io { source, .. })) | Self::Source { source, .. } => {
                 errno_of(source)
             }

@@ -20,6 +20,7 @@
 //! 4. The parts own their methods: `Names`, `OpenFiles`, `ContentCache`, `Rights` and `Writing`. `silence` records
 //!    which data directories do not answer.
 //! 5. `call` keeps the topics and partitions that one call has listed, `metadata` reads their configs, and `schemas` finds their schemas.
+//!    `gaps` finds the records that a file or a topic lacks.
 //! 6. `views` keeps the state of topics and partitions between calls.
 //! 7. Nodes, the grammar of names, options and errors.
 //!
@@ -31,6 +32,7 @@ mod call;
 pub mod content;
 pub mod coordinators;
 pub mod error;
+pub(crate) mod gaps;
 mod idle;
 mod metadata;
 pub mod metrics;

@@ -15,6 +15,7 @@ use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
+use crate::fs::gaps::{self, Moment};
 use crate::fs::mounted::Fs;
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node};
@@ -79,6 +80,7 @@ impl Fs {
         let call = self.call();
         let node = self.names.inodes.get(ino)?;
         let content = opening::content(self, &call, ino, &node)?;
+        gaps::check_opened(&call, &node)?;
         Ok(self.add_handle(&call, ino, node, content))
     }
 
@@ -163,6 +165,16 @@ impl Fs {
             }
             content => content.read(&waiting.call, at, len)?,
         };
+        // The page cache takes a short answer for the end, and doesn't read again.
+        let is_at_end = out.len() < len && (out.is_empty() || handle.read_mode == ReadMode::Cached);
+        if is_at_end
+            && !matches!(handle.content, Content::Bytes(_))
+            && gaps::has_records(&handle.node)
+            && !handle.reader.has_ended.load(Ordering::Relaxed)
+        {
+            gaps::check(&waiting.call, &handle.node, Moment::End)?;
+            handle.reader.has_ended.store(true, Ordering::Relaxed);
+        }
         self.not_text.check(&waiting.call, &handle.node, &handle.content, at, out.iter());
         handle.counts.read_bytes.add(out.len() as u64);
         if handle.read_mode == ReadMode::Cached {

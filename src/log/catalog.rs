@@ -1,10 +1,12 @@
 //! The topics and partitions of all sources that the user has named.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::io;
+mod tree;
+
+use std::collections::{HashMap, HashSet};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
@@ -12,18 +14,23 @@ use parking_lot::{Mutex, RwLock};
 use crate::client::Cluster;
 use crate::client::Settings;
 use crate::format::batch::Limits;
-use crate::format::names::{self, Kind, PartitionDir};
+use crate::format::names;
 use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
 use crate::log::files::pool::FilePool;
 use crate::log::files::real;
 use crate::log::files::tiered::keys::Keys;
 use crate::log::files::unpacked::Room;
+use crate::log::gap::{Cause, Gap};
 use crate::log::listed::{Listings, SharedSource};
+use crate::log::metadata;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
+use crate::log::replicas::labels::Labels;
+use crate::log::replicas::{Choices, Sources};
 use crate::log::segment::SegmentUid;
 use crate::log::source::cluster::{ClusterSource, settings_of};
+use crate::log::source::local::directory::cluster_id;
 use crate::log::source::local::roots::Root;
 use crate::log::source::local::{LocalSource, layouts};
 use crate::log::source::on_demand::OnDemand;
@@ -32,10 +39,9 @@ use crate::log::source::spec::{expand, not_a_source, split_spec};
 use crate::log::source::{PartitionInfo, PartitionList, ReadCost, Source};
 use crate::log::touches::Touches;
 use crate::log::watch::{Watch, Watched};
-use crate::units::PartitionId;
-use crate::units::printable::is_printable;
 
 pub use crate::log::source::spec::SourceOptions;
+pub use tree::Tree;
 
 /// How many files of the source stay open at most.
 const OPEN_FILES: usize = 256;
@@ -58,81 +64,8 @@ pub struct Catalog {
     merged: RwLock<Option<Merged>>,
     /// Locked while the partitions of all sources are merged. Nothing is read from a source meanwhile.
     merging: Mutex<()>,
-}
-
-/// All topics at one moment.
-#[derive(Debug, Default)]
-pub struct Tree {
-    /// Topics by name. Partitions are sorted by number, with which labels begin.
-    pub topics: BTreeMap<String, Vec<Arc<Partition>>>,
-    /// Problems of the data directories.
-    pub notes: Vec<Problem>,
-    /// Directories that could not be listed, and why.
-    pub unlisted: Vec<(PathBuf, io::ErrorKind)>,
-    /// Devices of the paths that may stop answering.
-    remote: HashMap<PathBuf, u64>,
-    /// For each topic whose partitions are all in one source, the name of that source.
-    common_sources: HashMap<String, Arc<Path>>,
-}
-
-impl Tree {
-    /// The partition of `topic` with `label`.
-    pub fn partition(&self, topic: &str, label: &str) -> Option<&Arc<Partition>> {
-        let partitions = self.topics.get(topic)?;
-        let number: PartitionId = label.split(['.', '-']).next()?.parse().ok()?;
-        let from = partitions.partition_point(|partition| partition.name.partition < number);
-        let same = partitions.get(from..)?.iter().take_while(|partition| partition.name.partition == number);
-        same.into_iter().find(|partition| partition.label == label)
-    }
-
-    /// The partitions of `topic` in the order of their numbers, without leftovers such as `0.delete`.
-    pub(crate) fn numbered(&self, topic: &str) -> impl Iterator<Item = &Arc<Partition>> {
-        let partitions = self.topics.get(topic).into_iter().flatten();
-        partitions.filter(|partition| partition.label.parse::<PartitionId>().is_ok())
-    }
-
-    /// Names the source that holds a partition. A partition on a remote file system of its own counts as a source.
-    fn source_of(&self, partition: &Partition) -> Arc<Path> {
-        let (path, source) = (partition.origin.path(), partition.source_name());
-        let own_device = self.remote.get(path).filter(|own| self.remote.get(&**source) != Some(own));
-        own_device.map_or_else(|| source.clone(), |_| path.into())
-    }
-
-    fn find_common_sources(&self) -> HashMap<String, Arc<Path>> {
-        let common = |topic: &String| {
-            let mut sources = self.numbered(topic).map(|partition| self.source_of(partition));
-            let first = sources.next()?;
-            sources.all(|other| other == first).then(|| (topic.clone(), first))
-        };
-        self.topics.keys().filter_map(common).collect()
-    }
-
-    /// The device of a partition's path, or of one that SOURCE named, if it may stop answering, as network file systems do.
-    pub fn remote_device(&self, path: &Path) -> Option<u64> {
-        self.remote.get(path).copied()
-    }
-
-    /// Checks that all partitions of a topic could be listed. Otherwise a file that merges them would lack records.
-    ///
-    /// # Errors
-    /// The I/O error of the first directory that could not be listed.
-    pub fn check_listed(&self, topic: &str) -> Result<(), LogError> {
-        let is_of_topic = |path: &Path| {
-            let dir = path.file_name().and_then(|name| PartitionDir::parse(name.to_str()?));
-            dir.is_some_and(|dir| dir.kind == Kind::Current && dir.partition.topic == topic)
-        };
-        match self.unlisted.iter().find(|(path, _)| is_of_topic(path)) {
-            Some((path, kind)) => {
-                Err(LogError::Io { path: path.clone(), action: "list", source: (*kind).into() })
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Whether anything in it may stop answering.
-    pub fn may_hang(&self) -> bool {
-        !self.remote.is_empty()
-    }
+    /// See [`Self::keep_first_copies`].
+    keeps_first_copies: AtomicBool,
 }
 
 /// A tree, and the lists that it was made from.
@@ -150,8 +83,8 @@ impl Merged {
 
 /// Closes the files and frees the listings of deleted partitions.
 fn retire_gone(old: Option<&Tree>, new: &Tree) {
-    let here: HashSet<_> = new.topics.values().flatten().map(Arc::as_ptr).collect();
-    for partition in old.into_iter().flat_map(|tree| tree.topics.values().flatten()) {
+    let here: HashSet<_> = new.all().map(Arc::as_ptr).collect();
+    for partition in old.into_iter().flat_map(Tree::all) {
         if !here.contains(&Arc::as_ptr(partition)) {
             partition.retire();
         }
@@ -178,6 +111,18 @@ pub(in crate::log) fn parts_in(part: String, archives: &Archives) -> Result<Vec<
         root.to_str().map(str::to_owned).ok_or_else(|| not_a_source(&root, "the name is not UTF-8"))
     };
     layouts::roots_in(Path::new(&part))?.into_iter().map(text).collect()
+}
+
+impl metadata::Cluster {
+    /// The cluster of an open source.
+    pub fn of(source: &Catalog, options: SourceOptions) -> Self {
+        let of_files = if source.archives.is_empty() {
+            Self::new(&source.spec, options)
+        } else {
+            Self::of_parts(&source.parts, options)
+        };
+        of_files.reported_by(source.services().configs)
+    }
 }
 
 impl Catalog {
@@ -256,6 +201,7 @@ impl Catalog {
             limits,
             merged: RwLock::default(),
             merging: Mutex::default(),
+            keeps_first_copies: AtomicBool::new(false),
         }
     }
 
@@ -387,16 +333,42 @@ impl Catalog {
         if let Some(tree) = current() {
             return tree;
         }
+        let choices = self.choose_replicas(&lists);
         // One at a time: a new partition must not become two.
         let _one_at_a_time = self.merging.lock();
         if let Some(tree) = current() {
             return tree;
         }
         let old = self.last_tree();
-        let tree = Arc::new(self.merge(&lists, old.as_deref()));
+        let tree = Arc::new(self.merge(&lists, choices, old.as_deref()));
         retire_gone(old.as_deref(), &tree);
         *self.merged.write() = Some(Merged { tree: tree.clone(), lists });
         tree
+    }
+
+    /// Gives the plain number to the first copy of each partition. A command that writes must not switch to another copy.
+    pub(crate) fn keep_first_copies(&self) {
+        self.keeps_first_copies.store(true, Ordering::Relaxed);
+        if let Some(merged) = &mut *self.merged.write() {
+            merged.lists.clear();
+        }
+    }
+
+    fn choose_replicas(&self, lists: &[Arc<PartitionList>]) -> Choices {
+        if self.keeps_first_copies.load(Ordering::Relaxed) || self.on_demand().is_some() {
+            return Choices::new();
+        }
+        let configs = LazyLock::new(|| {
+            // The metadata of one cluster says nothing about the topics of another.
+            let clusters: HashSet<_> = self.data_directories().filter_map(cluster_id).collect();
+            let options =
+                SourceOptions { limits: self.limits, follow_symlinks: false, cluster_timeout: None };
+            (clusters.len() <= 1).then(|| metadata::Cluster::of_parts(&self.parts, options).now())
+        });
+        let current_id = |topic: &str| configs.as_ref()?.of_topic(topic).id;
+        let sources =
+            Sources { shared: &self.sources, lists, crew: self.archives.crew(), current_id: &current_id };
+        sources.choose(&self.last_tree().unwrap_or_default().choices)
     }
 
     /// Closes files and ends watches that were unused for `idle`.
@@ -411,34 +383,38 @@ impl Catalog {
         self.listings.take_gone()
     }
 
-    fn merge(&self, lists: &[Arc<PartitionList>], old: Option<&Tree>) -> Tree {
-        let mut tree = Tree { notes: self.archives.problems(), ..Tree::default() };
-        let mut known: HashMap<&Path, &Arc<Partition>> = HashMap::new();
-        for partition in old.into_iter().flat_map(|tree| tree.topics.values().flatten()) {
-            known.insert(partition.origin.path(), partition);
+    fn merge(&self, lists: &[Arc<PartitionList>], choices: Choices, old: Option<&Tree>) -> Tree {
+        let mut tree = Tree { notes: self.archives.problems(), choices, ..Tree::default() };
+        tree.archive_gaps =
+            tree.notes.iter().map(|fault| Gap::new(Cause::CutArchive, fault.clone())).collect();
+        let mut known: HashMap<(&Path, &str), &Arc<Partition>> = HashMap::new();
+        for partition in old.into_iter().flat_map(Tree::all) {
+            known.insert((partition.origin.path(), &partition.label), partition);
         }
-        for list in lists {
-            tree.notes.extend_from_slice(&list.problems);
-            tree.unlisted.extend_from_slice(&list.unlisted);
-            tree.remote.extend(list.remote.iter().map(|(path, device)| (path.clone(), *device)));
-        }
+        lists.iter().for_each(|list| tree.add_problems(list));
         self.note_cluster_ids(lists, &mut tree.notes);
-        let mut used: HashSet<(String, String)> = HashSet::new();
-        for (source, list) in self.sources.iter().zip(lists) {
+        let mut labels = Labels::default();
+        for (index, (source, list)) in self.sources.iter().zip(lists).enumerate() {
             for listed in &list.partitions {
-                let info = PartitionInfo { label: free_label(listed, &mut used), ..listed.clone() };
-                let partition = match known.get(info.origin.path()).filter(|old| old.is_of(&info)) {
-                    Some(same) => Arc::clone(same),
-                    None => {
-                        let new = Partition::new(info, source.clone());
-                        // It may be the second partition of its name.
-                        Arc::new(if old.is_some() { new.made_later() } else { new })
+                let labelled = |label| {
+                    let info = PartitionInfo { label, ..listed.clone() };
+                    if let Some(same) =
+                        known.get(&(info.origin.path(), &*info.label)).filter(|old| old.is_of(&info))
+                    {
+                        return Arc::clone(same);
                     }
+                    let new = Partition::new(info, source.clone());
+                    // It may be the second partition of its name.
+                    Arc::new(if old.is_some() { new.made_later() } else { new })
                 };
-                tree.topics.entry(listed.name.topic.clone()).or_default().push(partition);
+                let (label, alias) = labels.assign(index, listed, &tree.choices);
+                tree.topics.entry(listed.name.topic.clone()).or_default().push(labelled(label));
+                if let Some(alias) = alias {
+                    tree.aliases.entry(listed.name.topic.clone()).or_default().push(labelled(alias));
+                }
             }
         }
-        for partitions in tree.topics.values_mut() {
+        for partitions in tree.topics.values_mut().chain(tree.aliases.values_mut()) {
             partitions.sort_by(|a, b| (a.name.partition, &a.label).cmp(&(b.name.partition, &b.label)));
         }
         tree.common_sources = tree.find_common_sources();
@@ -459,32 +435,5 @@ impl Catalog {
             let path = directory.join(names::META_PROPERTIES);
             notes.push(Problem::of_file(&path, ProblemKind::Cluster, cause));
         }
-    }
-}
-
-/// A label that no other partition of the topic has: a second leftover gets its id's first characters, the same
-/// partition in another data directory `.source-2`.
-fn free_label(partition: &PartitionInfo, used: &mut HashSet<(String, String)>) -> String {
-    let topic = &partition.name.topic;
-    let plain = partition.label.clone();
-    if used.insert((topic.clone(), plain.clone())) {
-        return plain;
-    }
-    if let Some(id) = &partition.distinction {
-        let label = format!(
-            "{plain}-{}",
-            id.chars().filter(|letter| is_printable(*letter)).take(8).collect::<String>()
-        );
-        if used.insert((topic.clone(), label.clone())) {
-            return label;
-        }
-    }
-    let mut number = 2;
-    loop {
-        let label = format!("{plain}.source-{number}");
-        if used.insert((topic.clone(), label.clone())) {
-            return label;
-        }
-        number += 1;
     }
 }

@@ -101,6 +101,11 @@ pub(in crate::log) fn is_cheap_to_check(segments: usize) -> bool {
 pub(in crate::log) struct LastListing(RwLock<Option<(SegmentListing, Box<[IdleSegment]>)>>);
 
 impl LastListing {
+    /// Makes the next listing begin with new segments.
+    pub(in crate::log) fn clear(&self) {
+        *self.0.write() = None;
+    }
+
     /// Whether the partition was listed.
     pub(in crate::log) fn is_there(&self) -> bool {
         self.0.read().is_some()

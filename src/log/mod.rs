@@ -9,6 +9,7 @@
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
 //! | [`archive`] | opens tar files and buckets |
 //! | [`catalog`] | the topics and partitions of all sources that the user named |
+//! | `replicas` | chooses among several copies of a partition |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
@@ -17,6 +18,7 @@
 //! | [`segment`] | reads one `.log`, with its index as a hint |
 //! | [`files`] | opens, identifies, reads and caches files |
 //! | [`problem`] | the kinds of problems that a source can have |
+//! | `gap` | a place at which an answer lacks records |
 //! | [`verify`] | checks batches, indexes, snapshots, checkpoints and file names |
 //! | [`keys`] | the index by key |
 //! | [`coordinators`] | reads consumer groups and transactions from Kafka's internal topics |
@@ -50,6 +52,7 @@ pub mod derived;
 pub mod diff;
 pub mod error;
 pub mod files;
+pub(crate) mod gap;
 pub mod keys;
 pub(crate) mod known_partitions;
 pub mod listed;
@@ -58,6 +61,7 @@ pub mod metadata;
 pub mod partition;
 pub mod problem;
 pub mod quick_summary;
+mod replicas;
 pub mod salvage;
 pub mod segment;
 pub mod side_by_side;

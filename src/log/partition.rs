@@ -2,6 +2,9 @@
 
 mod by_time;
 mod fetching;
+mod lineage;
+mod losses;
+mod witnesses;
 
 pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, look_at_all};
 
@@ -19,6 +22,7 @@ use crate::log::LogError;
 use crate::log::batches::scan::Step;
 use crate::log::files::{self, TIME_GRAIN, memory, text};
 use crate::log::listed::{InPlaceCheck, LastListing, SegmentListing, SharedSource, is_cheap_to_check};
+use crate::log::partition::witnesses::Witnesses;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::source::{Bound, PartitionInfo, ReadCost, SegmentId, TimeAnswer, TimeQuery, Version};
@@ -44,6 +48,8 @@ pub struct Partition {
     write_watch: Mutex<Option<Arc<Touches>>>,
     /// The number of truncations that a live cluster had reported at the last listing.
     truncations: AtomicUsize,
+    /// The names beside the segments, and the source's version when they were read.
+    witnesses: Mutex<Option<(Version, Arc<Witnesses>)>>,
 }
 
 /// Gives access to `name`, `label` and `origin`.
@@ -80,6 +86,7 @@ impl Partition {
             touched: Mutex::default(),
             write_watch: Mutex::default(),
             truncations: AtomicUsize::new(0),
+            witnesses: Mutex::default(),
         }
     }
 
@@ -358,7 +365,7 @@ impl Partition {
         Ok((!self.is_within(&segments, stored)?).then_some(stored))
     }
 
-    fn stored_log_start(&self) -> Option<Offset> {
+    pub(in crate::log) fn stored_log_start(&self) -> Option<Offset> {
         self.shared.source.bound(&self.info, Bound::LogStart)?.offset
     }
 

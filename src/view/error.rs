@@ -1,6 +1,7 @@
 //! The errors of reading records.
 
 use crate::log::LogError;
+use crate::log::gap::Gap;
 use crate::log::segment::Segment;
 use crate::units::Offset;
 
@@ -18,6 +19,9 @@ pub enum ViewError {
         /// The first offset after the damage.
         offset: Offset,
     },
+    /// The source lacks records, and the user has asked for an error in this case.
+    #[error("it may lack records, and on_damage is error: {0}")]
+    Incomplete(Box<Gap>),
 }
 
 /// Returns the error for damage before `offset`.

@@ -49,6 +49,14 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
         let requests = store.front.take_requests();
         assert!(requests.len() <= most && total(&requests) < 4 << 20, "{name}: {requests:#?}");
     }
+    for command in
+        ["cat s3://logs/data large/0/by-offset/..9000.txt", "grep --format txt --to 9000 . s3://logs/data"]
+    {
+        let read = format!("rm -rf cache; t {command}");
+        assert!(script(Some(&store), directory.path(), &read).succeed() == values(0..9000), "{command}");
+        let requests = store.front.take_requests();
+        assert!(total(&requests) < 17 << 20, "{command} reads far beyond its 9 MB: {requests:#?}");
+    }
     let scan = "t cat s3://logs/data large/0/log";
     assert!(
         script(Some(&store), directory.path(), &format!("rm -rf cache; {scan}")).succeed()

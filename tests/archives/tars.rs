@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use super::{assert_has, ends_with, script};
 use crate::common::mounted::{self, Mounted};
 use crate::common::process::Run;
+use crate::common::script::made_by;
 use crate::common::{sample, users};
 
 /// Returns the sample data, with `b.tar` of its topic `orders`.
@@ -248,4 +249,58 @@ fn other_users_may_read_the_mount_if_they_may_read_the_archive() {
         script(None, open.path(), "topicfs umount k").succeed();
         assert_eq!(codes, [code; 3], "{mode}");
     }
+}
+
+/// Returns a directory with `d`, whose topic `t` has two segments.
+fn small() -> TempDir {
+    made_by(
+        "mkdir d; for value in one two; do echo $value | topicfs append --create -o segment.bytes=100 d t/0; done",
+    )
+}
+
+#[test]
+fn labels_padding_and_any_pax_value_are_sound() {
+    let data = small();
+    let long = format!("--transform s,^,{}/,", "p".repeat(120));
+    let archives = [
+        "tar -V monday -cf b d".to_owned(),
+        "tar -czf b d; truncate -s %10240 b".to_owned(),
+        "tar -cf a d; (head -c 999 a | gzip; tail -c +1000 a | gzip; head -c 1 /dev/zero) > b".to_owned(),
+        format!("tar --format pax --pax-option 'comment:=checked\n\nkeep' {long} -cf b d"),
+    ];
+    for pack in archives {
+        let script = format!("{pack}; t verify -q b; t cat -o on_damage=error b t");
+        assert_eq!(ends_with(0, None, data.path(), &script), "one\ntwo\n", "{pack}");
+    }
+    let lost_member = "(tar -cz d; head -c 99 /dev/zero; tar -cz d) > b; t verify b";
+    assert_has(&ends_with(1, None, data.path(), lost_member), "zeros stand in the place of a gzip header");
+}
+
+#[test]
+fn an_empty_line_in_a_pax_value_hides_no_later_field() {
+    let data = small();
+    let name = "d/t-0/00000000000000000001.log";
+    let mut archive = tar::Builder::new(Vec::new());
+    archive.append_pax_extensions([("comment", &b"checked\n\nkeep"[..]), ("path", name.as_bytes())]).unwrap();
+    archive.append_path_with_name(data.path().join(name), "shortened").unwrap();
+    std::fs::write(data.path().join("b"), archive.into_inner().unwrap()).unwrap();
+    assert_eq!(ends_with(0, None, data.path(), "tar -tf b; t cat b t"), format!("{name}\ntwo\n"));
+}
+
+#[test]
+fn other_kinds_of_archives_and_those_beyond_a_limit_are_named() {
+    let data = small();
+    // These are the first bytes of the files that the four programs write.
+    for (head, command) in [
+        (r"\3757zXZ\0\0\4", "xz -dk"),
+        ("BZh91AY&SY", "bzip2 -dk"),
+        (r"\4\42M\30d", "lz4 -d"),
+        (r"PK\3\4\24", "unzip"),
+    ] {
+        assert_has(&ends_with(2, None, data.path(), &format!("printf '{head}' > b; t cat b t")), command);
+    }
+    let zeros = "truncate -s 70M zeros; tar -c d zeros | gzip -1 > b; t cat -o unpack_limit=4MiB b t";
+    assert_has(&ends_with(2, None, data.path(), zeros), "bytes of zeros");
+    let deep = format!("tar -cf b d; tar -rf b --transform s,^,{}, d/.lock; t cat b t", "a/".repeat(2000));
+    assert_has(&ends_with(0, None, data.path(), &format!("touch d/.lock; {deep}")), "too deep");
 }

@@ -209,3 +209,40 @@ fn the_documents_restore_topics_from_a_bucket() {
     assert_eq!(super::topics::values(&logs)[0].join("\n"), original.trim_end());
     broker.stop(&mut kafka);
 }
+
+#[test]
+#[ignore = "needs a JVM"]
+fn a_copy_goes_by_the_real_configurations_of_both_topics() {
+    let Some(mut kafka) = Kafka::start() else { return };
+    let broker = Broker::new(&mut kafka);
+    broker.start(&mut kafka);
+    let scratch = made_by(
+        r#"mkdir d; echo '{"key":"k","value":"v","timestamp":1700000000000}' | topicfs append --create d t/0.jsonl"#,
+    );
+    let cluster = format!("kafka://{}", broker.boot);
+    let copy = "topicfs copy --create -o cache_dir=$PWD/cache";
+    kafka.run(&["create", &broker.boot, "day", "1", "retention.ms=86400000"]);
+    let (code, _, said) =
+        sh(scratch.path(), &format!("{copy} -o retention.ms=-1 d t {cluster} day")).outcome();
+    assert!(code == 2 && said.contains("day exists with retention.ms=86400000"), "{said}");
+    // Without --append, this also shows that the refused copy has written nothing.
+    let said = succeed(scratch.path(), &format!("{copy} d t {cluster} day"));
+    assert!(said.contains("older than retention.ms=86400000"), "{said}");
+    for (topic, tombstones_ms) in [("brief", 1), ("long", 86_400_000)] {
+        kafka.run(&[
+            "create",
+            &broker.boot,
+            topic,
+            "1",
+            "cleanup.policy=compact",
+            &format!("delete.retention.ms={tombstones_ms}"),
+        ]);
+        succeed(scratch.path(), &format!("{copy} -o cleanup.policy=compact d t {cluster} {topic}"));
+        let warns = [(); 2].map(|()| {
+            succeed(scratch.path(), &format!("{copy} --resume {cluster} {topic} saved"))
+                .contains("tombstones")
+        });
+        assert_eq!(warns, [false, topic == "brief"]);
+    }
+    broker.stop(&mut kafka);
+}

@@ -16,6 +16,7 @@ mod live;
 mod oldest;
 mod produce;
 mod recover;
+mod replicas;
 mod salvage;
 mod stuck_groups;
 mod topics;

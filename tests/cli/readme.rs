@@ -31,6 +31,7 @@ fn the_commands_of_the_readme_print_what_it_shows() {
 fn the_commands_of_the_forensics_document_print_what_it_shows() {
     if ["jq", "gzip", "sha256sum", "dd"].iter().all(|tool| mounted::has(tool)) {
         check_document("docs/forensics.md", 12, sample::data().path());
+        check_document("docs/gaps.md", 4, sample::data().path());
     }
 }
 

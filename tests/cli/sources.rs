@@ -147,8 +147,8 @@ fn several_data_directories_and_the_same_partition_in_two() {
     std::fs::write(two.path().join("a-0/00000000000000000000.log"), segment(&["the other"])).unwrap();
     let fs = shown::open_default(format!("{}, {}", one.path().display(), two.path().display()));
     assert_eq!(topics(&fs), ["a", "b"]);
-    assert_eq!(shown::labels(&fs, "a"), ["0", "0.source-2", "1"]);
-    assert_eq!(shown::read(&fs, "a/0/log"), b"a-0\n");
+    assert_eq!(shown::labels(&fs, "a"), ["0", "0.source-1", "0.source-2", "1"]);
+    assert_eq!(shown::read(&fs, "a/0.source-1/log"), b"a-0\n");
     assert_eq!(shown::read(&fs, "a/0.source-2/log"), b"the other\n");
 }
 

@@ -52,6 +52,11 @@ pub fn topic(name: &str, id: u8) -> Vec<u8> {
     [&[1, 2, 0][..], &compact(name), &[id; 16], &[0]].concat()
 }
 
+/// Encodes a RemoveTopicRecord.
+pub fn removal_of_topic(id: u8) -> Vec<u8> {
+    [&[1, 9, 0][..], &[id; 16], &[0]].concat()
+}
+
 /// Encodes a ConfigRecord. `kind` is 2 for a topic and 4 for a broker.
 pub fn config(kind: u8, resource: &str, name: &str, value: Option<&str>) -> Vec<u8> {
     let value = value.map_or_else(|| vec![0], compact);

@@ -11,6 +11,8 @@ use super::users;
 
 /// Prepares a script to run in `directory`, where `topicfs` is the binary and has a cache of its own.
 fn shell(program: &str, directory: &Path, script: &str) -> Command {
+    let is_fixture = directory.iter().any(|part| part.as_encoded_bytes().starts_with(b"fixtures-"));
+    assert!(!is_fixture, "the cache of an ordinary user would change fixtures that other tests read");
     let binaries = Path::new(env!("CARGO_BIN_EXE_topicfs")).parent().expect("a directory");
     let path = format!("{}:{}", binaries.display(), std::env::var("PATH").expect("PATH"));
     let mut command = interruptible(program);

@@ -104,9 +104,9 @@ impl Store {
     /// Copies a directory to `s3://logs/PREFIX`, without the answers of Kafka that lie beside fixtures.
     pub fn upload(&self, directory: &Path, prefix: &str) {
         let script = format!(
-            "rclone copy --transfers 8 --no-check-dest --s3-no-head --exclude 'expect/**' . 'store:logs/{prefix}'"
+            "rclone copy --transfers 8 --no-check-dest --s3-no-head --exclude 'expect/**' {directory:?} 'store:logs/{prefix}'"
         );
-        self.sh(directory, &script).succeed();
+        self.sh(tempfile::tempdir().unwrap().path(), &script).succeed();
     }
 
     pub fn mount(&self, source: &str, options: &str) -> Option<Mounted> {

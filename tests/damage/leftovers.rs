@@ -235,7 +235,8 @@ fn cluster_ids_never_hinder_and_two_are_a_warning() {
     let both = format!("{},{}", one.spec(), two.spec());
     let notes = || {
         let fs = shown::open_default(&both);
-        assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=1));
+        assert_eq!(shown::read(&fs, "t/0/log"), lines(0..=2));
+        assert_eq!(shown::read(&fs, "t/0.source-1/log"), lines(0..=1));
         assert_eq!(shown::read(&fs, "t/0.source-2/log"), lines(0..=2));
         shown::text(&fs, ".topicfs/problems")
     };

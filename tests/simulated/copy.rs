@@ -1,12 +1,17 @@
 //! `topicfs copy` and `append` into brokers that don't recognise a repeated batch, and that lose connections while they store one.
 
+use std::time::Duration;
+
 use tempfile::TempDir;
 
 use crate::common::fixtures::copy_into;
 use crate::common::model::Numbers;
-use crate::common::script::{bash, made_by};
+use crate::common::script::{bash, made_by, sh};
 use crate::common::simulated::{FIRST_TIME, SimulatedCluster, Stage};
 use crate::common::size::scaled;
+
+const NOT_LEADER: i16 = 6;
+const INVALID_REQUEST: i16 = 42;
 
 /// A directory with the topic `t`, and a cluster in which that topic is empty.
 struct Transfer {
@@ -18,9 +23,13 @@ struct Transfer {
 
 impl Transfer {
     fn new(partitions: usize, records: usize) -> Self {
+        Self::with_time(partitions, records, FIRST_TIME)
+    }
+
+    fn with_time(partitions: usize, records: usize, time: i64) -> Self {
         let directory = made_by(&format!(
             r#"mkdir data
-            seq -f '{{"timestamp":{FIRST_TIME},"value":"%g"}}' {records} | topicfs append --create data t/0/append.jsonl"#
+            seq -f '{{"timestamp":{time},"value":"%g"}}' {records} | topicfs append --create data t/0/append.jsonl"#
         ));
         let partition = |number| directory.path().join(format!("data/t-{number}"));
         (1..partitions).for_each(|number| copy_into(&partition(0), &partition(number)));
@@ -39,6 +48,22 @@ impl Transfer {
         let (code, _, said) = bash(self.directory.path(), &script);
         assert_eq!(code, status, "{said}");
         said
+    }
+
+    /// Kills a copy while the broker holds its first batch back.
+    fn kill_at(&self, stage: Stage) {
+        self.interrupt(0, stage);
+        // Otherwise the copy might send the batch again before it is killed.
+        self.cluster.with(|state| state.writes.hides_unreplicated_end = Some(NOT_LEADER));
+        let script = format!("exec topicfs copy -o cache_dir=$PWD/cache data t {}", self.cluster.spec());
+        let mut copy = sh(self.directory.path(), &script).spawn().unwrap();
+        while !self.cluster.with(|state| state.writes.interruptions.is_empty()) {
+            assert_eq!(copy.try_wait().unwrap(), None);
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        copy.kill().unwrap();
+        copy.wait().unwrap();
+        self.cluster.with(|state| state.writes.hides_unreplicated_end = None);
     }
 
     #[track_caller]
@@ -122,9 +147,49 @@ fn a_batch_that_may_arrive_after_the_copy_is_announced_and_then_found_by_resumin
 }
 
 #[test]
+fn no_way_of_going_on_after_a_kill_doubles_a_batch_in_silence() {
+    let recent = jiff::Timestamp::now().as_millisecond();
+    // A new producer id doubles recent records too. `--to 0` sends nothing, so it settles nothing.
+    let ways: [(i64, &[&str]); 5] = [
+        (FIRST_TIME, &["--resume"]),
+        (FIRST_TIME, &["--resume --to 0", "--resume"]),
+        (recent, &[""]),
+        (recent, &["--to 0", "--resume"]),
+        (recent, &["--resume $(rm -r state)"]),
+    ];
+    let check = |time, runs: &[&str], (stage, status, message)| {
+        let transfer = Transfer::with_time(1, 3, time);
+        transfer.kill_at(stage);
+        let (last, earlier) = runs.split_last().unwrap();
+        earlier.iter().for_each(|flags| drop(transfer.ends_with(0, flags)));
+        let said = transfer.ends_with(status, last);
+        assert!(said.contains(message), "{runs:?}, {stage:?}: {said}");
+    };
+    std::thread::scope(|scope| {
+        for (time, runs) in ways {
+            for outcome in
+                [(Stage::Overtaken, 1, "a delayed batch twice"), (Stage::Stuck, 0, "may still be under way")]
+            {
+                scope.spawn(move || check(time, runs, outcome));
+            }
+        }
+    });
+}
+
+#[test]
+fn a_service_that_hides_unreplicated_records_is_resumed_with_a_warning() {
+    let transfer = Transfer::new(1, 100);
+    transfer.cluster.with(|state| state.writes.hides_unreplicated_end = Some(INVALID_REQUEST));
+    transfer.ends_with(0, "--to 50");
+    let said = transfer.ends_with(0, "--resume");
+    assert!(said.contains("not known whether t has records that are not replicated"), "{said}");
+    transfer.assert_exact();
+}
+
+#[test]
 fn a_copy_whose_requests_were_all_answered_is_resumed_without_a_warning() {
     let transfer = Transfer::new(1, 100);
-    for flags in ["--resume --to 50", "--resume"] {
+    for flags in ["--to 50", "--resume"] {
         let said = transfer.ends_with(0, flags);
         assert!(!said.contains("under way"), "{said}");
     }

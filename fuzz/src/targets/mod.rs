@@ -2,6 +2,7 @@
 
 pub mod answers;
 pub mod append_lines;
+pub mod archives;
 pub mod batch;
 pub mod client_files;
 pub mod compressed;

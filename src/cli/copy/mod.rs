@@ -7,10 +7,13 @@
 //! | `state` | how far a copy is, and its file |
 //! | `plan` | where each partition begins and ends |
 //! | `resume` | finds out which records behind the saved state are stored already |
-//! | `reading`, `writing` | make loads of the source's records; store them |
+//! | `continuity` | checks that the source goes on from the saved state |
+//! | `packing`, `loading`, `writing` | make batches of the source's records; collect them into loads; store these |
 
+mod continuity;
+mod loading;
+mod packing;
 mod plan;
-mod reading;
 mod resume;
 mod source;
 mod state;
@@ -54,10 +57,6 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let source = Source::open(&source_spec, &source_config, args)?;
     let topic = args.new_topic.as_deref().unwrap_or(&source.topic);
     check_topic(topic)?;
-    let gap = source.fs.source.archives.gap();
-    if let Some(gap) = gap.as_ref().filter(|_| source.fs.of_topic(&source.topic).scope().fail_on_damage) {
-        bail!("{gap}");
-    }
     if args.create && is_new_directory(&spec) {
         let sources = data_directories(&source_spec).unwrap_or_default();
         own::create_empty_directory("the destination", Path::new(&spec), &sources)?;
@@ -65,16 +64,24 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     }
     let state = Destination::open(&spec, &config, own::lock_for_mount)?.close_after(|destination| {
         let file = StateFile::lock([&source_spec, &args.topic, &spec, topic])?;
+        let is_new_topic = destination.partitions(topic)?.is_empty();
         let configs = topic::prepare(&source, destination, topic, args)?;
         let is_stopped = || signal.load(Ordering::Relaxed) != 0;
-        Transfer { args, source: &source, destination, topic, configs, file, is_stopped: &is_stopped }.run()
+        Transfer {
+            args,
+            source: &source,
+            destination,
+            topic,
+            is_new_topic,
+            configs,
+            file,
+            is_stopped: &is_stopped,
+        }
+        .run()
     })?;
     report(&state, begun.elapsed());
-    gap.iter().for_each(|gap| eprintln!("topicfs: the copy may lack records: {gap}"));
-    let is_exact = gap.is_none()
-        && state.left_out.is_empty()
-        && state.unavailable.is_empty()
-        && (args.append || state.foreign_records() == 0 && !state.has_late_records);
+    let is_exact = state.lacking().is_empty()
+        && (args.append || state.foreign_records() == 0 && !state.run.has_late_records);
     match signal.load(Ordering::Relaxed) {
         0 => Ok(ExitCode::from(if is_exact { 0 } else { FOUND_WRONG })),
         signal => end_by(signal),
@@ -114,7 +121,7 @@ fn report(state: &State, time: Duration) {
     for (partition, Place { records, first, next, start, end, .. }) in &state.partitions {
         println!("{partition:<9} {records:>13}  {:<25} {start}..{end}", format!("{first}..{next}"));
     }
-    for note in state.left_out.iter().chain(&state.unavailable) {
+    for note in state.lacking() {
         eprintln!("topicfs: not copied: {note}");
     }
     let foreign = state.foreign_records();

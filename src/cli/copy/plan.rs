@@ -2,13 +2,15 @@
 
 use anyhow::bail;
 
-use super::reading::Lane;
-use super::resume;
-use super::state::{Place, State};
+use super::state::{OpenRequests, Place, State};
 use super::writing::Transfer;
-use crate::cli::mount;
+use super::{continuity, resume};
+use crate::log::append::now;
 use crate::log::append::topic_log::TopicLog;
-use crate::units::Offset;
+use crate::log::gap::Gap;
+use crate::reader::bounds::Bound;
+use crate::reader::piece::Piece;
+use crate::units::{Offset, PartitionId};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
 
@@ -21,11 +23,11 @@ impl Transfer<'_> {
             destination_id: self.destination.topic_id(topic)?,
             from: self.args.from.clone(),
             isolation,
-            is_answered: true,
+            open_requests: self.open_requests_before_new_copy(),
             ..State::default()
         };
         if !self.args.resume {
-            let mut state = new;
+            let mut state = State { caught_up_ms: Some(now().0), ..new };
             self.add_partitions(&mut state, Some(log))?;
             if !self.args.append
                 && state.partitions.values().any(|place| place.end > 0)
@@ -56,9 +58,25 @@ impl Transfer<'_> {
         self.add_partitions(&mut state, None)?;
         let counted = state.records();
         resume::catch_up(self.source, self.destination, log, &mut state)?;
-        // Records that the state has not counted show an attempt of which it knows nothing.
-        state.is_answered &= state.records() == counted;
+        // Records behind a copy that has ended in order show an attempt of which its state knows nothing.
+        if state.records() > counted && state.open_requests == OpenRequests::None {
+            state.open_requests = OpenRequests::OfAnotherProducer;
+        }
+        if state.records() == 0 {
+            state.caught_up_ms = Some(now().0);
+        }
         Ok(state)
+    }
+
+    fn open_requests_before_new_copy(&self) -> OpenRequests {
+        let is_in_doubt = match self.file.read() {
+            _ if self.is_new_topic => false,
+            Ok(Some(saved)) => saved.open_requests != OpenRequests::None,
+            // The attempt that the user resumes may have run on another machine.
+            Ok(None) => self.args.resume,
+            Err(_) => true,
+        };
+        if is_in_doubt { OpenRequests::OfAnotherProducer } else { OpenRequests::None }
     }
 
     /// Adds the source's partitions that the state lacks. They begin at the end of `behind`, or else at offset 0 of the copy.
@@ -67,23 +85,24 @@ impl Transfer<'_> {
         // A partition that is added to the source later has only new records.
         let from = self.source.from.filter(|_| state.partitions.is_empty());
         views.retain(|view| !state.partitions.contains_key(&view.partition.name.partition));
-        let (snapshots, ids) = (
-            self.source.snapshots(&views)?,
-            views.iter().map(|view| view.partition.name.partition).collect::<Vec<_>>(),
-        );
-        let zeros = || Ok(vec![Offset(0); ids.len()]);
-        let firsts = from.map_or_else(zeros, |from| anyhow::Ok(from.offsets(&snapshots)?))?;
-        let starts = behind.map_or_else(zeros, |log| Ok(log.ends(&ids)?))?;
-        for (((id, snapshot), first), Offset(start)) in ids.iter().zip(&snapshots).zip(firsts).zip(starts) {
-            let Offset(first) = first.max(snapshot.start()?);
-            state.partitions.insert(*id, Place { first, next: first, start, end: start, ..Place::default() });
+        let ids: Vec<_> = views.iter().map(|view| view.partition.name.partition).collect();
+        let plans = self.source.plan(views.into_iter().map(|view| (view, from)))?;
+        let starts = behind.map_or_else(|| Ok(vec![Offset(0); ids.len()]), |log| log.ends(&ids))?;
+        for ((id, plan), Offset(start)) in ids.into_iter().zip(plans).zip(starts) {
+            let Offset(first) = plan.offsets.start;
+            state.partitions.insert(id, Place { first, next: first, start, end: start, ..Place::default() });
+            self.note_gaps(Some(id), &plan.gaps, state);
         }
         Ok(())
     }
 
+    pub(super) fn note_gaps(&self, id: Option<PartitionId>, gaps: &[Gap], state: &mut State) {
+        gaps.iter().for_each(|gap| state.add_gap(id, gap, self.source.status_of(gap)));
+    }
+
     /// Whether retention has left any record in the partitions that the copy writes to.
     fn has_records(&self, state: &State) -> anyhow::Result<bool> {
-        let fs = mount::open(self.destination.spec, self.destination.config)?;
+        let fs = self.destination.open_for_reading()?;
         for view in fs.views_of(self.topic)? {
             let end = state.partitions.get(&view.partition.name.partition).map_or(0, |place| place.end);
             if end > 0 && view.partition.log_start()?.0 < end {
@@ -94,44 +113,39 @@ impl Transfer<'_> {
     }
 
     /// Returns the partitions to read, and the number of their offsets. Notes the records that the copy will lack.
-    pub(super) fn lanes(&self, state: &mut State) -> anyhow::Result<(Vec<Lane>, u64)> {
-        let (source, topic) = (self.source, &self.source.topic);
-        let mut views = source.views()?;
-        views.retain(|view| state.partitions.contains_key(&view.partition.name.partition));
-        let count = if source.partition.is_some() { 0 } else { source.partition_count()? };
-        let is_missing =
-            |id: &_| views.binary_search_by_key(id, |view| view.partition.name.partition).is_err();
-        state.unavailable.extend(
-            (0..count).filter(is_missing).map(|id| format!("{topic}/{id}, which the source doesn't hold")),
-        );
-        let snapshots = source.snapshots(&views)?;
-        let mut limits =
-            source.to.map(|to| to.offsets(&snapshots)).transpose()?.unwrap_or_default().into_iter();
-        let (mut lanes, mut offsets) = (Vec::new(), 0);
-        for snapshot in snapshots {
-            let id = snapshot.partition.name.partition;
-            let (start, visible_end, limit) =
-                (snapshot.start()?, snapshot.end()?, limits.next().unwrap_or(Offset(i64::MAX)));
+    pub(super) fn pieces(&self, state: &mut State) -> anyhow::Result<(Vec<Piece>, u64)> {
+        let source = self.source;
+        self.note_gaps(None, &source.gaps(), state);
+        let starts = source.views()?.into_iter().filter_map(|view| {
+            let next = state.partitions.get(&view.partition.name.partition)?.next;
+            Some((view, Some(Bound::Offset(Offset(next)))))
+        });
+        let plans = source.plan(starts)?;
+        continuity::check_not_truncated(source, &plans, state)?;
+        let mut pieces = Vec::new();
+        let mut offsets = 0;
+        for (lane, plan) in plans.into_iter().enumerate() {
+            let id = plan.snapshot.partition.name.partition;
+            let start = plan.offsets.start;
             let place = state.partitions.entry(id).or_default();
-            if place.records > 0 && Offset(place.next) > snapshot.partition.log_end()? {
-                bail!(
-                    "{topic}/{id}: the source has lost records that are copied, up to offset {}",
-                    place.next
+            if place.next < start.min(plan.limit).0 {
+                let note = format!(
+                    "{}/{id}: retention has deleted the offsets {}..{start} first",
+                    source.topic, place.next
                 );
-            }
-            if place.next < start.min(limit).0 {
-                state.left_out.insert(format!(
-                    "{topic}/{id}: retention has deleted the offsets {}..{start} first",
-                    place.next
-                ));
+                state.left_out.insert(note);
                 place.next = start.0;
             }
-            let (next, end) = (Offset(place.next), visible_end.min(limit).max(Offset(place.next)));
-            self.note_open_transaction(&snapshot, limit, state)?;
-            offsets += end.0.abs_diff(next.0);
-            lanes.push(Lane::new(source, snapshot, next, (!self.args.follow).then_some(end)));
+            self.note_gaps(Some(id), &plan.gaps, state);
+            self.note_open_transaction(&plan.snapshot, plan.limit, state)?;
+            offsets += plan.offsets.end.max(start).0.abs_diff(start.0);
+            pieces.extend(if source.follows {
+                Some(plan.into_endless_piece(lane))
+            } else {
+                plan.into_piece(lane)
+            });
         }
-        Ok((lanes, offsets))
+        Ok((pieces, offsets))
     }
 
     fn note_open_transaction(
@@ -156,7 +170,10 @@ impl Transfer<'_> {
             if self.source.is_live() {
                 eprintln!("topicfs: {note}; --resume copies them after it has ended");
             } else {
-                state.unavailable.insert(format!("{note}; -o isolation=read_uncommitted copies all records"));
+                state
+                    .run
+                    .unavailable
+                    .insert(format!("{note}; -o isolation=read_uncommitted copies all records"), None);
             }
         }
         Ok(())

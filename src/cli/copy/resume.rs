@@ -7,6 +7,7 @@
 //! numbers don't always keep it from storing them twice, see [`crate::log::append::repetition`]. The copy therefore waits until
 //! the destination has come to rest.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
@@ -14,18 +15,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 
 use super::source::Source;
-use super::state::{Place, State};
+use super::state::{LastBatch, Place, State};
 use crate::cli::destination::Destination;
-use crate::cli::mount;
 use crate::client::ErrorKind;
 use crate::format::record::Record;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
-use crate::log::partition::{announce, look_at_all};
+use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
+use crate::reader::stretch;
 use crate::units::{Offset, PartitionId};
-use crate::view::find::cursor::{Cursor, Stop};
 use crate::view::records::snapshot::Snapshot;
 
 /// How many records are compared at once. Their hashes are kept in memory.
@@ -98,7 +98,7 @@ fn pass_readable(
     if behind.is_empty() {
         return Ok(());
     }
-    let fs = mount::open(destination.spec, destination.config)?;
+    let fs = destination.open_for_reading()?;
     let (copies, originals) = (fs.views_of(topic)?, source.snapshots(&source.views()?)?);
     look_at_all(copies.iter().map(|view| &*view.partition), Detail::Offsets);
     let mut pairs = Vec::new();
@@ -112,19 +112,14 @@ fn pass_readable(
             .ok()
             .and_then(|at| originals.get(at));
         let (copy, original) = copy.zip(original).with_context(|| format!("partition {id} is gone"))?;
-        let copy = Snapshot::new(copy.clone());
-        // Fetching ahead needs the partition's offsets, and this waits for them.
-        copy.start()?;
-        pairs.push((id, original, copy, place, end));
+        pairs.push((id, original, Snapshot::new(copy.clone()), place, end));
     }
-    announce(pairs.iter().map(|(_, _, copy, place, end)| (&*copy.partition, Offset(place.end)..*end)));
-    announce(
-        pairs
-            .iter()
-            .map(|(_, original, _, place, _)| (&*original.partition, Offset(place.next)..Offset(i64::MAX))),
-    );
+    stretch::prepare(pairs.iter().map(|(_, _, copy, place, end)| (copy, Offset(place.end)..*end)))?;
+    stretch::prepare(
+        pairs.iter().map(|(_, original, _, place, _)| (*original, Offset(place.next)..Offset(i64::MAX))),
+    )?;
     for (id, original, copy, place, end) in pairs {
-        let compared = compare(original, &copy, &log.config, place, end);
+        let compared = compare(original, &copy, &log.config, place, end, &mut state.left_out);
         if let Some(offset) =
             compared.with_context(|| format!("comparing the last records of {topic}/{id} with the source"))?
         {
@@ -145,6 +140,7 @@ fn compare(
     config: &LogConfig,
     place: &mut Place,
     end: Offset,
+    left_out: &mut BTreeSet<String>,
 ) -> anyhow::Result<Option<i64>> {
     while place.end < end.0 {
         let offsets = Offset(place.end)..end.min(Offset(place.end).plus(WINDOW));
@@ -161,23 +157,19 @@ fn compare(
         {
             return Ok(Some(offset));
         }
-        let (mut hashes, mut is_same) = (hashes.into_iter(), true);
-        let mut cursor = Cursor::new(original.view().clone(), Offset(place.next)..Offset(i64::MAX));
-        while is_same && hashes.len() > 0 {
-            let stop = cursor.read_records(&original.listed_anew(), |_, records| {
-                for (record, copied) in records.zip(&mut hashes) {
-                    is_same = copied.is_none_or(|copied| copied == hash(&record));
-                    if !is_same {
-                        return ControlFlow::Break(());
-                    }
-                    (place.next, place.end, place.records) =
-                        (record.offset.next().0, place.end + 1, place.records + 1);
-                }
-                if hashes.len() == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })?;
-            is_same &= hashes.len() == 0 || matches!(stop, Stop::Enough | Stop::NextSegment);
-        }
-        if !is_same {
+        let mut hashes = hashes.into_iter();
+        let gaps = stretch::read(original, Offset(place.next)..Offset(i64::MAX), |header, record| {
+            if hashes.next().flatten().is_some_and(|copied| copied != hash(record)) {
+                return ControlFlow::Break(());
+            }
+            place.next = record.offset.next().0;
+            place.end += 1;
+            place.records += 1;
+            place.last = Some(LastBatch::of(header));
+            if hashes.len() == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        left_out.extend(gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
+        if place.end < offsets.end.0 {
             return Ok(Some(place.end));
         }
     }

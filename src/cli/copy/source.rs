@@ -2,17 +2,20 @@
 
 use std::sync::Arc;
 
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 
 use crate::cli::args::CopyArgs;
-use crate::cli::bounds::Bound;
+use crate::cli::status::{self, COULD_NOT_RUN, Reading};
 use crate::cli::{mount, named};
 use crate::config::Config;
+use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::time_names::Clock;
 use crate::log::append::topics;
+use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
-use crate::log::problem::{Problem, Severity};
+use crate::reader::bounds::Bound;
+use crate::reader::plan::{self, Plan, Wanted};
 use crate::units::PartitionId;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -27,6 +30,7 @@ pub(super) struct Source {
     pub(super) isolation: Isolation,
     pub(super) from: Option<Bound>,
     pub(super) to: Option<Bound>,
+    pub(super) follows: bool,
 }
 
 impl Source {
@@ -38,12 +42,24 @@ impl Source {
         let [from, to] = Bound::parse_range([args.from.as_deref(), args.to.as_deref()], &clock)?;
         crate::cli::local_time::note_bounds(&config.options, &topic, args.from.iter().chain(&args.to));
         let isolation = config.options.chosen_for(&topic).isolation.unwrap_or(Isolation::ReadCommitted);
-        let source = Self { fs: mount::open(spec, config)?, topic, partition, isolation, from, to };
+        let source = Self {
+            fs: mount::open(spec, config)?,
+            topic,
+            partition,
+            isolation,
+            from,
+            to,
+            follows: args.follow,
+        };
         source.fs.source.begin_scan();
         if source.views()?.is_empty() {
             let near = source.fs.suggest(&args.topic).map(|near| format!("; {near}")).unwrap_or_default();
             bail!("{}: the source has no such topic or partition{near}", args.topic);
         }
+        // A copy that is refused must leave nothing in the destination.
+        source.check(&source.gaps())?;
+        let tree = source.fs.source.tree();
+        source.views()?.iter().try_for_each(|view| source.check(tree.replica_gaps(&view.partition)))?;
         Ok(source)
     }
 
@@ -61,10 +77,8 @@ impl Source {
     }
 
     /// Returns the number of the topic's partitions. A directory may hold only some of them.
-    pub(super) fn partition_count(&self) -> anyhow::Result<PartitionId> {
-        let least = self.fs.views_of(&self.topic)?.last().map_or(0, |last| last.partition.name.partition + 1);
-        let stated = (!self.is_live()).then(|| self.fs.cluster.now().partitions(&self.topic)).flatten();
-        Ok(stated.unwrap_or(0).max(least))
+    pub(super) fn partition_count(&self) -> PartitionId {
+        gaps::partition_count(&self.fs.call(), &self.topic)
     }
 
     /// Returns the text that tells the topic from an earlier one of its name; `None` before Kafka 2.8.
@@ -82,12 +96,40 @@ impl Source {
         self.fs.source.services().appends.is_some()
     }
 
-    /// Describes the damage that reading has found so far.
-    pub(super) fn damage(&self, views: &[Arc<PartitionView>]) -> Vec<String> {
-        let all = views.iter().flat_map(|view| view.partition.notes().into_iter().chain(view.problems.met()));
-        let shown = |Problem { file, position, len, kind, cause, .. }| {
-            format!("{}, {len} bytes at position {position}: {}: {cause}", file.display(), kind.name())
+    /// Plans each partition from its own start on.
+    pub(super) fn plan(
+        &self,
+        starts: impl Iterator<Item = (Arc<PartitionView>, Option<Bound>)>,
+    ) -> anyhow::Result<Vec<Plan>> {
+        let wanted: Vec<_> = starts
+            .map(|(view, from)| Wanted { view, isolation: self.isolation, from, to: self.to })
+            .collect();
+        let checked = |plan: Result<Plan, Gap>| {
+            let plan = plan.map_err(|gap| anyhow!(gap.problem.cause))?;
+            self.check(&plan.gaps).map(|()| plan)
         };
-        all.filter(|problem| problem.kind.severity() == Severity::Problem).map(shown).collect()
+        plan::plan(&self.fs, &wanted).into_iter().map(checked).collect()
+    }
+
+    /// Returns the gaps that lie in none of the partitions.
+    pub(super) fn gaps(&self) -> Vec<Gap> {
+        let mut found = self.fs.source.tree().archive_gaps().to_vec();
+        if self.partition.is_none() {
+            let call = self.fs.call();
+            found.extend(gaps::of_topic(&call, &self.topic));
+            // A copy of the topic lacks them even if SOURCE names only one partition or broker.
+            found.extend(gaps::absent_partitions(&call, &self.topic));
+        }
+        found
+    }
+
+    /// Returns the exit code that a gap gives the copy.
+    pub(super) fn status_of(&self, gap: &Gap) -> u8 {
+        status::of_gap(Reading::Copy(self.fs.of_topic(&self.topic).scope()), gap)
+    }
+
+    /// Fails at the first gap that a copy must not pass.
+    pub(super) fn check(&self, gaps: &[Gap]) -> anyhow::Result<()> {
+        gaps.iter().find(|gap| self.status_of(gap) == COULD_NOT_RUN).map_or(Ok(()), |gap| bail!("{gap}"))
     }
 }

@@ -15,8 +15,10 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+use crate::format::batch::Header;
 use crate::log::files::disk::{self, SystemDisk};
-use crate::units::{PartitionId, Timestamp};
+use crate::log::gap::Gap;
+use crate::units::{Offset, PartitionId, Timestamp};
 
 /// The state of a copy.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -29,21 +31,44 @@ pub(super) struct State {
     pub(super) isolation: String,
     /// The producer's id and epoch in a live cluster.
     pub(super) producer: Option<(i64, i16)>,
-    /// Whether the last attempt has got an answer to each of its requests.
     #[serde(default)]
-    pub(super) is_answered: bool,
+    pub(super) open_requests: OpenRequests,
     pub(super) partitions: BTreeMap<PartitionId, Place>,
     /// Describes records of the source that the copy has passed over.
     pub(super) left_out: BTreeSet<String>,
-    /// Describes records that this run can't copy, but a later one may.
+    /// The time in milliseconds up to which all records of the source are copied, or else that of the copy's start.
+    pub(super) caught_up_ms: Option<i64>,
     #[serde(skip)]
-    pub(super) unavailable: BTreeSet<String>,
-    /// The oldest timestamp of the batches that this run has sent.
-    #[serde(skip)]
+    pub(super) run: Run,
+}
+
+/// The requests that may have got no answer, and that a cluster may still store. A later variant is the greater risk.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum OpenRequests {
+    None,
+    /// A broker recognises their records while it remembers the producer.
+    #[default]
+    OfThisProducer,
+    OfAnotherProducer,
+}
+
+/// The findings of one run. They are not saved.
+#[derive(Debug, Default)]
+pub(super) struct Run {
+    /// Describes records that this run can't copy, but a later one may. They are left out for good when the copy passes
+    /// their offset.
+    pub(super) unavailable: BTreeMap<String, Option<(PartitionId, Offset)>>,
+    /// The warnings that were given. Each attempt finds their reasons again.
+    warnings: BTreeSet<String>,
+    /// The oldest timestamp of the batches that were sent.
     pub(super) oldest_sent: Option<Timestamp>,
-    /// Whether this run has found records behind its last one.
-    #[serde(skip)]
+    /// Whether the destination has records behind the last one of the copy.
     pub(super) has_late_records: bool,
+    /// Whether the run has reached the end of the source. Then it has sent the records of all open requests again.
+    pub(super) has_caught_up: bool,
+    /// The warning to give at the first offset that compaction has removed.
+    pub(super) if_compacted: Option<String>,
 }
 
 /// The state of one partition.
@@ -58,6 +83,18 @@ pub(super) struct Place {
     pub(super) records: u64,
     /// How many of the records an earlier producer id has sent.
     pub(super) of_earlier_producers: u64,
+    /// `None` before the first batch, and in the first version of the state.
+    pub(super) last: Option<LastBatch>,
+}
+
+/// The last batch that was read of a partition. The source has to go on from it.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct LastBatch {
+    /// Its last offset.
+    pub(super) offset: i64,
+    pub(super) leader_epoch: Option<i32>,
+    /// `None` if compaction has rewritten the batch.
+    pub(super) crc: Option<u32>,
 }
 
 /// The file of one pair of topics.
@@ -67,7 +104,54 @@ pub(super) struct StateFile {
     _lock: Option<File>,
 }
 
+impl Run {
+    pub(super) fn warn(&mut self, text: &str) {
+        if self.warnings.insert(text.to_owned()) {
+            eprintln!("topicfs: {text}");
+        }
+    }
+}
+
+impl LastBatch {
+    pub(super) fn of(header: &Header) -> Self {
+        let leader_epoch = header.leader_epoch.map(|epoch| epoch.0);
+        Self { offset: header.last_offset.0, leader_epoch, crc: header.is_as_written().then_some(header.crc) }
+    }
+}
+
 impl State {
+    /// Notes a gap of a partition, or of the whole source. `status` is the exit code that it gives the copy.
+    pub(super) fn add_gap(&mut self, id: Option<PartitionId>, gap: &Gap, status: u8) {
+        if status == 0 {
+            self.run.warn(&gap.to_string());
+            return;
+        }
+        // A gap without an offset, such as an unreadable log start, stays with a copy that has begun under it.
+        let unbegun = id.and_then(|id| self.partitions.get(&id)).filter(|place| place.next == place.first);
+        let offset = gap.problem.offset.or(unbegun.map(|place| Offset(place.first)));
+        self.run.unavailable.entry(gap.to_string()).or_insert(id.zip(offset));
+    }
+
+    /// Keeps the gaps that the copy has passed, since no later run will meet them.
+    pub(super) fn keep_passed_gaps(&mut self) {
+        let is_passed = |(id, offset): (PartitionId, Offset)| {
+            self.partitions.get(&id).is_some_and(|place| place.next > offset.0)
+        };
+        let passed = self.run.unavailable.iter().filter(|(_, start)| start.is_some_and(is_passed));
+        self.left_out.extend(passed.map(|(text, _)| text.clone()));
+    }
+
+    /// Notes that all records are copied which the source had at `time`.
+    pub(super) const fn note_caught_up(&mut self, time: Timestamp) {
+        self.caught_up_ms = Some(time.0);
+        self.run.has_caught_up = true;
+    }
+
+    /// Describes all records that the copy lacks.
+    pub(super) fn lacking(&self) -> BTreeSet<&String> {
+        self.left_out.iter().chain(self.run.unavailable.keys()).collect()
+    }
+
     /// The number of offsets in the copy that it hasn't written itself.
     pub(super) fn foreign_records(&self) -> u64 {
         self.partitions
@@ -125,7 +209,7 @@ impl StateFile {
 }
 
 fn directory() -> io::Result<PathBuf> {
-    let parent = crate::cli::directories::state().ok_or_else(|| io::Error::other("HOME is not set"))?;
+    let parent = crate::config::directories::state().ok_or_else(|| io::Error::other("HOME is not set"))?;
     let directory = parent.join("copies");
     DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
     Ok(directory)

@@ -6,11 +6,22 @@ use super::source::Source;
 use crate::cli::args::CopyArgs;
 use crate::cli::destination::{Destination, NewTopic};
 use crate::cli::messages::counted;
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::log::metadata::Layer;
+use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
+use crate::fs::options::topic_options::{CONFIGS, TopicChoices};
+use crate::log::metadata::{Layer, TopicInCluster};
 use crate::log::source::data_directories;
 use crate::units::PartitionId;
 use crate::view::reports::configs::ConfigSource;
+
+/// The settings that decide which records a broker keeps.
+const DELETING_CONFIGS: [&str; 6] = [
+    CLEANUP_POLICY,
+    RETENTION_MS,
+    RETENTION_BYTES,
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "message.timestamp.type",
+];
 
 /// Makes sure that the topic has the source's partitions. Returns its configuration.
 pub(super) fn prepare(
@@ -22,14 +33,15 @@ pub(super) fn prepare(
     if is_source(source, destination, topic)? {
         bail!("{topic}: source and destination are the same topic");
     }
-    let (count, mut present) = (source.partition_count()?, destination.partitions(topic)?);
+    let (count, mut present) = (source.partition_count(), destination.partitions(topic)?);
     let wanted = args.layout.partitions.unwrap_or(count);
     if wanted < count {
         bail!("--partitions {wanted}: a copy keeps partitions, and the source has {count}");
     }
     // A copy that was killed may have left a directory with only the first partitions.
     let is_unfinished = args.resume && destination.cluster.is_none() && size(&present) < wanted;
-    if args.create && (present.is_empty() || is_unfinished) {
+    let is_new = args.create && (present.is_empty() || is_unfinished);
+    if is_new {
         let configs =
             if destination.cluster.is_some() { configs(source, destination, topic) } else { Vec::new() };
         destination.create(&NewTopic {
@@ -56,7 +68,45 @@ pub(super) fn prepare(
         );
     }
     destination.warn_about_replicas(topic, present.first().copied().unwrap_or(0));
-    Ok(destination.configs(topic))
+    let own = destination.own_configs(topic);
+    let chosen = destination.config.options.chosen_for(topic);
+    if destination.cluster.is_some() && !is_new {
+        check_options(topic, &chosen, &own, args)?;
+    }
+    Ok(TopicConfigs::of(&chosen, own))
+}
+
+/// Compares the user's options with the configuration of an existing topic, which a copy never changes.
+fn check_options(
+    topic: &str,
+    chosen: &TopicChoices,
+    own: &TopicInCluster,
+    args: &CopyArgs,
+) -> anyhow::Result<()> {
+    // The copy itself obeys these when it makes batches.
+    let is_for_brokers = |name: &&&str| !name.starts_with("compression.") && **name != "max.message.bytes";
+    for name in CONFIGS.iter().filter(is_for_brokers) {
+        let Some(wanted) = chosen.config(name) else { continue };
+        let actual = own.configs.get(*name).map(|(value, _)| value);
+        let mut parsed = TopicChoices::default();
+        let fact = match actual {
+            Some(value)
+                if parsed.set_config(name, value).is_ok()
+                    && parsed.config(name).as_ref() == Some(&wanted) =>
+            {
+                continue;
+            }
+            Some(value) => format!("exists with {name}={value}"),
+            None => format!("exists, and its {name} is not known without the right DESCRIBE_CONFIGS"),
+        };
+        let message = format!("{topic} {fact}; {name}={wanted} applies only to a topic that --create makes");
+        // An earlier run of the same command may have created the topic.
+        if DELETING_CONFIGS.contains(name) && (actual.is_some() || !args.resume) {
+            bail!("{message}. Set it with kafka-configs, or leave the option out");
+        }
+        eprintln!("topicfs: {message}");
+    }
+    Ok(())
 }
 
 fn size(partitions: &[PartitionId]) -> PartitionId {

@@ -1,21 +1,22 @@
 //! Stores the loads of a copy, saves its state, and begins again after a failure that may pass.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 
-use super::reading::{BatchCost, Ended, Piece, Reading};
+use super::loading::{self, Delivery, Ended};
+use super::packing::{BatchCost, Packing};
 use super::source::Source;
-use super::state::{State, StateFile};
-use super::{resume, topic};
+use super::state::{OpenRequests, State, StateFile};
+use super::{continuity, resume, topic};
 use crate::cli::args::CopyArgs;
 use crate::cli::destination::Destination;
 use crate::cli::messages::with_causes;
 use crate::cli::progress;
 use crate::client::Pauses;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::fs::options::topic_options::TopicChoices;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
 use crate::log::append::producer::code;
@@ -34,6 +35,8 @@ pub(super) struct Transfer<'a> {
     pub(super) source: &'a Source,
     pub(super) destination: &'a Destination<'a>,
     pub(super) topic: &'a str,
+    /// Whether this run has created the destination's topic.
+    pub(super) is_new_topic: bool,
     /// The configuration of the destination's topic.
     pub(super) configs: TopicConfigs,
     pub(super) file: StateFile,
@@ -44,6 +47,7 @@ impl Transfer<'_> {
     pub(super) fn run(self) -> anyhow::Result<State> {
         let plain = self.destination.log(self.topic, self.log_config())?;
         let mut state = self.first_state(&plain)?;
+        continuity::warn_of_expired_tombstones(self.source, &mut state);
         if self.configs.log_config().append_time {
             eprintln!(
                 "topicfs: {} has message.timestamp.type=LogAppendTime, so the records lose their timestamps",
@@ -55,19 +59,11 @@ impl Transfer<'_> {
             .cluster
             .as_ref()
             .map_or(Duration::ZERO, |remote| remote.cluster.settings().timeout);
-        let (mut deadline, mut pauses, mut retention_ms) =
-            (None, Pauses::new(), self.configs.retention_of_own_times());
+        let (mut deadline, mut pauses, mut retention_ms) = (None, Pauses::new(), self.retention_ms());
         let mut before = state.records();
-        let mut has_open_requests = false;
         loop {
-            has_open_requests |= !state.is_answered && self.destination.cluster.is_some();
             let error = match self.attempt(&mut state, &mut retention_ms) {
-                Ok(Ended::Done) => {
-                    if has_open_requests {
-                        check_for_late_batch(&plain, &mut state)?;
-                    }
-                    return Ok(state);
-                }
+                Ok(Ended::Done) => return self.finish(&plain, state),
                 Ok(Ended::NewPartitions) => {
                     topic::prepare(self.source, self.destination, self.topic, self.args)?;
                     self.add_partitions(
@@ -100,6 +96,27 @@ impl Transfer<'_> {
         }
     }
 
+    fn finish(&self, log: &TopicLog, mut state: State) -> anyhow::Result<State> {
+        if state.open_requests == OpenRequests::None || self.destination.cluster.is_none() {
+            return Ok(state);
+        }
+        check_for_late_batch(log, &mut state)?;
+        if state.run.has_caught_up {
+            state.open_requests = OpenRequests::None;
+            self.file.write(&state)?;
+        }
+        Ok(state)
+    }
+
+    /// The broker of a stopped directory will go by its cluster's metadata, whatever the options say.
+    fn retention_ms(&self) -> Option<u64> {
+        if self.destination.cluster.is_some() || self.configs.id.is_none() {
+            return self.configs.retention_of_own_times();
+        }
+        TopicConfigs::of(&TopicChoices::default(), self.destination.own_configs(self.topic))
+            .retention_of_own_times()
+    }
+
     fn log_config(&self) -> LogConfig {
         // A directory has no limit of its own, so it takes each record that the source has.
         let has_limit = self.destination.cluster.is_some()
@@ -112,11 +129,13 @@ impl Transfer<'_> {
     /// Copies from the state on. `retention_ms` is taken when the user is warned of it.
     fn attempt(&self, state: &mut State, retention_ms: &mut Option<u64>) -> anyhow::Result<Ended> {
         let log = self.open_log(state)?;
-        let (lanes, offsets) = self.lanes(state)?;
-        state.is_answered = false;
+        let planned = now();
+        let (pieces, offsets) = self.pieces(state)?;
+        let earlier_requests = state.open_requests;
+        state.open_requests = earlier_requests.max(OpenRequests::OfThisProducer);
+        state.keep_passed_gaps();
         self.file.write(state)?;
-        let reading = Reading {
-            source: self.source,
+        let packing = Packing {
             config: log.config,
             keeps_codec: self.configs.source("compression.type") == ConfigSource::Default
                 || self.configs.rows().get("compression.type").is_some_and(|row| row.value == "producer"),
@@ -125,18 +144,17 @@ impl Transfer<'_> {
                 (Some(_), Some(_)) => BatchCost::Request,
                 (Some(_), None) => BatchCost::RoundTrip,
             },
-            is_interrupted: self.is_stopped,
-            has_failed: AtomicBool::new(false),
         };
         let (bar, mut save_at) = (progress::counter(offsets), Instant::now() + SAVE_INTERVAL);
-        let ended = reading.run(lanes, |piece| {
-            let is_expired =
-                |ms: &mut u64| piece.oldest.is_some_and(|time| time.0 < now().0.saturating_sub_unsigned(*ms));
+        let ended = loading::run(self.source, &packing, pieces, self.is_stopped, |delivery| {
+            let is_expired = |ms: &mut u64| {
+                delivery.oldest.is_some_and(|time| time.0 < now().0.saturating_sub_unsigned(*ms))
+            };
             if let Some(ms) = retention_ms.take_if(is_expired) {
                 let warning = format!("records are older than retention.ms={ms} of {}", self.topic);
                 bar.suspend(|| eprintln!("topicfs: {warning}, so retention may delete them at once"));
             }
-            bar.inc(store(&log, piece, state)?);
+            bar.inc(self.store(&log, delivery, state)?);
             let begun = Instant::now();
             if begun >= save_at {
                 self.save(&log, state)?;
@@ -146,7 +164,12 @@ impl Transfer<'_> {
             Ok(())
         });
         bar.finish_and_clear();
-        state.is_answered = ended.is_ok();
+        if ended.is_ok() {
+            state.open_requests = earlier_requests;
+            if !self.source.follows && self.source.to.is_none() && !(self.is_stopped)() {
+                state.note_caught_up(planned);
+            }
+        }
         let saved = self.save(&log, state);
         ended.and_then(|ended| saved.map(|()| ended))
     }
@@ -158,6 +181,9 @@ impl Transfer<'_> {
         };
         let cluster = &remote.cluster;
         state.producer.take_if(|_| !cluster.settings().is_idempotent);
+        if state.producer.is_none() && state.open_requests != OpenRequests::None {
+            state.open_requests = OpenRequests::OfAnotherProducer;
+        }
         if state.producer.is_none() && cluster.settings().is_idempotent {
             let (ProducerId(id), epoch) = cluster.init_producer_id()?;
             state.producer = Some((id, epoch));
@@ -171,9 +197,39 @@ impl Transfer<'_> {
         Ok(TopicLog::in_cluster(Arc::new(producer.into()), cluster.clone(), self.topic, self.log_config()))
     }
 
+    /// Stores a load, and moves the state behind it. Returns by how many offsets of the source.
+    fn store(&self, log: &TopicLog, delivery: Delivery, state: &mut State) -> Result<u64, AppendError> {
+        let Delivery { load, steps, oldest, has_caught_up } = delivery;
+        // To a broker, a batch without a timestamp is older than any other.
+        let oldest = (!load.is_empty()).then(|| oldest.unwrap_or(Timestamp::NONE));
+        state.run.oldest_sent = state.run.oldest_sent.into_iter().chain(oldest).min();
+        let stored = log.store(load);
+        stored.error.map_or(Ok(()), Err)?;
+        for (id, part) in stored.partitions {
+            let place = state.partitions.entry(id).or_default();
+            place.records += part.records;
+            place.end = part.end.map_or(place.end.saturating_add_unsigned(part.records), |end| end.0);
+        }
+        let mut offsets = 0;
+        for step in steps {
+            self.note_gaps(Some(step.id), &step.gaps, state);
+            let place = state.partitions.entry(step.id).or_default();
+            offsets += step.next.0.abs_diff(place.next);
+            place.next = step.next.0;
+            place.last = step.last.or(place.last);
+            if step.is_compacted {
+                state.run.if_compacted.take().inspect(|warning| eprintln!("topicfs: {warning}"));
+            }
+        }
+        if has_caught_up {
+            state.note_caught_up(now());
+        }
+        Ok(offsets)
+    }
+
     fn save(&self, log: &TopicLog, state: &mut State) -> anyhow::Result<()> {
         log.flush()?;
-        state.left_out.extend(self.source.damage(&self.source.views()?));
+        state.keep_passed_gaps();
         self.file.write(state)
     }
 }
@@ -184,36 +240,20 @@ fn check_for_late_batch(log: &TopicLog, state: &mut State) -> anyhow::Result<()>
     let late = resume::first_unexpected_record(log, state).with_context(|| {
         format!("checking the end of {topic}; the same command with --resume repeats that")
     })?;
-    state.has_late_records = late.is_some();
-    let may_be_doubled = |oldest| state.producer.is_none() || repetition::may_be_forgotten(oldest);
+    state.run.has_late_records = late.is_some();
+    let may_be_doubled = |oldest| {
+        state.open_requests == OpenRequests::OfAnotherProducer || repetition::may_be_forgotten(oldest)
+    };
     if let Some((id, offset)) = late {
         eprintln!(
             "topicfs: {topic}/{id} has records behind the copy, from offset {offset} on. Others have written them, or a broker \
              has stored a delayed batch twice"
         );
-    } else if state.oldest_sent.is_some_and(may_be_doubled) {
+    } else if state.run.oldest_sent.is_some_and(may_be_doubled) {
         eprintln!(
             "topicfs: {topic}: requests of an earlier attempt may still be under way, and brokers don't always recognise their \
              records as copied. To check, run the same command with --resume in a few minutes"
         );
     }
     Ok(())
-}
-
-/// Stores a piece, and moves the state behind it. Returns by how many offsets of the source.
-fn store(log: &TopicLog, Piece { load, next, oldest }: Piece, state: &mut State) -> Result<u64, AppendError> {
-    // To a broker, a batch without a timestamp is older than any other.
-    let oldest = (!load.is_empty()).then(|| oldest.unwrap_or(Timestamp::NONE));
-    state.oldest_sent = state.oldest_sent.into_iter().chain(oldest).min();
-    let stored = log.store(load);
-    stored.error.map_or(Ok(()), Err)?;
-    for (id, part) in stored.partitions {
-        let place = state.partitions.entry(id).or_default();
-        place.records += part.records;
-        place.end = part.end.map_or(place.end.saturating_add_unsigned(part.records), |end| end.0);
-    }
-    let advance = |(id, Offset(next)): (_, Offset)| {
-        next.abs_diff(std::mem::replace(&mut state.partitions.entry(id).or_default().next, next))
-    };
-    Ok(next.into_iter().map(advance).sum())
 }

@@ -3,10 +3,9 @@
 //! | module | content |
 //! |---|---|
 //! | `request` | the search that the arguments describe |
-//! | `selection` | the partitions that the arguments name |
 //! | `printer` | prints hits, their neighbours and counts |
 //! | `report` | how far the search is, and what it has missed |
-//! | `session` | gives each partition its turn, on several threads |
+//! | `session` | adds partitions to the search, and gives the reader its work |
 //! | `oldest_first`, `newest_first` | the two orders of a search; the first one can follow new records |
 
 mod newest_first;
@@ -14,7 +13,6 @@ mod oldest_first;
 mod printer;
 mod report;
 mod request;
-mod selection;
 mod session;
 
 use std::process::ExitCode;
@@ -27,10 +25,8 @@ use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
 use super::{logging, mount};
 use crate::mount::sys::{self, SignalSet};
-use printer::Printer;
 use report::Report;
 use request::Request;
-use selection::Selection;
 use session::Session;
 
 /// The exit code if the search is complete, and has no hit.
@@ -45,14 +41,11 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     report_at_signal(&report)?;
     let fs = mount::open(&request.source, &request.config)?;
     fs.source.begin_scan();
-    let mut selection = Selection::new(&fs, &request.names)?;
-    let printer = Printer::new(args, &request.search);
-    let mut session = Session::new(&fs, &request, printer, &report);
-    let jobs = session.add_partitions(&mut selection)?;
+    let mut session = Session::new(&fs, &request, &report)?;
+    let pieces = session.add_partitions()?;
     match args.newest_first {
-        true => newest_first::run(&mut session, jobs)?,
-        false if args.follow => oldest_first::follow(&mut session, jobs, &mut selection)?,
-        false => oldest_first::run(&mut session, jobs)?,
+        true => newest_first::run(&mut session, pieces)?,
+        false => oldest_first::run(&mut session, pieces)?,
     }
     let hits = session.finish()?;
     // With -q, ripgrep's status says only whether there is a hit.

@@ -9,11 +9,11 @@ use std::io;
 use std::ops::Range;
 
 use super::printer::Printer;
-use super::session::{Job, Session};
+use super::session::Session;
+use crate::reader::piece::{Piece, Progress, Turn};
+use crate::reader::rounds::{self, Receiver};
 use crate::units::{Offset, Timestamp};
-use crate::view::records::snapshot::Snapshot;
-use crate::view::search::findings::{Entry, Role};
-use crate::view::search::piece::{Piece, Progress, Turn};
+use crate::view::search::findings::{Entry, Findings, Role};
 
 /// The memory for the hits of all windows. A window that needs more than its share loses its oldest hits, which are searched again.
 const WINDOWS_BYTES: usize = 32 << 20;
@@ -26,7 +26,8 @@ const UNKNOWN_TIME: Timestamp = Timestamp(i64::MAX);
 /// A partition that is read backwards.
 struct Backward {
     lane: usize,
-    snapshot: Snapshot,
+    /// All offsets to search. Windows are cut from it.
+    whole: Piece,
     /// The offsets that no window has covered yet; `None` after the last window.
     unread: Option<Range<Offset>>,
     /// No unread record is expected to be newer.
@@ -45,11 +46,17 @@ struct Window {
     first_time: Option<Timestamp>,
 }
 
+/// Adds each turn to its partition's window.
+struct Windows<'a, 'b> {
+    session: &'a mut Session<'b>,
+    all: &'a mut [Backward],
+}
+
 /// Runs until the printer is full, or all partitions are read.
-pub(super) fn run(session: &mut Session<'_>, jobs: Vec<Job>) -> io::Result<()> {
-    let count = jobs.len().max(1);
+pub(super) fn run(session: &mut Session<'_>, pieces: Vec<Piece>) -> io::Result<()> {
+    let count = pieces.len().max(1);
     let first_offsets = i64::try_from(FIRST_OFFSETS / count).unwrap_or(0).max(MIN_OFFSETS);
-    let mut all: Vec<_> = jobs.into_iter().map(|job| Backward::new(job, first_offsets)).collect();
+    let mut all: Vec<_> = pieces.into_iter().map(|piece| Backward::new(piece, first_offsets)).collect();
     let mut newest = None;
     loop {
         let waiting_time = print_newest(session, &mut all)?;
@@ -62,20 +69,34 @@ pub(super) fn run(session: &mut Session<'_>, jobs: Vec<Job>) -> io::Result<()> {
             true => !session.printer.is_satisfied(one.lane),
             false => one.newest_unread >= horizon && Some(one.newest_unread) > waiting_time,
         };
-        let mut jobs: Vec<_> = all.iter_mut().filter(is_due).filter_map(Backward::begin_window).collect();
-        if jobs.is_empty() {
+        let windows: Vec<_> = all.iter_mut().filter(is_due).filter_map(Backward::begin_window).collect();
+        if windows.is_empty() {
             return Ok(());
         }
-        while !jobs.is_empty() {
-            session.round(&mut jobs, |session, job, turn| {
-                // The lanes rise, but those without anything to search are missing.
-                let index = all.partition_point(|one| one.lane < job.lane);
-                all[index].take(&mut session.printer, job, turn, WINDOWS_BYTES / count);
-                session.report.lock().check(job.lane);
-                Ok(())
-            })?;
-            jobs.retain(Job::is_open);
-        }
+        let Session { fs, request, .. } = *session;
+        rounds::read(fs, &request.search, windows, &mut Windows { session, all: &mut all })?;
+    }
+}
+
+impl Receiver<Findings> for Windows<'_, '_> {
+    type Error = io::Error;
+
+    fn take(&mut self, piece: &Piece, turn: Turn<Findings>) -> io::Result<()> {
+        // The lanes rise, but those without anything to search are missing.
+        let index = self.all.partition_point(|one| one.lane < piece.lane);
+        let most_bytes = WINDOWS_BYTES / self.all.len();
+        self.all[index].take(&mut self.session.printer, piece, &turn.output, most_bytes);
+        self.session.note(piece, &turn);
+        Ok(())
+    }
+
+    fn wants(&self, lane: usize) -> bool {
+        self.session.wants(lane)
+    }
+
+    /// The last hit may still need its neighbours.
+    fn is_done(&self) -> bool {
+        self.session.request.args.quiet && self.session.is_done()
     }
 }
 
@@ -114,11 +135,11 @@ fn print_newest(session: &mut Session<'_>, all: &mut [Backward]) -> io::Result<O
 }
 
 impl Backward {
-    fn new(Job { lane, piece, .. }: Job, window_offsets: i64) -> Self {
+    fn new(whole: Piece, window_offsets: i64) -> Self {
         Self {
-            lane,
-            unread: Some(piece.offsets()),
-            snapshot: piece.snapshot,
+            lane: whole.lane,
+            unread: Some(whole.offsets()),
+            whole,
             newest_unread: UNKNOWN_TIME,
             window_offsets,
             window: None,
@@ -131,22 +152,22 @@ impl Backward {
         self.entries.is_empty() && self.unread.is_some()
     }
 
-    fn begin_window(&mut self) -> Option<Job> {
+    fn begin_window(&mut self) -> Option<Piece> {
         let unread = self.unread.as_ref().filter(|_| self.needs_window())?;
         let offsets = unread.end.plus(-self.window_offsets).max(unread.start)..unread.end;
         self.window = Some(Window { offsets: offsets.clone(), first_time: None });
-        Some(Job::new(self.lane, Piece::new(self.snapshot.clone(), offsets)))
+        Some(self.whole.window(offsets))
     }
 
     /// Adds a turn to the window.
-    fn take(&mut self, printer: &mut Printer, Job { piece, .. }: &Job, turn: &Turn, most_bytes: usize) {
+    fn take(&mut self, printer: &mut Printer, piece: &Piece, found: &Findings, most_bytes: usize) {
         let Some(window) = &mut self.window else { return };
-        window.first_time = window.first_time.or(turn.found.first_time);
-        if turn.found.entries.is_empty() {
+        window.first_time = window.first_time.or(found.first_time);
+        if found.entries.is_empty() {
             // With -q, hits are only counted.
-            printer.add_all(self.lane, &turn.found);
+            printer.add_all(self.lane, found);
         }
-        for entry in turn.found.iter() {
+        for entry in found.iter() {
             self.entries_bytes += memory_bytes(&entry);
             self.entries.push_back(entry.with_text(entry.text.to_vec()));
         }
@@ -162,7 +183,7 @@ impl Backward {
         self.newest_unread = window.first_time.unwrap_or(self.newest_unread);
         self.window = None;
         // A cluster that refuses one window would refuse the others.
-        let is_refused = piece.progress == Progress::Failed && self.snapshot.partition.makes_segments();
+        let is_refused = piece.progress == Progress::Failed && piece.is_fetched();
         self.unread = self
             .unread
             .take()

@@ -12,9 +12,10 @@ use indicatif::ProgressBar;
 
 use crate::cli::messages::counted;
 use crate::cli::progress;
+use crate::cli::status::{self, Reading};
 use crate::decode::{Note, Part};
+use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
-use crate::log::problem::{Problem, Severity};
 use crate::units::Offset;
 use crate::view::records::partition_view::PartitionView;
 
@@ -30,8 +31,10 @@ pub(super) struct Report {
     /// An outage of the registry is a miss all the same.
     ignores_missing_schemas: bool,
     lanes: Vec<Coverage>,
-    /// The numbers of misses, by topic.
-    misses: BTreeMap<String, usize>,
+    /// The numbers of messages, by topic or by place.
+    counts: BTreeMap<String, usize>,
+    messages: HashSet<String>,
+    is_complete: bool,
     may_have_binary_data: bool,
     pub(super) bar: ProgressBar,
     all_offsets: u64,
@@ -42,9 +45,7 @@ struct Coverage {
     view: Arc<PartitionView>,
     /// The offsets that are not searched yet; `None` until they are known.
     left: Option<Range<Offset>>,
-    /// Damage from here on lies behind `--to`, or behind the last hit that is wanted.
-    limit: Offset,
-    messages: HashSet<String>,
+    has_missed: bool,
 }
 
 /// Returns the path of a partition in a mount.
@@ -59,7 +60,9 @@ impl Report {
             parts,
             ignores_missing_schemas,
             lanes: Vec::new(),
-            misses: BTreeMap::new(),
+            counts: BTreeMap::new(),
+            messages: HashSet::new(),
+            is_complete: true,
             may_have_binary_data: false,
             bar,
             all_offsets: 0,
@@ -68,14 +71,14 @@ impl Report {
     }
 
     pub(super) fn add_lane(&mut self, view: Arc<PartitionView>) {
-        self.lanes.push(Coverage { view, left: None, limit: Offset(i64::MAX), messages: HashSet::new() });
+        self.lanes.push(Coverage { view, left: None, has_missed: false });
     }
 
-    /// Notes the offsets that a partition has for the search, and the offset of `--to`.
-    pub(super) fn plan(&mut self, lane: usize, offsets: Range<Offset>, limit: Offset) {
+    /// Notes the offsets that a partition has for the search.
+    pub(super) fn plan(&mut self, lane: usize, offsets: Range<Offset>) {
         self.all_offsets = self.all_offsets.saturating_add(count(&offsets));
         self.bar.set_length(self.all_offsets);
-        (self.lanes[lane].left, self.lanes[lane].limit) = (Some(offsets), limit);
+        self.lanes[lane].left = Some(offsets);
     }
 
     /// Notes that only those offsets of a partition are left that lie within `rest`.
@@ -87,13 +90,6 @@ impl Report {
         }
     }
 
-    /// Notes that the rest of a partition is not wanted. Other threads may have read some of it.
-    pub(super) fn give_up_rest(&mut self, lane: usize) {
-        let Coverage { left, limit, .. } = &mut self.lanes[lane];
-        *limit = left.as_ref().filter(|left| !left.is_empty()).map_or(*limit, |left| left.start);
-        self.narrow(lane, Offset(i64::MAX)..Offset(i64::MAX));
-    }
-
     pub(super) fn count_read(&mut self, bytes: u64) {
         self.read_bytes += bytes;
         if !self.bar.is_hidden() {
@@ -101,47 +97,49 @@ impl Report {
         }
     }
 
-    /// Names something that the search of a partition has missed, once.
-    pub(super) fn miss(&mut self, lane: usize, cause: impl Display) {
-        let Coverage { view, messages, .. } = &mut self.lanes[lane];
-        let (topic, message) =
-            (view.partition.name.topic.clone(), format!("{}: {cause}", name(&view.partition)));
-        if messages.insert(message.clone()) {
-            self.say(topic, &message);
+    /// Names a gap of a partition, or of the source as a whole.
+    pub(super) fn add_gap(&mut self, lane: Option<usize>, gap: &Gap) {
+        let is_miss = status::of_gap(Reading::Grep, gap) != 0;
+        self.is_complete &= !is_miss;
+        let place = gap.place().display();
+        match lane {
+            // Warnings are counted apart, so that they never push a miss out.
+            _ if !is_miss => self.say("warnings".to_owned(), gap.to_string()),
+            None => self.say(place.to_string(), gap.to_string()),
+            Some(lane)
+                if gap.cause() != Cause::Damage
+                    && gap.place() == self.lanes[lane].view.partition.origin.path() =>
+            {
+                self.miss(lane, &gap.problem.cause);
+            }
+            Some(lane) => self.miss(lane, gap),
         }
     }
 
-    /// Names a directory or topic whose partitions are not known.
-    pub(super) fn miss_unlisted(&mut self, Problem { file, cause, .. }: &Problem) {
-        self.say(file.display().to_string(), &format!("{}: {cause}", file.display()));
+    /// Names something that the search of a partition has missed.
+    fn miss(&mut self, lane: usize, cause: impl Display) {
+        self.is_complete = false;
+        self.lanes[lane].has_missed = true;
+        let partition = &self.lanes[lane].view.partition;
+        self.say(partition.name.topic.clone(), format!("{}: {cause}", name(partition)));
     }
 
-    fn say(&mut self, subject: String, message: &str) {
-        let misses = self.misses.entry(subject).or_default();
-        *misses += 1;
-        if *misses <= MAX_MESSAGES {
+    /// Prints a message once.
+    fn say(&mut self, subject: String, message: String) {
+        if self.messages.contains(&message) {
+            return;
+        }
+        let count = self.counts.entry(subject).or_default();
+        *count += 1;
+        if *count <= MAX_MESSAGES {
             self.bar.suspend(|| eprintln!("topicfs: {message}"));
         }
+        self.messages.insert(message);
     }
 
-    pub(super) fn miss_damage(
-        &mut self,
-        lane: usize,
-        Problem { file, position, len, kind, cause, .. }: &Problem,
-    ) {
-        if kind.severity() == Severity::Problem {
-            self.miss(
-                lane,
-                format!("{}, {len} bytes at position {position}: {}: {cause}", file.display(), kind.name()),
-            );
-        }
-    }
-
-    /// Names the damage and the undecoded values that reading a partition has met so far.
-    pub(super) fn check(&mut self, lane: usize) {
-        let Coverage { view, limit, .. } = &self.lanes[lane];
-        let mut damage = view.problems.met();
-        damage.retain(|problem| problem.offset.is_none_or(|offset| offset < *limit));
+    /// Names the undecoded values that reading a partition has met so far.
+    pub(super) fn check_schemas(&mut self, lane: usize) {
+        let view = &self.lanes[lane].view;
         let (schemas, encodings) = (view.renderer.schemas.iter(), view.renderer.encodings);
         // Hexadecimal digits and base64 are searched without a schema.
         let needs_schema = |part: &Part| !part.choose([encodings.key, encodings.value]).is_plain();
@@ -149,7 +147,6 @@ impl Report {
         let mut undecoded: Vec<_> =
             schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &parts)).collect();
         undecoded.retain(|note| note.is_outage || !self.ignores_missing_schemas);
-        damage.iter().for_each(|problem| self.miss_damage(lane, problem));
         for Note { offset, cause, is_outage } in undecoded {
             self.may_have_binary_data |= !is_outage;
             self.miss(
@@ -162,20 +159,20 @@ impl Report {
     /// Names the partitions with misses. Returns whether the search is complete.
     pub(super) fn finish(&mut self) -> bool {
         self.bar.finish_and_clear();
-        (0..self.lanes.len()).for_each(|lane| self.check(lane));
-        for (topic, misses) in self.misses.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
+        (0..self.lanes.len()).for_each(|lane| self.check_schemas(lane));
+        for (topic, misses) in self.counts.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
             eprintln!("topicfs: {topic}: {} not shown", counted(misses - MAX_MESSAGES, "more message"));
         }
         if self.may_have_binary_data {
             eprintln!("topicfs: if this is binary data without a schema, add --ignore-missing-schemas");
         }
-        let flawed = self.lanes.iter().filter(|lane| !lane.messages.is_empty());
+        let flawed = self.lanes.iter().filter(|lane| lane.has_missed);
         match list(flawed.map(|lane| &*lane.view.partition)) {
-            _ if self.misses.is_empty() => {}
+            _ if self.is_complete => {}
             names if names.is_empty() => eprintln!("topicfs: the search is incomplete"),
             names => eprintln!("topicfs: the search is incomplete in {names}"),
         }
-        self.misses.is_empty()
+        self.is_complete
     }
 
     /// Says how far the search has come.

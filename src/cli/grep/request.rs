@@ -8,12 +8,12 @@ use clap::ColorChoice;
 use jiff::tz::TimeZone;
 
 use crate::cli::args::{GrepArgs, RecordPart};
-use crate::cli::bounds::Bound;
 use crate::cli::local_time;
 use crate::cli::messages::has_colours;
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::fs::names::time_names::Clock;
+use crate::reader::bounds::Bound;
 use crate::view::formats::format::Formats;
 use crate::view::search::findings::{Output, Search};
 use crate::view::search::line::Lines;
@@ -64,7 +64,7 @@ impl<'a> Request<'a> {
     /// Returns `--from` and `--to` in the timezone of a topic.
     pub(super) fn bounds(&self, zone: &TimeZone) -> anyhow::Result<[Option<Bound>; 2]> {
         let clock = Clock { now: self.now.to_zoned_datetime(zone.clone()) };
-        Bound::parse_range([self.args.from.as_deref(), self.args.to.as_deref()], &clock)
+        Ok(Bound::parse_range([self.args.from.as_deref(), self.args.to.as_deref()], &clock)?)
     }
 }
 

@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use super::offsets_file::{self, Row};
 use crate::cli::args::ResetArgs;
-use crate::cli::bounds::Bound;
 use crate::cli::named;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -15,6 +14,7 @@ use crate::fs::names::time_names::Clock;
 use crate::log::coordinators::next_records::{Next, NextRecords};
 use crate::log::coordinators::state_topic::copies;
 use crate::log::partition::look_at_all;
+use crate::reader::bounds::Bound;
 use crate::units::{Offset, PartitionId, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::coordinators::lag::{GroupLag, GroupPartition, LogEnds};

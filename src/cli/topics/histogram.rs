@@ -6,11 +6,11 @@ use jiff::tz::TimeZone;
 use serde::Serialize;
 
 use super::facts::TopicFacts;
-use crate::cli::bounds::Bound;
 use crate::fs::mounted::Fs;
 use crate::log::append::now;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
+use crate::reader::bounds::Bound;
 use crate::units::Timestamp;
 use crate::view::records::snapshot::Snapshot;
 

@@ -11,6 +11,7 @@ mod histogram;
 mod tables;
 
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::process::ExitCode;
 
 use anyhow::anyhow;
@@ -19,17 +20,19 @@ use serde::Serialize;
 use super::args::{TopicOrder, TopicsArgs};
 use super::messages::{counted, result_bytes};
 use super::mount::open_named;
-use super::status::FOUND_WRONG;
+use super::status::{self, FOUND_WRONG, Reading};
+use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::suggest::near;
 use crate::fs::options::topic_options::TopicPattern;
-use crate::log::problem::Kind;
 use crate::view::reports::coordinators::files::push_json_line;
 use facts::{PartitionFacts, TopicFacts};
 use histogram::Bar;
 
 /// The most unreadable partitions whose causes are named.
 const MAX_CAUSES: usize = 3;
+/// The most gaps that are named. A broker of a large cluster lacks partitions of nearly every topic.
+const MAX_GAPS: usize = 10;
 
 /// The JSON object of a topic that the user has named.
 #[derive(Serialize)]
@@ -52,12 +55,6 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
         topics.sort_by_key(|topic| Reverse((topic.bytes, topic.records)));
     }
     let mut faults = unreadable(&topics);
-    faults.extend(
-        tree.notes
-            .iter()
-            .filter(|note| note.kind == Kind::Unreadable)
-            .map(|note| format!("{}: {}", note.file.display(), note.cause)),
-    );
     match &topics[..] {
         [] if args.topic.is_none() => {
             eprintln!("topicfs: the source has no topic, or none that this user may see");
@@ -74,7 +71,28 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
     }
     note_missing_rights(&fs, &topics);
     faults.iter().for_each(|fault| eprintln!("topicfs: {fault}"));
-    Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
+    let status = report_gaps(&fs, &topics);
+    Ok(ExitCode::from(if faults.is_empty() { status } else { FOUND_WRONG }))
+}
+
+/// Names the gaps that make the numbers of the topics wrong. Returns the exit code.
+fn report_gaps(fs: &Fs, topics: &[TopicFacts]) -> u8 {
+    let tree = fs.source.tree();
+    let of_source = ("", [tree.archive_gaps(), &tree.listing_gaps(&|_| true)].concat());
+    let of_topics = topics.iter().map(|topic| (&*topic.topic, gaps::of_overview(&fs.call(), &topic.topic)));
+    let mut named = HashSet::new();
+    let mut all = Vec::new();
+    for (topic, gaps) in std::iter::once(of_source).chain(of_topics) {
+        let command = Reading::Topics(fs.of_topic(topic).scope());
+        let new = gaps.into_iter().filter(|gap| named.insert(gap.to_string()));
+        all.extend(new.map(|gap| (status::of_gap(command, &gap), gap)));
+    }
+    all.sort_by_key(|(status, gap)| Reverse((*status, gap.is_fault())));
+    all.iter().take(MAX_GAPS).for_each(|(_, gap)| eprintln!("topicfs: {gap}"));
+    if all.len() > MAX_GAPS {
+        eprintln!("topicfs: {} not shown", counted(all.len() - MAX_GAPS, "more message"));
+    }
+    all.first().map_or(0, |(status, _)| *status)
 }
 
 /// Prints a topic with its partitions and its histogram. The error concerns only the histogram.

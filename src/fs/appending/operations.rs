@@ -12,6 +12,7 @@ use crate::log::append::remote::RemoteCluster;
 impl Fs {
     /// Begins to append to these directories, which must belong to the source.
     pub fn write_to(&self, directories: Vec<OwnedDirectory>) {
+        self.source.keep_first_copies();
         let _ = self.writing.set(Writing::new(directories, &self.options, &self.cluster));
     }
 

@@ -198,7 +198,7 @@ impl Rights {
         };
         let look_up = move || {
             let of_topic = |topic: &str, label: Option<&str>| -> Vec<PathBuf> {
-                let partitions = tree.topics.get(topic).into_iter().flatten();
+                let partitions = tree.topics.get(topic).into_iter().flatten().chain(tree.aliases(topic));
                 let partitions =
                     partitions.filter(|partition| label.is_none_or(|label| partition.label == label));
                 partitions.map(|partition| partition.origin.path().to_owned()).collect()

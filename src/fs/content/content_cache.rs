@@ -197,7 +197,7 @@ impl ContentCache {
         let Records { format, mut start, end, .. } = *records;
         if start == AT_OPENING {
             let count = call.of_topic(&key.topic).options.tail_records;
-            start = call.snapshot(key)?.nth_from_end(count)?.unwrap_or(partition.start()?);
+            start = call.snapshot(key)?.start_of_last(count)?;
         }
         if records.kind == RecordsKind::Segment && partition.partition.has_far_files() {
             // The name was looked up without a check of where the segment really begins.

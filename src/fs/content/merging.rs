@@ -63,11 +63,7 @@ pub(crate) fn last_of(
     let lasts = firsts.iter().zip(ends.iter()).map(|(first, end)| end.plus(back).max(*first)..*end);
     let wants = snapshots.iter().map(|snapshot| &*snapshot.partition).zip(lasts);
     announce(wants.filter(|(_, offsets)| !offsets.is_empty()));
-    let start = |snapshot: &Rc<Snapshot>| match snapshot.nth_from_end(count)? {
-        Some(start) => Ok(start),
-        None => snapshot.start(),
-    };
-    let starts = snapshots.iter().map(start).collect::<Result<_, _>>()?;
+    let starts = snapshots.iter().map(|snapshot| snapshot.start_of_last(count)).collect::<Result<_, _>>()?;
     let records = range(stamp, Format::Blank, starts, ends.clone());
     Ok(merge(snapshots, isolation, &records, &Filter::Everything).last(count)?)
 }

@@ -7,11 +7,13 @@ use crate::fs::call::Call;
 use crate::fs::content::manifest::ManifestText;
 use crate::fs::content::texts;
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::key_listing::KeyListing;
 use crate::fs::names::node::{
     AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, Records, RecordsKind,
 };
+use crate::fs::names::offsets;
 use crate::fs::names::tails::{self, TailStart, begins_at_opening};
 use crate::fs::names::{current, listing, source_files, unreadable};
 use crate::fs::open_files::follow::FollowFile;
@@ -32,8 +34,11 @@ fn content_once(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Conte
     let handles = &fs.open_files.handles;
     current::confirm_ends(call, node)?;
     current::check_in_place_changes(call, node)?;
-    if !current::is_current(call, handles, node)? {
+    if gaps::compare_uploads(call, node)? || !current::is_current(call, handles, node)? {
         return Err(FsError::UnknownHandle);
+    }
+    if let Node::Of(key, Item::Number(number)) = node {
+        offsets::check_gaps(call, key, *number)?;
     }
     if begins_at_opening(node) && fs.names.inodes.opens(ino) == 0 {
         fs.contents.forget(|kept| kept == node);

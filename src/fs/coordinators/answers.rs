@@ -8,6 +8,7 @@ use crate::fs::call::Call;
 use crate::fs::coordinators::look_ups::{LookUps, cluster_now, partition_count};
 use crate::fs::coordinators::{positions, transactions};
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::metadata::CHEAP_PARTITIONS;
 use crate::fs::names::key_names::{self, NamedKey};
 use crate::fs::names::node::{CoordinatorNode, GroupFile};
@@ -195,6 +196,9 @@ pub(crate) fn groups_now(
 ) -> Result<GroupsNow, FsError> {
     let CoordinatorEntries { found: mut groups, spread } = groups_of(call, wanted)?;
     let (tree, cluster) = (call.source.tree(), cluster_now(call));
+    let only =
+        groups.first().filter(|_| matches!(wanted, GroupFilter::One(_))).and_then(|group| group.partition);
+    gaps::check_state_topic(call, OFFSETS_TOPIC, only, &spread)?;
     groups.sort_by(|a, b| a.name.cmp(&b.name));
     if depth == Depth::PendingCommits {
         call.coordinators.add_pending(&mut groups);
@@ -211,5 +215,6 @@ pub(crate) fn groups_now(
     if let GroupFilter::OfTopic(topic) = wanted {
         groups.retain(|lag| lag.of_topic(topic).is_some());
     }
+    look_ups.check_gaps()?;
     Ok(GroupsNow { groups, spread })
 }

@@ -7,16 +7,18 @@ use std::sync::Arc;
 
 use crate::format::uuid::Uuid;
 use crate::fs::call::Call;
+use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::metadata::{self, TIMEOUT};
 use crate::log::append::topics::topic_id;
 use crate::log::catalog::Tree;
 use crate::log::coordinators;
 use crate::log::coordinators::state_topic::copies;
+use crate::log::gap::Gap;
 use crate::log::metadata::{Cluster, ClusterConfigs};
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::quick_summary::QuickSummary;
 use crate::log::source::on_demand::Detail;
-use crate::log::verify;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;
 
@@ -28,12 +30,14 @@ pub(super) struct LookUps<'a> {
     topics: RefCell<HashMap<String, BTreeMap<PartitionId, Arc<Partition>>>>,
     ends: RefCell<HashMap<(String, PartitionId), LogEnds>>,
     names: OnceCell<HashMap<Uuid, String>>,
+    /// The gaps that make an end offset doubtful, each with its topic.
+    gaps: RefCell<Vec<(String, Gap)>>,
 }
 
 impl<'a> LookUps<'a> {
     pub(super) fn new(call: &'a Call<'a>, tree: &'a Tree, cluster: Option<Arc<ClusterConfigs>>) -> Self {
         let (topics, ends, names) = (RefCell::default(), RefCell::default(), OnceCell::new());
-        Self { call, tree, cluster, topics, ends, names }
+        Self { call, tree, cluster, topics, ends, names, gaps: RefCell::default() }
     }
 
     /// Adds offsets that are known already.
@@ -46,7 +50,7 @@ impl<'a> LookUps<'a> {
         self
     }
 
-    /// Returns the start and end offsets of a partition's log. If there are several copies, the longest one counts.
+    /// Returns the start and end offsets of a partition's log.
     pub(super) fn ends(&self, topic: &str, partition: PartitionId) -> LogEnds {
         let place = (topic.to_owned(), partition);
         if let Some(ends) = self.ends.borrow().get(&place) {
@@ -74,11 +78,21 @@ impl<'a> LookUps<'a> {
     fn read_ends(&self, partition: &Partition) -> LogEnds {
         let scope = self.call.of_topic(&partition.name.topic).scope();
         let Ok(summary) = QuickSummary::of(partition) else { return LogEnds::default() };
-        if summary.bytes == Some(0) && verify::lost_segments(partition).is_some() {
+        let lost = summary.log_end.and_then(|_| partition.lost_end().ok()?);
+        // For a log without any record, the unknown end says enough.
+        let named = lost.iter().filter(|_| scope.fail_on_damage || summary.bytes != Some(0));
+        let doubts = self.tree.replica_gaps(partition).iter().filter(|gap| gap.is_fault()).chain(named);
+        self.gaps.borrow_mut().extend(doubts.map(|gap| (partition.name.topic.clone(), gap.clone())));
+        if lost.is_some() {
             return LogEnds::default();
         }
         let limit = scope.limit(partition);
         LogEnds { start: Some(summary.log_start.0), end: summary.log_end.map(|end| end.min(limit).0) }
+    }
+
+    /// Obeys `on_damage` for the end offsets that were looked up.
+    pub(super) fn check_gaps(&self) -> Result<(), FsError> {
+        self.gaps.take().into_iter().try_for_each(|(topic, gap)| gaps::obey(self.call, &topic, vec![gap]))
     }
 
     /// Finds the name of a topic by its id, in `partition.metadata` or the cluster's metadata.

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use crate::fs::call::Call;
 use crate::fs::coordinators::look_ups::partition_count;
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::log::append::now;
 use crate::log::catalog::Tree;
 use crate::log::coordinators::CoordinatorEntries;
+use crate::log::coordinators::TRANSACTIONS_TOPIC;
 use crate::log::coordinators::open_transactions::OpenTransactions;
 use crate::log::coordinators::state_topic::copies;
 use crate::log::coordinators::transactional_ids::TransactionalId;
@@ -78,6 +80,7 @@ pub(super) fn file(call: &Call<'_>) -> Result<Vec<u8>, FsError> {
     let all: Vec<_> = tree.topics.keys().flat_map(|topic| copies(&tree, topic).into_values()).collect();
     let OpenTransactions { found: mut open, not_searched } = call.coordinators.open_transactions(&all);
     let CoordinatorEntries { found: known, spread } = known_transactions(call, &tree)?;
+    gaps::check_state_topic(call, TRANSACTIONS_TOPIC, None, &spread)?;
     let waiting: HashSet<(ProducerId, TopicPartition)> = known
         .iter()
         .flat_map(|transaction| {

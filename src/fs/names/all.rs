@@ -8,6 +8,7 @@ use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::merging::{self, ends_of, last_of, merge, range, stamp, starts_of};
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::names::by_time::{PeriodDirectory, part_named, parts_of, period_named, since};
 use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
 use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, Follow, FollowStart, Node};
@@ -69,7 +70,14 @@ fn head_or_tail(
     } else {
         let starts = starts_of(&snapshots)?;
         let all = range(stamp, Format::Blank, starts.clone(), ends);
-        (starts, merge(&snapshots, key.isolation, &all, &Filter::Everything).first(count)?)
+        let ends = merge(&snapshots, key.isolation, &all, &Filter::Everything).first(count)?;
+        for (snapshot, end) in snapshots.iter().zip(ends.iter()) {
+            // The lost end of a partition that has no record left may belong to the head.
+            if !snapshot.partition.makes_segments() && snapshot.nth_at(*end, 0)?.is_none() {
+                snapshot.check_losses(&(*end..ALL_OFFSETS.end))?;
+            }
+        }
+        (starts, ends)
     };
     records_node(key, range(stamp, format, starts, ends))
 }
@@ -106,6 +114,8 @@ pub(super) fn by_key_child(
     let (named, form) = parsed.ok_or(FsError::NotFound)?;
     let is_match = |key: &[u8]| named.is(key);
     let wanted = SearchedKey::new(named.hash(), &is_match);
+    // The result is a file of one partition, or none. So no reader would learn of absent partitions.
+    gaps::obey(call, &key.topic, gaps::of_topic(call, &key.topic))?;
     let labels = call.partitions_of(&key.topic);
     let snapshots = call.snapshots(key)?;
     announce(merging::in_buckets(&snapshots).map(|partition| (partition, ALL_OFFSETS)));

@@ -11,6 +11,7 @@ use crate::fs::attributes::record_time;
 use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::error::{BY_TIME, FsError};
+use crate::fs::gaps;
 use crate::fs::names::grammar::{
     self, ByOffset, MAX_NAMES, OffsetExpr, RangeEnd, RecordForm, name_of_part, parts,
 };
@@ -135,6 +136,7 @@ fn names_of_records(
     let most = usize::try_from(MAX_NAMES).unwrap_or(usize::MAX);
     let node = Node::Of(key.clone(), Item::Times(*times));
     let (offsets, last) = contents.filtered(call, key, &node)?.offsets(most + 1)?;
+    gaps::check_listed(call, &node)?;
     let (Some(first), Some(last)) = (offsets.first(), last) else { return Ok(Vec::new()) };
     if offsets.len() <= most {
         let item = |offset| Item::Record(offset, RecordForm::Value, times.generation);

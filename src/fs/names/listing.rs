@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::fs::call::Call;
 use crate::fs::coordinators;
 use crate::fs::error::FsError;
+use crate::fs::gaps;
 use crate::fs::names::grammar::{self, MAX_NAMES, name_of_part, parts};
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::lookup::{IN_PARTITION, IN_ROOT, IN_TOPIC, Resolver, TOPIC_GROUPS, has_item};
@@ -57,7 +58,7 @@ fn names(resolver: &Resolver<'_>, node: &Node) -> Result<Vec<(OsString, Node)>, 
         Node::Schemas(topic) => schemas::names(resolver.call, topic),
         Node::Partition(key) => partition_names(resolver, key),
         Node::Of(key, Item::ByOffset) => by_offset_names(resolver.call, key),
-        Node::Of(key, Item::Range(range)) => range_names(resolver.call, key, range.start, range.end),
+        Node::Of(key, Item::Range(range)) => range_names(resolver.call, key, *range),
         Node::Of(_, Item::ByKey) | Node::OfAll(_, AllItem::ByKey) => key_listing::names(resolver.call, node),
         Node::Of(key, Item::ByTime) => by_time::names(resolver.call, key),
         Node::Of(key, Item::Times(times)) => {
@@ -92,7 +93,7 @@ fn root_names(call: &Call<'_>) -> Vec<(OsString, Node)> {
 
 fn topic_names(call: &Call<'_>, topic: &Arc<str>) -> Result<Vec<(OsString, Node)>, FsError> {
     let tree = call.tree();
-    let partitions = tree.topics.get(&**topic).ok_or(FsError::NotFound)?;
+    let partitions = Some(tree.listed(topic)).filter(|all| !all.is_empty()).ok_or(FsError::NotFound)?;
     let isolation = call.isolation_of(topic);
     let partition = |label: &str| {
         let key = PartitionKey { topic: topic.clone(), label: label.into(), isolation, is_decoded: false };
@@ -159,15 +160,17 @@ fn by_offset_names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<(OsString,
 fn range_names(
     call: &Call<'_>,
     key: &PartitionKey,
-    start: Offset,
-    end: Offset,
+    range: RecordRange,
 ) -> Result<Vec<(OsString, Node)>, FsError> {
+    let RecordRange { start, end, .. } = range;
     if end.0.saturating_sub(start.0) > MAX_NAMES {
         return Ok(parts_of_range(key, start, end));
     }
     let snapshot = &*call.snapshot(key)?;
     let generation = snapshot.generation()?;
     snapshot.fail_at_damage(start, end)?;
+    snapshot.obey(snapshot.holes_in(&(start..end))?)?;
+    gaps::check_listed(call, &Node::Of(key.clone(), Item::Range(range)))?;
     let mut names = Vec::new();
     for segment in snapshot.segments_in(start..end)? {
         let map = snapshot.segment_map_near(&segment?, None, start)?;

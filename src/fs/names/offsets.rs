@@ -2,12 +2,14 @@
 
 use std::borrow::Cow;
 use std::ffi::OsString;
+use std::ops::Range;
 
 use crate::fs::call::Call;
 use crate::fs::error::{FsError, OFFSETS};
 use crate::fs::names::grammar::{OffsetExpr, find_name};
 use crate::fs::names::node::{Item, Node, Number, PartitionKey};
 use crate::fs::names::time_names::instant;
+use crate::log::partition::ALL_OFFSETS;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::{CHEAP_BYTES, Effort, Isolation};
@@ -63,7 +65,7 @@ fn exists_in_bucket(call: &Call<'_>, key: &PartitionKey, number: Number) -> Resu
 fn other_number(call: &Call<'_>, key: &PartitionKey, name: &str) -> Result<Number, FsError> {
     let snapshot = call.snapshot(key)?;
     let found = match (instant(name, &call.clock(&key.topic, None)), OffsetExpr::parse(name)) {
-        (Some(time), _) => snapshot.first_at(time)?,
+        (Some(time), _) => snapshot.checked_first_at(time)?,
         // A plain number is a time. This one has neither 10 digits (seconds) nor 13 (milliseconds).
         (None, None | Some(OffsetExpr::At(_))) => return Err(FsError::bad_name(name, OFFSETS)),
         (None, Some(place)) => offset_of(&snapshot, place)?,
@@ -92,6 +94,22 @@ pub(super) fn names(call: &Call<'_>, key: &PartitionKey) -> Result<Vec<(OsString
 pub(crate) fn number_file(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<Vec<u8>, FsError> {
     let offset = current_value(call, key, number)?.ok_or(FsError::NotFound)?;
     Ok(format!("{offset}\n").into_bytes())
+}
+
+/// Obeys `on_damage` for the gaps that may change an offset. The look-up has checked one that a name computes.
+pub(crate) fn check_gaps(call: &Call<'_>, key: &PartitionKey, number: Number) -> Result<(), FsError> {
+    let log = call.partition(key)?;
+    match number {
+        _ if log.partition.makes_segments() => {}
+        Number::Earliest => log.obey(log.gaps_before(&ALL_OFFSETS)?)?,
+        Number::Latest | Number::LastStable => {
+            log.check_uploads(log.end()?.plus(-1)..ALL_OFFSETS.end)?;
+            log.obey(log.gaps_after(&(log.end()?..ALL_OFFSETS.end))?)?;
+        }
+        Number::MaxTimestamp => log.check_all_times()?,
+        Number::HighWatermark | Number::Epoch(_) | Number::Exactly(_) => {}
+    }
+    Ok(())
 }
 
 /// Whether finding an offset costs no more than `effort`.
@@ -155,10 +173,17 @@ fn epoch(name: &str) -> Option<Number> {
 
 /// Returns the absolute offset; `None` if there are fewer records before or after it.
 pub(crate) fn offset_of(snapshot: &Snapshot, place: OffsetExpr) -> Result<Option<Offset>, FsError> {
-    Ok(match place {
-        OffsetExpr::At(offset) => Some(offset),
-        OffsetExpr::FromEnd(count) => snapshot.nth_from_end(count)?,
-        OffsetExpr::Before(offset, count) => snapshot.nth_before(offset, count)?,
-        OffsetExpr::After(offset, count) => snapshot.nth_at(offset.next(), count.saturating_sub(1))?,
-    })
+    let Range { start, end } = ALL_OFFSETS;
+    let backwards = |found: Option<Offset>, from| (found, found.unwrap_or(start)..from);
+    let (found, counted) = match place {
+        OffsetExpr::At(offset) => return Ok(Some(offset)),
+        OffsetExpr::FromEnd(count) => backwards(snapshot.nth_from_end(count)?, end),
+        OffsetExpr::Before(offset, count) => backwards(snapshot.nth_before(offset, count)?, offset),
+        OffsetExpr::After(offset, count) => {
+            let found = snapshot.nth_at(offset.next(), count.saturating_sub(1))?;
+            (found, offset.next()..found.map_or(end, Offset::next))
+        }
+    };
+    snapshot.check_counted(counted)?;
+    Ok(found)
 }

@@ -11,6 +11,7 @@ use crate::fs::coordinators::answers::Depth;
 use crate::fs::coordinators::answers::{self, GroupFilter, GroupsNow};
 use crate::fs::coordinators::positions;
 use crate::fs::error::FsError;
+use crate::fs::gaps::{self, Moment};
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::inodes::Entry;
@@ -141,6 +142,7 @@ impl Fs {
     ) -> Result<(), ReadError> {
         const PIECE: usize = 1024 * 1024;
         let content = self.content(0, node)?;
+        self.check_gaps(node, Moment::Start)?;
         let (mut at, reader) = (0, Reader::default());
         loop {
             let read = content.read(&self.call(), at, PIECE)?;
@@ -151,10 +153,15 @@ impl Fs {
             self.not_text.check(&self.call(), node, &content, at, read.iter());
             read.iter().try_for_each(&mut write).map_err(ReadError::Write)?;
             if len == 0 || matches!(content, Content::Bytes(_)) && len < PIECE {
-                return Ok(());
+                return Ok(self.check_gaps(node, Moment::End)?);
             }
             at += len as u64;
         }
+    }
+
+    /// See [`gaps::check`].
+    pub(crate) fn check_gaps(&self, node: &Node, moment: Moment) -> Result<(), FsError> {
+        gaps::check(&self.call(), node, moment)
     }
 
     /// Returns all groups as they are now.

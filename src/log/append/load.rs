@@ -116,11 +116,23 @@ impl Packer {
         }
     }
 
-    /// Returns all records so far.
-    pub(crate) fn take(&mut self) -> io::Result<Load> {
+    fn end_all_batches(&mut self) {
         while let Some(partition) = self.open.keys().next().copied() {
             self.end_batch(partition);
         }
+    }
+
+    /// Adds the records of another packer behind those so far.
+    pub(crate) fn append(&mut self, mut later: Self) {
+        self.end_all_batches();
+        later.end_all_batches();
+        self.bytes += later.bytes;
+        self.ended.append(&mut later.ended);
+    }
+
+    /// Returns all records so far.
+    pub(crate) fn take(&mut self) -> io::Result<Load> {
+        self.end_all_batches();
         let is_large = std::mem::take(&mut self.bytes) > self.batch_bytes;
         let crew =
             if is_large { Crew::of(Crew::of_all_processors().threads.min(MAX_THREADS)) } else { Crew::of(1) };

@@ -134,6 +134,7 @@ impl OwnedDirectory {
     ) -> Result<(), LogError> {
         let _one_at_a_time = self.lock_creation();
         self.remove_unfinished(|other| other.topic == topic && numbers.contains(&other.partition))?;
+        self.add_cleaner_checkpoint()?;
         let name = |partition| TopicPartition { topic: topic.to_owned(), partition };
         let mut models = self.models(&name(numbers.start), siblings)?;
         for partition in numbers {
@@ -141,6 +142,16 @@ impl OwnedDirectory {
             models = vec![self.create_like(&name(partition), topic_id, None, &models)?];
         }
         Ok(())
+    }
+
+    /// Gives a new data directory an empty checkpoint of the cleaner, as a broker does. It tells readers that missing offsets are
+    /// a loss. Logs that are there already may have been compacted elsewhere.
+    fn add_cleaner_checkpoint(&self) -> Result<(), LogError> {
+        let path = self.path().join(names::CLEANER_OFFSETS);
+        if path.exists() || !written_down::current_partitions(self.path())?.is_empty() {
+            return Ok(());
+        }
+        disk::replace(self.disk(), &path, b"")
     }
 
     fn create_like(

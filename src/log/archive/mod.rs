@@ -36,7 +36,8 @@ use crate::units::Position;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// In a bucket only such names are taken for tar files, since a look at the content costs a request.
-const TAR_SUFFIXES: [&str; 5] = [".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst"];
+const TAR_SUFFIXES: [&str; 9] =
+    [".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst", ".tar.xz", ".tar.bz2", ".tar.lz4", ".zip"];
 
 static PROGRESS: OnceLock<Progress> = OnceLock::new();
 
@@ -139,11 +140,6 @@ impl Archives {
         self.all().flat_map(|archive| problems_of(archive)).collect()
     }
 
-    /// Describes the first place at which files may be missing. Nothing tells which topics they belonged to.
-    pub(crate) fn gap(&self) -> Option<String> {
-        self.problems().first().map(|first| format!("{}: {}", first.file.display(), first.cause))
-    }
-
     /// Returns the threads for work on many files: enough to keep the processors busy, or the network if there is a bucket.
     pub(crate) fn crew(&self) -> Crew {
         if self.buckets.is_empty() { Crew::of_all_processors() } else { Crew::FOR_REQUESTS }
@@ -233,8 +229,26 @@ fn packing_of_tar(file: &SourceFile) -> io::Result<Option<Option<Packing>>> {
     Ok(tar::is_header(&head).then_some(packing))
 }
 
+/// Refuses an archive that topicfs can't unpack, and names the command that can.
+fn check_known_kind(file: &SourceFile) -> io::Result<()> {
+    const KINDS: [(&[u8], &str, &str); 4] = [
+        (b"\xfd7zXZ\0", "xz", "xz -dk"),
+        (b"BZh", "bzip2", "bzip2 -dk"),
+        (b"\x04\x22\x4d\x18", "lz4", "lz4 -d"),
+        (b"PK\x03\x04", "zip", "unzip"),
+    ];
+    let mut head = [0; 6];
+    read_full(file, &mut head, 0)?;
+    let Some((_, kind, command)) = KINDS.iter().find(|(magic, ..)| head.starts_with(magic)) else {
+        return Ok(());
+    };
+    Err(io::Error::other(format!(
+        "it is packed with {kind}, and topicfs reads only tar, gzip and zstd. Unpack it with `{command}`"
+    )))
+}
+
 fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option<Archive>> {
-    let Some(packing) = packing_of_tar(&file)? else { return Ok(None) };
+    let Some(packing) = packing_of_tar(&file)? else { return check_known_kind(&file).map(|()| None) };
     let state = file.state()?;
     let id = hash((file.id(), state.len, state.changed));
     let show = progress(root, state.len);

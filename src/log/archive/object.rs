@@ -17,8 +17,8 @@ use crate::client::{reuse_buffers, share_buffer, take_buffer};
 use crate::format::crc32c::crc32c;
 use crate::log::background::Kind;
 use crate::log::cache::{DiskCache, Entry};
-use crate::log::files::ReadAt;
 use crate::log::files::attached::tree::{Content, hash};
+use crate::log::files::{ReadAt, horizon};
 use crate::net::s3::{Bucket, ListedObject};
 
 const KIB: u64 = 1024;
@@ -142,7 +142,7 @@ impl Object {
     /// Queues the parts from `position` on, for `bytes` bytes. `behind` bytes were read before that position.
     fn fetch_ahead(self: &Arc<Self>, mut position: u64, mut bytes: u64, mut behind: u64) {
         let mut object = self.clone();
-        while bytes > 0 {
+        while bytes > 0 && !object.is_beyond_horizon(position) {
             if position >= object.listed.len {
                 let Some(next) = object.next.lock().upgrade() else { return };
                 next.state().read_before = behind;
@@ -164,6 +164,15 @@ impl Object {
                 });
             }
         }
+    }
+
+    /// Whether the range that this thread reads ends before `position`.
+    fn is_beyond_horizon(&self, position: u64) -> bool {
+        let Some(end) = horizon::in_object(self.key()) else { return false };
+        // The rest of a small object costs less than a request for its index.
+        let is_large = self.listed.len > LARGEST_PART;
+        position >= self.listed.len
+            || is_large && end.position.is_some_and(|end| position > end.0 + LOG_GRAIN)
     }
 
     /// Waits for a part. A part that has failed is dropped, so that a later read tries again.

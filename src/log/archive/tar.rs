@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::FileType;
-use tar::{EntryType, GnuExtSparseHeader, Header, PaxExtensions};
+use tar::{EntryType, GnuExtSparseHeader, Header};
 
 use crate::log::archive::sparse::{self, Extents, Pax, SparseMap, TarFile};
 use crate::log::files::attached::tree::{File, Member, Tree};
@@ -39,7 +39,7 @@ pub(super) fn is_header(bytes: &[u8]) -> bool {
     let byte = |(at, byte): (usize, &u8)| u32::from(if CHECKSUM.contains(&at) { b' ' } else { *byte });
     let header = Header::from_byte_slice(block);
     header.cksum().is_ok_and(|sum| sum == block.iter().enumerate().map(byte).sum::<u32>())
-        && header.entry_size().is_ok()
+        && entry_size(header).is_ok()
 }
 
 /// Lists the members. Damage and a missing end become problems of the tree.
@@ -113,7 +113,7 @@ impl Walk {
     fn entry(&mut self, header: &Header, position: u64) -> io::Result<u64> {
         let (entry_type, mut start) = (header.entry_type(), position + BLOCK);
         if matches!(entry_type.as_byte(), b'x' | b'g' | b'L' | b'K' | b'V') {
-            let len = header.entry_size()?;
+            let len = entry_size(header)?;
             self.extend(entry_type, start, len)?;
             return Ok(self.end_of(start, len, Path::new("a header")));
         }
@@ -175,11 +175,15 @@ impl Walk {
         match entry_type {
             EntryType::GNULongName => self.pax.push(("path".to_owned(), text())),
             EntryType::GNULongLink => self.pax.push(("linkpath".to_owned(), text())),
-            EntryType::XHeader => self.pax.extend(
-                PaxExtensions::new(&bytes)
-                    .flatten()
-                    .filter_map(|field| Some((field.key().ok()?.to_owned(), field.value_bytes().to_vec()))),
-            ),
+            EntryType::XHeader => {
+                let mut rest = bytes.as_slice();
+                self.pax.extend(std::iter::from_fn(|| next_pax_field(&mut rest)));
+                if rest.iter().any(|byte| *byte != 0) && start.saturating_add(len) <= self.tar.len {
+                    let cause =
+                        "the archive is damaged: a pax header is malformed, so a file may have a wrong name";
+                    self.tree.note(start, len, cause.to_owned());
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -225,6 +229,23 @@ impl Walk {
             content: Arc::new(extents),
         }))
     }
+}
+
+/// Takes a record `LENGTH KEY=VALUE\n`. The library splits at line feeds, but a value may have any bytes.
+fn next_pax_field(rest: &mut &[u8]) -> Option<(String, Vec<u8>)> {
+    let digits = memchr::memchr(b' ', rest)?;
+    let len = str::from_utf8(&rest[..digits]).ok()?.parse().ok()?;
+    let field = rest.get(digits + 1..len)?.strip_suffix(b"\n")?;
+    let (key, value) = field.split_at(memchr::memchr(b'=', field)?);
+    *rest = &rest[len..];
+    Some((String::from_utf8_lossy(key).into_owned(), value[1..].to_vec()))
+}
+
+/// Returns the length of an entry's content. GNU tar leaves the field of a volume label empty.
+fn entry_size(header: &Header) -> io::Result<u64> {
+    header
+        .entry_size()
+        .or_else(|error| if header.entry_type().as_byte() == b'V' { Ok(0) } else { Err(error) })
 }
 
 fn path(extended: Option<&[u8]>, in_header: &[u8]) -> PathBuf {

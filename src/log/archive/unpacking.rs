@@ -19,6 +19,8 @@ use crate::log::files::decompress::{Unpacked, Unpacking};
 const PIECE: usize = 1024 * 1024;
 /// Zeros become a hole in units of this size.
 const HOLE: usize = 64 * 1024;
+/// Zeros take no room, but time. A running broker has 20 MiB of them for each partition, so the default room allows 6,500 partitions.
+const ZEROS_FOR_EACH_BYTE: u64 = 16;
 /// The size is estimated after this share of the compressed file.
 const SAMPLE_SHARE: u64 = 50;
 
@@ -78,6 +80,7 @@ fn unpack(
             len += part.len() as u64;
         }
         check_room(written, from.position(), packed_len, room)?;
+        check_zeros(len - written, room)?;
         show(from.position());
     };
     file.set_len(len)?;
@@ -97,6 +100,17 @@ fn check_room(written: u64, read: u64, packed_len: u64, room: u64) -> io::Result
     let message = format!(
         "it needs {need} bytes, and the cache has room for {room}. Raise unpack_limit, choose a larger disk with cache_dir, \
          or use gunzip or zstd -d: a plain tar file needs no room"
+    );
+    Err(io::Error::new(ErrorKind::StorageFull, message))
+}
+
+fn check_zeros(zeros: u64, room: u64) -> io::Result<()> {
+    let limit = room.saturating_mul(ZEROS_FOR_EACH_BYTE);
+    if zeros <= limit {
+        return Ok(());
+    }
+    let message = format!(
+        "it has more than {limit} bytes of zeros, {ZEROS_FOR_EACH_BYTE} times the room in the cache. Raise unpack_limit, or pack it with tar --sparse"
     );
     Err(io::Error::new(ErrorKind::StorageFull, message))
 }

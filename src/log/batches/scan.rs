@@ -75,6 +75,15 @@ pub enum Tail {
 }
 
 impl Tail {
+    /// Whether these bytes may have been records. Zeros are preallocated space, unless offsets are missing before the next segment.
+    pub(crate) fn may_hide_records(&self, scan: Start) -> bool {
+        match self {
+            Self::Clean => false,
+            Self::Zero(zeros) => scan.is_sealed() && zeros.expected < scan.next_segment_offset,
+            Self::Torn(_) | Self::Bad(_) => true,
+        }
+    }
+
     /// The bytes after the last batch; `None` for [`Self::Clean`].
     pub const fn damage(&self) -> Option<&Damage> {
         match self {
@@ -184,6 +193,8 @@ pub struct Scanner<F> {
     /// Which of the next batches after damage belong where they are.
     lookahead: Lookahead,
     decoder: Decoder,
+    /// Whether batches with the next segment's offsets are a clean end. The uploads to a tiered store overlap.
+    pub(in crate::log) may_overlap: bool,
 }
 
 /// A sound entry's header and length.
@@ -229,6 +240,7 @@ impl<F: ReadAt> Scanner<F> {
             swapped: None,
             lookahead: Lookahead::default(),
             decoder: Decoder::default(),
+            may_overlap: false,
         }
     }
 
@@ -476,6 +488,12 @@ impl<F: ReadAt> Scanner<F> {
 
     /// Returns the damage at `position`, up to where reading resumes.
     fn resync(&mut self, position: u64, fault: Fault) -> io::Result<NextStep> {
+        if self.may_overlap
+            && self.at.expected >= self.at.next_segment_offset
+            && matches!(fault, Fault::Order { .. })
+        {
+            return Ok(NextStep::End(Tail::Clean));
+        }
         let resumes = self.resumption(position, self.len, self.at.context.in_sets)?;
         let end = resumes.unwrap_or(self.len);
         let expected = self.at.expected;

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::batches::scan::{Start, Step};
+use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
@@ -48,6 +48,8 @@ pub struct Table {
     undecided: HashMap<ProducerId, HashMap<Box<[u8]>, LastRecord>>,
     /// Whether a part of the log is damaged. Newer records may have been there.
     pub is_damaged: bool,
+    /// Whether the damage lies before the log's end. An incomplete last batch may still be completed.
+    has_inner_damage: bool,
 }
 
 /// The records of one owner.
@@ -117,10 +119,20 @@ impl ReadState {
         // After an error, the next call starts again. Continuing would count some records twice.
         let mut at = self.at.take();
         let mut decoder = Decoder::default();
+        let mut ends_damaged = false;
         for segment in segments.iter().skip(first) {
-            let start = segment.resume(resumed.take());
-            at = Some((segment.uid, self.table.scan(segment, start, &mut decoder)?));
+            let (end, tail) = self.table.scan(segment, segment.resume(resumed.take()), &mut decoder)?;
+            at = Some((segment.uid, end));
+            ends_damaged = tail.may_hide_records(end) && segment.problem_of_tail(end, &tail).is_some();
+            let has_hole = end.expected < end.next_segment_offset
+                && partition.hole_behind(segment)?.is_some_and(|hole| hole.is_fault());
+            if end.is_sealed() && (ends_damaged || has_hole) {
+                self.table.has_inner_damage = true;
+                // Their markers may be lost.
+                self.table.undecided.clear();
+            }
         }
+        self.table.is_damaged = self.table.has_inner_damage || ends_damaged;
         self.at = at;
         Ok(())
     }
@@ -149,15 +161,20 @@ impl Table {
         all
     }
 
-    /// Adds the batches of a segment from `start` on. Returns where they end.
-    fn scan(&mut self, segment: &Segment, start: Start, decoder: &mut Decoder) -> Result<Start, LogError> {
+    /// Adds the batches of a segment from `start` on. Returns where and how they end.
+    fn scan(
+        &mut self,
+        segment: &Segment,
+        start: Start,
+        decoder: &mut Decoder,
+    ) -> Result<(Start, Tail), LogError> {
         let mut scanner = segment.scan(start)?;
         let limits = segment.limits();
         loop {
             match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { batch, .. } => self.add_batch(&batch, decoder, &limits),
-                Step::Damage(_) => self.is_damaged = true,
-                Step::End(_) => return Ok(scanner.at()),
+                Step::Damage(_) => self.has_inner_damage = true,
+                Step::End(tail) => return Ok((scanner.at(), tail)),
             }
             memory::check(decoder).map_err(|error| segment.error(error))?;
         }
@@ -173,13 +190,13 @@ impl Table {
         }
         let producer = header.producer_id.filter(|_| header.is_transactional);
         let Ok(records) = batch.readable_records(decoder, limits) else {
-            self.is_damaged = true;
+            self.has_inner_damage = true;
             return;
         };
         for record in records {
             match record {
                 Ok(record) => self.add(&record, producer),
-                Err(_) => self.is_damaged = true,
+                Err(_) => self.has_inner_damage = true,
             }
         }
     }

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::log::LogError;
 use crate::log::catalog::Tree;
 use crate::log::coordinators::last_records::{LastRecords, Table};
+use crate::log::gap::Gap;
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
-use crate::log::{LogError, verify};
 use crate::units::PartitionId;
 
 /// An internal topic. New records are read at each request.
@@ -53,7 +54,7 @@ impl StateTopic {
 
     /// Whether the source has any partition of the topic.
     pub fn is_in(&self, tree: &Tree) -> bool {
-        tree.topics.get(self.name).into_iter().flatten().any(|partition| is_in_use(partition))
+        tree.numbered(self.name).next().is_some()
     }
 
     /// Reads the new records of all partitions, several at a time. Then calls `visit` for each partition in order, with
@@ -67,8 +68,11 @@ impl StateTopic {
         let crew = if is_far { Crew::FOR_REQUESTS } else { Crew::of_all_processors() };
         let Ok(()) = crew.each(&partitions, follow, |_| Ok::<_, Infallible>(()));
         for (number, state) in partitions {
-            let lost = verify::lost_segments(&state.partition)
-                .map(|lost| LogError::io(&lost.file, "read", io::Error::other(lost.cause)));
+            let has_no_segments = state.partition.segments().is_ok_and(|segments| segments.is_empty());
+            let lost = has_no_segments.then(|| state.partition.lost_end().ok()?).flatten();
+            let lost = lost.map(|Gap { problem, .. }| {
+                LogError::io(&problem.file, "read", io::Error::other(problem.cause))
+            });
             if let Some(error) =
                 lost.or_else(|| state.records.read(&state.partition, |table| visit(number, table)).err())
             {
@@ -108,25 +112,7 @@ impl StateTopic {
     }
 }
 
-/// Returns the partitions of a topic. If there are several copies of one, returns the longest. Leaves out deleted and
-/// stray partitions, and copies that are being moved.
+/// Returns the partitions of a topic. Of several copies, it returns the one that Kafka would serve.
 pub fn copies(tree: &Tree, topic: &str) -> BTreeMap<PartitionId, Arc<Partition>> {
-    let mut copies: BTreeMap<PartitionId, Arc<Partition>> = BTreeMap::new();
-    for partition in tree.topics.get(topic).into_iter().flatten().filter(|partition| is_in_use(partition)) {
-        let end = |partition: &Partition| partition.log_end().ok();
-        match copies.get(&partition.name.partition) {
-            Some(other) if end(other) >= end(partition) => {}
-            _ => {
-                copies.insert(partition.name.partition, partition.clone());
-            }
-        }
-    }
-    copies
-}
-
-/// Whether readers see this copy. Its label is the number, or `0.source-2` for a copy in another data directory.
-fn is_in_use(partition: &Partition) -> bool {
-    let number = partition.name.partition.to_string();
-    let rest = partition.label.strip_prefix(&number);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(".source-"))
+    tree.numbered(topic).map(|partition| (partition.name.partition, partition.clone())).collect()
 }

@@ -12,7 +12,7 @@ use crate::log::LogError;
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::saved::read_epochs;
 use crate::log::files;
-use crate::log::partition::Partition;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::source::Origin;
 use crate::units::{LeaderEpoch, Offset};
 use cursor::{Content, Cursor};
@@ -32,6 +32,8 @@ pub struct Comparison {
     pub divergence: Option<Divergence>,
     /// What the first copy would truncate as a follower of the second, and the reverse.
     pub predicted: [PredictedTruncation; 2],
+    /// Whether both are replicas of one partition; `None` if nothing tells. The result of `copy` is no replica.
+    pub are_replicas: Option<bool>,
 }
 
 /// Where two copies diverge.
@@ -101,11 +103,14 @@ impl Comparison {
     /// # Errors
     /// If a copy can't be read.
     pub fn new(a: &Partition, b: &Partition) -> Result<Self, LogError> {
+        a.compare_uploads(ALL_OFFSETS)?;
+        b.compare_uploads(ALL_OFFSETS)?;
         let mut cursors = [Cursor::new(a)?, Cursor::new(b)?];
         let mut comparison = Self {
             copies: [Copy::of(a)?, Copy::of(b)?],
             same: Count::default(),
             divergence: None,
+            are_replicas: None,
             predicted: [PredictedTruncation::default(), PredictedTruncation::default()],
         };
         comparison.read(&mut cursors)?;
@@ -113,6 +118,12 @@ impl Comparison {
             copy.damaged = cursor.damaged;
             copy.epochs = epochs(partition, cursor, copy.start, copy.end);
         }
+        comparison.are_replicas = match (a.topic_id(), b.topic_id()) {
+            (Some(one), Some(other)) => Some(one == other && a.name.partition == b.name.partition),
+            // Before Kafka 2.8, only common records tell.
+            (None, None) if !comparison.same.is_empty() => Some(true),
+            _ => None,
+        };
         let [one, other] = &comparison.copies;
         comparison.predicted = [
             exchange::truncation(&one.replica(), &other.replica()),
@@ -133,7 +144,7 @@ impl Comparison {
     /// if both copies were written in the same leader epoch.
     pub fn hidden_from(&self, predicted: &PredictedTruncation) -> Option<Offset> {
         let divergence = self.divergence.filter(|divergence| !divergence.epochs.contains(&None))?;
-        (predicted.to > divergence.offset).then_some(divergence.offset)
+        (self.are_replicas == Some(true) && predicted.to > divergence.offset).then_some(divergence.offset)
     }
 
     fn read(&mut self, cursors: &mut [Cursor<'_>; 2]) -> Result<(), LogError> {

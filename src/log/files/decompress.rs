@@ -1,8 +1,10 @@
 //! Unpacks a gzip or zstd file from start to end, and tells its damage from a failure to read it.
 
 use std::cell::Cell;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::rc::Rc;
+
+use flate2::bufread::GzDecoder;
 
 use crate::format::names::Packing;
 use crate::log::files::open_file::ReadAt;
@@ -26,6 +28,9 @@ pub(in crate::log) enum Unpacked {
     Damage(io::Error),
 }
 
+/// The members of a gzip file; `None` after the last one. Zeros may follow it, as for `gzip -d`: bsdtar fills its last block.
+struct GzipMembers<R>(Option<GzDecoder<R>>);
+
 struct Input<'a> {
     file: &'a SourceFile,
     state: Rc<InputState>,
@@ -43,7 +48,7 @@ impl<'a> Unpacking<'a> {
         let input = Rc::new(InputState::default());
         let buffered = BufReader::with_capacity(BUFFER_BYTES, Input { file, state: input.clone() });
         let decoder: Box<dyn Read> = match packing {
-            Packing::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(buffered)),
+            Packing::Gzip => Box::new(GzipMembers(Some(GzDecoder::new(buffered)))),
             Packing::Zstd => {
                 let mut decoder = zstd::stream::read::Decoder::with_buffer(buffered)?;
                 decoder.window_log_max(MAX_WINDOW_LOG)?;
@@ -75,6 +80,31 @@ impl<'a> Unpacking<'a> {
                 Err(error) => Ok(Unpacked::Damage(error)),
             };
         }
+    }
+}
+
+impl<R: BufRead> Read for GzipMembers<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = &mut self.0 {
+            let read = member.read(buffer)?;
+            if read > 0 || buffer.is_empty() {
+                return Ok(read);
+            }
+            let has_ended = is_padding(member.get_mut())?;
+            self.0 = self.0.take().filter(|_| !has_ended).map(|member| GzDecoder::new(member.into_inner()));
+        }
+        Ok(0)
+    }
+}
+
+/// Whether only zeros are left. Zeros before other bytes are an error, since they may stand for a lost member.
+fn is_padding(rest: &mut impl BufRead) -> io::Result<bool> {
+    if rest.fill_buf()?.first().is_some_and(|byte| *byte != 0) {
+        return Ok(false);
+    }
+    match rest.bytes().find(|byte| !matches!(byte, Ok(0))).transpose()? {
+        Some(_) => Err(io::Error::other("zeros stand in the place of a gzip header")),
+        None => Ok(true),
     }
 }
 

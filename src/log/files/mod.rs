@@ -7,6 +7,7 @@
 //! | `source_file` | a file of the source |
 //! | `stat` | the type, identity and size of such a file |
 //! | `attached` | the open tar files and buckets, whose members all these functions find too |
+//! | `horizon` | limits how far a bucket reads ahead for a thread |
 //! | [`pool`] | descriptors, bounded |
 //! | [`page_cache`] | the system's page cache, of which reading fills no more than a share |
 //! | `read_dir` | directories, listed without a trace |
@@ -29,6 +30,7 @@ pub(in crate::log) mod decompress;
 pub mod disk;
 pub mod durable;
 pub mod hashing;
+pub(crate) mod horizon;
 mod identity;
 pub(crate) mod memory;
 pub(in crate::log) mod neighbours;

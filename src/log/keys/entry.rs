@@ -15,6 +15,9 @@ pub struct Entry {
     position: U32,
 }
 
+/// The hash of the entries that mark damage, which may have had any key. They are saved and merged like all others.
+pub(super) const DAMAGE: u64 = 0;
+
 /// Bytes of an entry, in memory and in files.
 pub(super) const ENTRY_LEN: usize = 20;
 const _: () = assert!(size_of::<Entry>() == ENTRY_LEN);

@@ -34,8 +34,8 @@ mod sorted_file;
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -83,6 +83,7 @@ struct CurrentEntries {
 #[derive(Debug, Clone, Default)]
 pub struct Entries {
     runs: Arc<[Arc<Run>]>,
+    last_damage: Arc<OnceLock<Option<Offset>>>,
 }
 
 /// The caller's settings for building an index.
@@ -198,7 +199,7 @@ impl KeyIndex {
         let active_len = self.scan(work, &todo, bytes, options.cache, &read)?;
         work.tidy(&self.space, partition, &segments, options.cache)
             .map_err(|error| index_error(partition, error))?;
-        let entries = Entries { runs: work.runs().into() };
+        let entries = Entries { runs: work.runs().into(), ..Entries::default() };
         *self.known.lock() =
             CurrentEntries { segments: Some(segments), active_len, entries: entries.clone() };
         Ok(entries)
@@ -235,6 +236,15 @@ impl KeyIndex {
 }
 
 impl Entries {
+    /// Returns the first offset of the log's last damaged place.
+    pub(crate) fn last_damage(&self) -> io::Result<Option<Offset>> {
+        if let Some(known) = self.last_damage.get() {
+            return Ok(*known);
+        }
+        let found = self.last_before(entry::DAMAGE, ALL_OFFSETS.end)?;
+        Ok(*self.last_damage.get_or_init(|| found.map(|entry| entry.offset())))
+    }
+
     /// Returns the entry with this hash that has the largest offset below `offset`.
     ///
     /// # Errors

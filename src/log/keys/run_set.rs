@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 
-use super::entry::{ENTRY_LEN, Entry, sorted};
+use super::entry::{DAMAGE, ENTRY_LEN, Entry, sorted};
 use super::hash::hash;
 use super::run::{CoveredSegment, KeySpace, Merged, Run};
 use super::saved;
@@ -179,7 +179,7 @@ impl RunSet {
                         reported = position;
                     }
                 }
-                Step::Damage(_) => {}
+                Step::Damage(damage) => collected.add_damage(damage.expected, damage.position),
                 Step::End(tail) => break tail,
             }
             if collected.entries.len() >= space.chunk() {
@@ -188,6 +188,9 @@ impl RunSet {
                 saved = None;
             }
         };
+        if let Some(damage) = tail.damage().filter(|_| start.is_sealed()) {
+            collected.add_damage(damage.expected, damage.position);
+        }
         read(scanner.at().position.since(reported));
         saved.filter(|_| tail == Tail::Clean).inspect(|saved| saved.save(&collected.entries));
         self.add(space, segment, collected.entries)?;
@@ -360,16 +363,25 @@ struct EntryCollector {
 }
 
 impl EntryCollector {
-    /// Adds an entry for each record with a key. If a record of the batch can't be decoded, adds nothing, since readers don't see such
-    /// a batch either.
+    fn add_damage(&mut self, offset: Offset, position: Position) {
+        self.entries.push(Entry::new(DAMAGE, offset, position));
+    }
+
+    /// Adds an entry for each record with a key. If a record of the batch can't be decoded, marks it as damage, since readers don't
+    /// see such a batch either.
     fn add(&mut self, batch: &Batch<'_>, position: Position, segment: &Segment) {
         if batch.header.is_control {
             return;
         }
         let begun = self.entries.len();
-        let Ok(records) = batch.readable_records(&mut self.decoder, &segment.limits()) else { return };
+        let Ok(records) = batch.readable_records(&mut self.decoder, &segment.limits()) else {
+            return self.add_damage(batch.header.first_known(), position);
+        };
         for record in records {
-            let Ok(record) = record else { return self.entries.truncate(begun) };
+            let Ok(record) = record else {
+                self.entries.truncate(begun);
+                return self.add_damage(batch.header.first_known(), position);
+            };
             if let Some(key) = record.key {
                 self.entries.push(Entry::new(hash(key), record.offset, position));
             }

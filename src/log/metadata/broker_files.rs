@@ -100,16 +100,9 @@ impl BrokerFiles {
 
     /// Whether a directory has files or topics of tiered storage. The directories are listed only once.
     pub fn has_tiered_store(&self) -> bool {
-        *self.has_tiered_store.get_or_init(|| self.finds_tiered_store())
-    }
-
-    fn finds_tiered_store(&self) -> bool {
-        let is_of_store = |name: &str| {
-            let partition = PartitionDir::parse(name).map(|parsed| parsed.partition.topic);
-            name == names::REMOTE_INDEX_CACHE || partition.is_some_and(|topic| topic == REMOTE_LOG_METADATA)
-        };
-        let entries = self.directories.iter().filter_map(|directory| files::read_dir(directory).ok());
-        entries.flatten().flatten().any(|entry| entry.file_name().to_str().is_some_and(is_of_store))
+        *self
+            .has_tiered_store
+            .get_or_init(|| self.directories.iter().any(|directory| has_tiered_store(directory)))
     }
 
     /// The `meta.properties` of all directories that have one; `None` for a file that can't be read.
@@ -131,4 +124,14 @@ fn around(path: PathBuf) -> PathBuf {
         Some(parent) if is_partition => parent.to_owned(),
         _ => path,
     }
+}
+
+/// Whether a data directory shows that its broker uses tiered storage.
+pub(in crate::log) fn has_tiered_store(directory: &Path) -> bool {
+    let is_of_store = |name: &str| {
+        let partition = PartitionDir::parse(name).map(|parsed| parsed.partition.topic);
+        name == names::REMOTE_INDEX_CACHE || partition.is_some_and(|topic| topic == REMOTE_LOG_METADATA)
+    };
+    let mut entries = files::read_dir(directory).into_iter().flatten().flatten();
+    entries.any(|entry| entry.file_name().to_str().is_some_and(is_of_store))
 }

@@ -30,13 +30,14 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::format::uuid::Uuid;
-use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::attached;
 use crate::log::metadata::broker_files::BrokerFiles;
 use crate::log::metadata::image::{Configs, Metadata, Replicas};
 use crate::log::metadata::metadata_log::MetadataLog;
 use crate::log::metadata::reported::ReportedConfigs;
 use crate::log::problem::Problem;
+use crate::log::source::services::TopicConfigs;
+use crate::log::source::spec::SourceOptions;
 use crate::units::{PartitionId, Timestamp};
 
 /// The cluster to which a source belongs. Nothing is read before the first call.
@@ -96,16 +97,9 @@ impl Cluster {
         Self { state: Mutex::new(state), ..Self::new(&parts.join(","), options) }
     }
 
-    /// The cluster of an open source.
-    pub fn of(source: &Catalog, options: SourceOptions) -> Self {
-        Self {
-            reported: source.services().configs.map(ReportedConfigs::new),
-            ..if source.archives.is_empty() {
-                Self::new(&source.spec, options)
-            } else {
-                Self::of_parts(&source.parts, options)
-            }
-        }
+    /// Asks the source for configurations, if it knows them.
+    pub(in crate::log) fn reported_by(self, source: Option<Arc<dyn TopicConfigs>>) -> Self {
+        Self { reported: source.map(ReportedConfigs::new), ..self }
     }
 
     /// Whether each call ends within a time limit. Reading files has none, since a file system may hang.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::log::LogError;
+use crate::log::files::horizon::Horizon;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
 use crate::log::side_by_side::Crew;
@@ -102,7 +103,7 @@ fn side_by_side<T: Sync>(items: impl Iterator<Item = T>, read: impl Fn(&T) -> Re
 }
 
 impl Partition {
-    fn on_demand(&self) -> Option<&dyn OnDemand> {
+    pub(super) fn on_demand(&self) -> Option<&dyn OnDemand> {
         self.shared.source.on_demand()
     }
 
@@ -208,8 +209,20 @@ impl Partition {
 
     /// Waits for an end of a live cluster's log that is newer than this call.
     pub(crate) fn renew_end(&self) -> Result<(), LogError> {
-        self.on_demand().inspect(|source| source.forget_end(&self.info));
+        self.forget_end();
         self.confirm_end(None)
+    }
+
+    /// See [`OnDemand::forget_end`].
+    pub(crate) fn forget_end(&self) {
+        self.on_demand().inspect(|source| source.forget_end(&self.info));
+    }
+
+    /// Keeps a bucket from reading ahead of `end` for this thread, while the result is kept.
+    pub(crate) fn read_ahead_until(&self, end: Offset) -> Option<Horizon> {
+        let segments = (end < ALL_OFFSETS.end && self.has_far_files()).then(|| self.segments().ok())??;
+        let last = segments.get(Self::floor(&segments, end.plus(-1)))?.clone();
+        Some(Horizon::set(last.path.clone(), move || last.indexed_position(end)))
     }
 
     /// See [`OnDemand::forget_outdated`].

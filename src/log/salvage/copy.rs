@@ -419,7 +419,7 @@ impl<'a> Copier<'a> {
 
     /// Adds a note if the source knew of later offsets than the log has now. There is no file to which this loss could be attributed.
     fn note_lost_end(&mut self, log_end: Offset) {
-        let known = self.job.partition.high_watermark().max(self.small.last_snapshot());
+        let known = self.job.partition.stored_high_watermark().max(self.small.last_snapshot());
         if let Some(known) = known.filter(|known| *known > log_end && self.unbounded.is_none()) {
             let text = format!(
                 "the log went on to {known}, as its high watermark or a snapshot says: that end is lost"
@@ -450,7 +450,12 @@ fn error_in(damage: &Damage, unreadable: &[Stretch]) -> Option<String> {
 
 /// Notes about the source partition and its small files.
 fn notes(partition: &Partition, small: &mut SmallFiles) -> Vec<String> {
-    let of_files = partition.notes().into_iter().map(|note| {
+    // The new directory lacks the files that prove these losses. Copying reports a segment that can't be read.
+    let segments = partition.segments().unwrap_or_default();
+    let losses =
+        std::iter::once(partition.lost_start()).chain(segments.iter().map(|one| partition.hole_behind(one)));
+    let losses = losses.filter_map(|loss| Some(loss.ok()??.problem));
+    let of_files = partition.notes().into_iter().chain(losses).map(|note| {
         let file = note.file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         format!("{file}: {}", note.cause)
     });

@@ -14,7 +14,8 @@ use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::access::{self, Access};
 use crate::log::files::{disk, durable};
-use crate::log::partition::Partition;
+use crate::log::gap::Gap;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
 use crate::log::salvage::{Options, Writing};
@@ -150,18 +151,21 @@ pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, P
         let path = partition.origin.path();
         let mut taken =
             patterns.is_empty() && (!is_leftover(partition) || roots.iter().any(|root| root == path));
+        let alias = tree.aliases(&partition.name.topic).iter().find(|alias| alias.origin == partition.origin);
         for (pattern, used) in patterns.iter().zip(&mut used) {
-            if pattern.takes(partition) {
+            if pattern.takes(partition) || alias.is_some_and(|alias| pattern.takes(alias)) {
                 (taken, *used) = (true, true);
             }
         }
-        if taken && let Err(error) = partition.segments() {
+        if taken && let Err(error) = partition.compare_uploads(ALL_OFFSETS).and_then(|_| partition.segments())
+        {
             let (path, cause) = (path.to_owned(), error.to_string());
             plan.left_out.push(OmittedFile { path, name: None, cause, weight: Weight::Loss });
         } else if taken {
             let around = roots.iter().enumerate().filter(|(_, root)| path.starts_with(root));
             let root = around.max_by_key(|(_, root)| root.components().count()).map_or(0, |(root, _)| root);
             let directory = plan.directories[root].path.join(partition.name.to_string());
+            plan.left_out.extend(tree.replica_gaps(partition).iter().map(other_copy));
             plan.jobs.push(Job { partition: Arc::clone(partition), data_directory: root, directory });
         } else if is_leftover(partition) {
             plan.left_out.push(leftover(partition));
@@ -214,6 +218,11 @@ fn directories(roots: &[PathBuf], partitions: &[Arc<Partition>], out: &Path) -> 
         path: if roots.len() == 1 { out.to_owned() } else { out.join(free(root)) },
     };
     roots.iter().map(directory).collect()
+}
+
+fn other_copy(gap: &Gap) -> OmittedFile {
+    let weight = if gap.is_fault() { Weight::Loss } else { Weight::Harmless };
+    OmittedFile { path: gap.place().to_owned(), name: None, cause: gap.problem.cause.clone(), weight }
 }
 
 fn leftover(partition: &Partition) -> OmittedFile {

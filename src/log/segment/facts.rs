@@ -15,10 +15,22 @@ pub struct Facts {
     pub largest: OnceLock<Option<Timestamp>>,
     /// The timestamp of the last entry in the time index.
     pub(in crate::log) indexed_largest: OnceLock<Timestamp>,
+    pub(in crate::log) density: OnceLock<Density>,
     /// All records, including those of aborted transactions.
     pub all: OnceLock<VisibleRecords>,
     /// The records without aborted transactions, once all transactions have ended.
     pub committed: OnceLock<VisibleRecords>,
+}
+
+/// The traces of compaction in a segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::log) enum Density {
+    /// Some offsets have no record.
+    Thinned,
+    /// Each offset has a record.
+    Full,
+    /// Each offset has a record, and one of them has no key. The cleaner would have dropped that one.
+    Keyless,
 }
 
 /// A summary of the records that readers see.

@@ -6,11 +6,13 @@
 //! | `nearby` | finds a place near an offset by the offset index |
 //! | [`file_state`] | whether a file is unchanged, has grown, or was replaced |
 //! | [`times`], [`time_hint`] | the times of a segment's records: from the headers of all batches, or a cheap estimate for listings |
+//! | `density` | whether compaction has worked on a segment |
 //! | `resting` | an unused segment in a fourth of the memory |
 //! | [`facts`] | results that stay true because a sealed segment doesn't change |
 //! | [`beside`] | the files of a segment that are compared with each other |
 
 pub mod beside;
+mod density;
 pub mod facts;
 pub mod file_state;
 mod first_offset;
@@ -34,13 +36,14 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::format::index::{AbortedTxn, TxnIndex};
-use crate::format::names::{FileType, PackedSegment};
+use crate::format::names::{FileType, PackedSegment, TieredFile};
 use crate::log::LogError;
 #[doc(hidden)]
 pub use crate::log::batches::heads;
 use crate::log::batches::scan::{BatchHead, LastBatchRead, Scanner, Start, Step, Tail};
 use crate::log::files::{self, ReadAt};
 use crate::log::listed::SharedSource;
+use crate::log::problem::{Kind, Problem};
 use crate::log::segment::facts::Facts;
 use crate::log::segment::file_state::{LastFileState, may_be_written};
 use crate::log::source::{Cost, FileState, OpenFile, ReadCost, SegmentInfo};
@@ -85,6 +88,7 @@ pub struct Segment {
     facts: Facts,
     /// Set when a truncation makes a sealed segment the last one again.
     was_reopened: AtomicBool,
+    is_tiered: bool,
 }
 
 /// The segments around one whose bounds were not checked yet.
@@ -134,6 +138,7 @@ impl Segment {
         Self {
             uid: SegmentUid::next(),
             start_offset: min_offset,
+            is_tiered: TieredFile::parse(files::name_of(&info.path)).is_some(),
             info,
             shared,
             file_state: Mutex::new(LastFileState::new(len)),
@@ -298,6 +303,19 @@ impl Segment {
         may_be_written(&self.path)
     }
 
+    /// Returns the problem of the bytes that a scan has found at `end`, unless a broker may still be writing them.
+    pub(crate) fn problem_of_tail(&self, end: Start, tail: &Tail) -> Option<Problem> {
+        let kind = match tail {
+            Tail::Clean => return None,
+            _ if !end.is_sealed() && self.may_be_written() => return None,
+            Tail::Torn(_) => Kind::TornTail,
+            Tail::Zero(_) if !end.is_sealed() => Kind::ZeroTail,
+            Tail::Zero(_) => Kind::Zeros,
+            Tail::Bad(damage) => Kind::of_fault(&damage.fault),
+        };
+        Some(Problem::of_damage(&self.path, tail.damage()?, kind))
+    }
+
     /// Whether the file is unchanged, or has only grown.
     fn goes_on(&self, file: &LogFile, state: &FileState, file_state: &mut LastFileState) -> bool {
         let last_read = || *self.last_read.lock();
@@ -366,8 +384,13 @@ impl Segment {
             && PackedSegment::parse(files::name_of(&self.path)).is_none()
     }
 
+    /// Whether the log has the name of an upload to a tiered store.
+    pub(crate) const fn is_tiered(&self) -> bool {
+        self.is_tiered
+    }
+
     /// Whether [`Self::end`] was found before.
-    pub(in crate::log) fn has_known_end(&self) -> bool {
+    pub(crate) fn has_known_end(&self) -> bool {
         self.end.lock().is_some()
     }
 
@@ -476,7 +499,9 @@ impl Segment {
         {
             start.expected = self.min_offset();
         }
-        Scanner::new(file, len, start, self.limits()).noting(self.last_read.clone())
+        let mut scanner = Scanner::new(file, len, start, self.limits()).noting(self.last_read.clone());
+        scanner.may_overlap = self.is_tiered();
+        scanner
     }
 
     /// Treats the bytes up to `end` as read, because a saved measurement covers them. The last batch begins at `position`.

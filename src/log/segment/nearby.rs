@@ -113,6 +113,25 @@ impl Segment {
         Ok((scanner.at(), timestamp))
     }
 
+    /// Returns a position shortly before `offset` by the index alone. It may be wrong.
+    pub(in crate::log) fn indexed_position(&self, offset: Offset) -> Option<Position> {
+        self.index_floor(offset).map(|(_, entry)| entry.position)
+    }
+
+    /// Returns an offset that the log has reached, if its index lists batches beyond the file's end.
+    pub(in crate::log) fn indexed_lost_end(&self) -> Option<Offset> {
+        let (_, last) = self.index_floor(Offset(i64::MAX))?;
+        // A broker writes the log first, so the length is read last.
+        let (_, len) = self.open().ok().filter(|(_, len)| *len <= last.position.0)?;
+        // An index that doesn't fit the rest of the log proves nothing.
+        let fits = || {
+            self.start_near(self.end().ok()?.next_offset.plus(-1))
+                .ok()
+                .filter(|start| start.position > Position(0))
+        };
+        (len == 0 || fits().is_some()).then(|| self.base.plus(last.offset).next())
+    }
+
     /// The last index entry whose offset is at most `target`, and the one before it.
     fn index_floor(&self, target: Offset) -> Option<Neighbours> {
         let relative = target.0.saturating_sub(self.base.0);

@@ -47,7 +47,7 @@ const SPANS_A_DAY: u32 = 96;
 /// The largest number of epoch changes that are stored. Logs of brokers have few.
 const MAX_EPOCHS: usize = 64 * 1024;
 
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 /// Consecutive batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, FromBytes, IntoBytes, Immutable, KnownLayout, Unaligned)]
@@ -184,6 +184,8 @@ pub struct Times {
     marks: Vec<Mark>,
     /// Whether the last stretch gets no more marks: after damage a scan needs more context than a mark has.
     is_unmarked: bool,
+    /// The first offset of damage between batches. The times of such a segment are not saved.
+    inner_damage: Option<Offset>,
     spans: Vec<Span>,
     epochs: Vec<EpochBegin>,
     largest: Option<Timestamp>,
@@ -222,6 +224,12 @@ impl Times {
         self.ended.is_some() && self.unreadable.is_none()
     }
 
+    /// Returns the offset of the segment's first damage. The end of the active one may still be written, and doesn't count.
+    pub(crate) fn first_damage(&self, segment: &Segment) -> Option<Offset> {
+        let damaged_end = self.at.filter(|_| self.unreadable.is_some() && !segment.is_active());
+        self.inner_damage.or_else(|| damaged_end.map(|end| end.expected))
+    }
+
     /// Reads the next few MiB of the segment. Returns the number of bytes, 0 at the current end.
     ///
     /// # Errors
@@ -240,7 +248,10 @@ impl Times {
             let at = scanner.at();
             match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { batch, .. } => self.add(at, &batch, &mut decoder, &segment.limits()),
-                Step::Damage(_) => self.is_unmarked = true,
+                Step::Damage(damage) => {
+                    self.is_unmarked = true;
+                    self.inner_damage.get_or_insert(damage.expected);
+                }
                 Step::End(tail) => {
                     self.ended = Some(len);
                     self.unreadable = (tail != Tail::Clean).then_some(version);
@@ -454,7 +465,7 @@ impl Times {
 
     /// Encodes the times of a completely read segment.
     pub fn encode(&self) -> Option<Vec<u8>> {
-        let len = self.ended.filter(|_| self.unreadable.is_none())?;
+        let len = self.ended.filter(|_| self.unreadable.is_none() && self.inner_damage.is_none())?;
         let count = |len: usize| u32::try_from(len).ok();
         let mut out = Vec::new();
         let lens = [self.stretches.len(), self.marks.len(), self.spans.len(), self.epochs.len()];

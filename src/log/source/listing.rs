@@ -18,6 +18,9 @@ pub struct PartitionList {
     pub problems: Vec<Problem>,
     /// Directories that could not be listed, and why.
     pub unlisted: Vec<(PathBuf, io::ErrorKind)>,
+    /// The topic of each problem that concerns one topic of a cluster, by its index in `problems`.
+    #[doc(hidden)]
+    pub failed_topics: HashMap<usize, String>,
     /// The cluster that the source says it belongs to.
     pub cluster_id: Option<String>,
     /// Devices of the partitions that may stop answering, by path.

@@ -39,6 +39,7 @@ use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::files::unpacked::Room;
 use crate::log::problem::Problem;
+use crate::log::source::local::checkpoints::Checkpoints;
 use crate::log::source::on_demand::OnDemand;
 use crate::log::source::services::Services;
 use crate::log::watch::{Watch, Watched};
@@ -81,6 +82,25 @@ pub trait Source: Debug + Send + Sync {
     /// An offset that is kept beside the records, if the source has one.
     fn bound(&self, _partition: &PartitionInfo, _bound: Bound) -> Option<KnownBound> {
         None
+    }
+
+    /// Returns the checkpoints that apply to a partition in a data directory.
+    #[doc(hidden)]
+    fn checkpoints(&self, _partition: &PartitionInfo) -> Option<&Checkpoints> {
+        None
+    }
+
+    /// Reads the ends of these segments of a tiered store and of their rivals. Returns whether the next listing knows more.
+    ///
+    /// # Errors
+    /// If the partition can't be listed.
+    #[doc(hidden)]
+    fn examine_uploads(
+        &self,
+        _partition: &PartitionInfo,
+        _wanted: &[&SegmentInfo],
+    ) -> Result<bool, LogError> {
+        Ok(false)
     }
 
     /// Returns an offset below which all transactions have ended. `None` if only a scan of the log can find it.

@@ -39,6 +39,11 @@ pub trait OnDemand {
     /// Returns the offset from which each truncation has replaced records, without the first `skipped` truncations.
     fn truncations(&self, partition: &PartitionInfo, skipped: usize) -> Vec<Offset>;
 
+    /// Returns the offsets for which the source has sent only empty answers, and that readers pass over.
+    fn unanswered(&self, _partition: &PartitionInfo) -> Vec<Range<Offset>> {
+        Vec::new()
+    }
+
     /// Drops fetched records that a compaction may have removed, or that were damaged. No reader may have the partition open.
     fn forget_outdated(&self, partition: &PartitionInfo);
 

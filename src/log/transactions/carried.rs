@@ -56,7 +56,7 @@ pub fn open_at_end(partition: &Partition, budget: u64) -> Result<Option<Transact
         left -= cost;
         // The scan may begin a little before the snapshot. Applying those events again changes nothing.
         let (scanned, _) = scanned::from(segment, start)?;
-        scanned.events.iter().for_each(|event| decided.apply(&event));
+        scanned.apply_to(&mut decided);
     }
     Ok(Some(decided))
 }

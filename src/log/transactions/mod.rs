@@ -24,7 +24,7 @@ pub use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
-use crate::log::partition::Partition;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::log::transactions::scanned::Scanned;
@@ -62,6 +62,9 @@ impl Transactions {
         sidecars: Option<&Sidecars>,
     ) -> Result<Arc<TransactionOutcomes>, LogError> {
         let mut state = self.state.lock();
+        if state.at.is_none() {
+            partition.compare_uploads(ALL_OFFSETS)?;
+        }
         // List the segments while holding the lock. An older listing might lack the segment where the last scan ended.
         let segments = partition.segments()?;
         let resume = state.at.and_then(|(uid, start)| {
@@ -70,7 +73,7 @@ impl Transactions {
         let Some((index, start)) = resume else {
             let mut outcomes =
                 segments.first().map(|first| TransactionOutcomes::before(first)).unwrap_or_default();
-            let at = follow(&mut outcomes, &segments, sidecars)?;
+            let at = follow(&mut outcomes, partition, &segments, sidecars)?;
             *state = ScanState { outcomes: Arc::new(outcomes), at };
             return Ok(state.outcomes.clone());
         };
@@ -82,7 +85,8 @@ impl Transactions {
         if scanned.at.position != start.position || !later.is_empty() {
             let mut outcomes = TransactionOutcomes::clone(&state.outcomes);
             apply(&mut outcomes, segment, &scanned);
-            let at = follow(&mut outcomes, later, sidecars)?.unwrap_or((segment.uid, scanned.at));
+            abort_at_hole(&mut outcomes, partition, segment, scanned.at)?;
+            let at = follow(&mut outcomes, partition, later, sidecars)?.unwrap_or((segment.uid, scanned.at));
             *state = ScanState { outcomes: Arc::new(outcomes), at: Some(at) };
         }
         Ok(state.outcomes.clone())
@@ -92,6 +96,7 @@ impl Transactions {
 /// Adds the transactions of whole segments. Returns where the last scan ended.
 fn follow(
     outcomes: &mut TransactionOutcomes,
+    partition: &Partition,
     segments: &[Arc<Segment>],
     sidecars: Option<&Sidecars>,
 ) -> Result<Option<(SegmentUid, Start)>, LogError> {
@@ -99,12 +104,27 @@ fn follow(
     for segment in segments {
         let scanned = scanned::whole(segment, sidecars)?;
         apply(outcomes, segment, &scanned);
+        abort_at_hole(outcomes, partition, segment, scanned.at)?;
         at = Some((segment.uid, scanned.at));
     }
     Ok(at)
 }
 
 fn apply(outcomes: &mut TransactionOutcomes, segment: &Segment, scanned: &Scanned) {
-    scanned.events.iter().for_each(|event| outcomes.apply(&event));
+    scanned.apply_to(outcomes);
     outcomes.scanned_to = scanned.at.expected.max(segment.base);
+}
+
+/// Aborts the open transactions if records are lost behind a segment whose scan has ended at `end`.
+fn abort_at_hole(
+    outcomes: &mut TransactionOutcomes,
+    partition: &Partition,
+    segment: &Segment,
+    end: Start,
+) -> Result<(), LogError> {
+    let ends_early = end.is_sealed() && end.expected < end.next_segment_offset;
+    if ends_early && partition.hole_behind(segment)?.is_some_and(|hole| hole.is_fault()) {
+        outcomes.abort_at_gap(outcomes.scanned_to);
+    }
+    Ok(())
 }

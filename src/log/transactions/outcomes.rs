@@ -1,6 +1,7 @@
 //! Aborted and open transactions of a log at one time.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, Timestamp};
@@ -39,6 +40,8 @@ pub struct TransactionOutcomes {
     aborted: HashMap<ProducerId, Vec<(Offset, Offset)>>,
     /// The open transaction of each producer.
     open: HashMap<ProducerId, OpenTxn>,
+    /// The first offset of each place at which records are lost.
+    gaps: BTreeSet<Offset>,
     /// The first offset of the log.
     floor: Offset,
     /// All records below this offset were taken into account.
@@ -85,6 +88,35 @@ impl TransactionOutcomes {
         let mut open: Vec<_> = self.open.values().copied().collect();
         open.sort_unstable_by_key(|txn| (txn.first, txn.producer));
         open
+    }
+
+    /// Returns the gaps that may have had a commit marker, each with the offsets that may be hidden for lack of it.
+    pub(crate) fn in_doubt(&self) -> BTreeMap<Offset, Range<Offset>> {
+        let mut doubts = BTreeMap::new();
+        if self.gaps.is_empty() {
+            return doubts;
+        }
+        // An open transaction hides all later records.
+        let open = self.open.values().map(|txn| (txn.first, Offset(i64::MAX)));
+        for (first, end) in self.aborted.values().flatten().copied().chain(open) {
+            if let Some(gap) = self.gaps.range(first.next()..).next().filter(|gap| **gap <= end) {
+                let hidden = doubts.entry(*gap).or_insert(first..end);
+                *hidden = hidden.start.min(first)..hidden.end.max(end);
+            }
+        }
+        doubts
+    }
+
+    pub(super) fn note_gap(&mut self, gap: Offset) {
+        self.gaps.insert(gap);
+    }
+
+    /// Aborts the transactions that are open at a gap. Otherwise the producer's next marker would decide about them.
+    pub(super) fn abort_at_gap(&mut self, gap: Offset) {
+        self.note_gap(gap);
+        for (producer, OpenTxn { first, .. }) in self.open.drain() {
+            self.aborted.entry(producer).or_default().push((first, gap));
+        }
     }
 
     /// Applies the next event. Events of the same producer must come in order.

@@ -14,11 +14,13 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::format::batch::Decoder;
 use crate::format::index::AbortedTxn;
+use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::segment::Segment;
 use crate::log::sidecar::{Sidecars, open_if_final};
 use crate::log::transactions::events::{TxnEvent, TxnEventKind, TxnEvents};
+use crate::log::transactions::outcomes::TransactionOutcomes;
 use crate::units::{Offset, Position};
 
 /// The kind of these entries in the cache.
@@ -28,10 +30,27 @@ const VERSION: u32 = 1;
 /// The result of a scan to the end of a segment.
 #[derive(Debug)]
 pub(super) struct Scanned {
-    /// The events that were found.
+    /// The first offset of each damaged place. If no index stands in for it, also the events before it.
+    pub(super) before_gaps: Vec<(Option<TxnEvents>, Offset)>,
+    /// All later events.
     pub(super) events: TxnEvents,
     /// Where the scan ended, and the next one continues.
     pub(super) at: Start,
+}
+
+impl Scanned {
+    pub(super) fn apply_to(&self, outcomes: &mut TransactionOutcomes) {
+        for (events, gap) in &self.before_gaps {
+            match events {
+                Some(events) => {
+                    events.iter().for_each(|event| outcomes.apply(&event));
+                    outcomes.abort_at_gap(*gap);
+                }
+                None => outcomes.note_gap(*gap),
+            }
+        }
+        self.events.iter().for_each(|event| outcomes.apply(&event));
+    }
 }
 
 #[derive(FromBytes, IntoBytes, Immutable, KnownLayout, Unaligned)]
@@ -74,11 +93,16 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
     let mut events = TxnEvents::default();
     let mut index: Option<Vec<AbortedTxn>> = None;
     let mut expected = start.expected;
+    let mut before_gaps = Vec::new();
     let is_clean = loop {
+        let is_after_damage = scanner.at().context.is_after_damage;
         match scanner.step().map_err(|error| segment.error(error))? {
             Step::Batch { batch, .. } => {
                 if let Some(index) = &index {
                     add_lost(index, segment, (expected, batch.header.first_known()), &mut events);
+                }
+                if is_after_damage && expected < batch.header.first_known() {
+                    before_gaps.push((lacks_indexes(segment).then(|| std::mem::take(&mut events)), expected));
                 }
                 if let Some(event) = TxnEvent::of(&batch, &mut decoder, &segment.limits()) {
                     begin_as_indexed(index.as_deref().unwrap_or_default(), &event, &mut events);
@@ -96,7 +120,16 @@ pub(super) fn from(segment: &Arc<Segment>, start: Start) -> Result<(Scanned, boo
     // again later.
     let lost = if is_clean || !start.is_sealed() { Vec::new() } else { segment.aborted_transactions() };
     add_lost(&lost, segment, (expected, start.next_segment_offset), &mut events);
-    Ok((Scanned { events, at: scanner.at() }, is_clean))
+    if !is_clean && start.is_sealed() && expected < start.next_segment_offset {
+        before_gaps.push((lacks_indexes(segment).then(|| std::mem::take(&mut events)), expected));
+    }
+    Ok((Scanned { before_gaps, events, at: scanner.at() }, is_clean))
+}
+
+/// Whether the indexes of a segment were not kept. Otherwise a missing transaction index means that nothing was aborted.
+fn lacks_indexes(segment: &Segment) -> bool {
+    let indexes = [FileType::TxnIndex, FileType::OffsetIndex];
+    segment.has_files_beside() && indexes.into_iter().all(|index| segment.open_beside(index).is_none())
 }
 
 /// Adds ABORT markers that were lost in damage, with offsets from `gap.0` to below `gap.1`. Index entries that contradict the log are
@@ -155,7 +188,11 @@ fn load(bytes: &[u8], segment: &Segment, len: u64) -> Option<Scanned> {
         && stored.below.get() == segment.next_segment_offset().0;
     let events = TxnEvents::decode(events).filter(|_| is_same)?;
     let (position, expected) = (Position(stored.position.get()), Offset(stored.expected.get()));
-    Some(Scanned { events, at: Start::new(position, expected, segment.next_segment_offset()) })
+    Some(Scanned {
+        before_gaps: Vec::new(),
+        events,
+        at: Start::new(position, expected, segment.next_segment_offset()),
+    })
 }
 
 #[cfg(test)]

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8};
-use crate::log::append::lock::DirectoryLock;
+use crate::log::catalog::Tree;
 use crate::log::files;
+use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::verify::small;
 use crate::units::{Offset, TopicPartition};
@@ -79,21 +81,24 @@ impl DataDirectory {
         self.checkpoints.iter().find(|checkpoint| checkpoint.name == name)
     }
 
-    /// The log start offset of a partition, by its checkpoint.
-    pub(super) fn log_start(&self, partition: &TopicPartition) -> Offset {
-        let stored = self.checkpoint(names::LOG_STARTS).and_then(|starts| starts.offsets.get(partition));
-        stored.copied().unwrap_or(Offset(0))
-    }
-
-    /// The offsets up to which a partition had records, each with the checkpoint that says so.
-    pub(super) fn known_ends(&self, partition: &TopicPartition) -> impl Iterator<Item = (Offset, &Path)> {
-        let ends = self.checkpoints.iter().filter(|checkpoint| checkpoint.name != names::LOG_STARTS);
-        ends.filter_map(move |checkpoint| Some((*checkpoint.offsets.get(partition)?, &*checkpoint.path)))
-    }
-
-    /// Whether a broker or another writer uses the directory now.
-    pub(super) fn is_in_use(&self) -> bool {
-        DirectoryLock::is_taken(&self.path)
+    /// Reports the partitions that had records at an orderly stop, and whose directories are gone. A whole topic may have been
+    /// left out on purpose.
+    pub(super) fn lost_partitions(&self, tree: &Tree) -> Vec<Problem> {
+        let points = self.checkpoint(names::RECOVERY_POINTS).filter(|_| self.is_clean);
+        let is_lost = |(name, end): &(&TopicPartition, &Offset)| {
+            let lacks = |held: &Vec<Arc<Partition>>| {
+                held.binary_search_by_key(&name.partition, |one| one.name.partition).is_err()
+            };
+            **end > Offset(0) && tree.topics.get(&name.topic).is_some_and(lacks)
+        };
+        let problem = |(name, end): (&TopicPartition, &Offset)| {
+            let cause = format!(
+                "there is no such partition, but {} says that it had records below offset {end}",
+                names::RECOVERY_POINTS
+            );
+            Problem::of_file(&self.path.join(name.to_string()), Kind::LostEnd, cause)
+        };
+        points.into_iter().flat_map(|points| &points.offsets).filter(is_lost).map(problem).collect()
     }
 
     /// Whether compaction may have made gaps in a partition.

@@ -55,11 +55,6 @@ impl Listing {
         listing
     }
 
-    /// Whether the directory has a `.log` file that a broker uses.
-    pub(super) fn has_logs(&self) -> bool {
-        self.live.values().flatten().any(|(file_type, ..)| *file_type == FileType::Log)
-    }
-
     fn add(&mut self, entry: &files::Entry) {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
@@ -147,6 +142,10 @@ fn leftover(path: &Path, len: u64, why: &str) -> Problem {
 
 /// Reports a file whose name isn't Kafka's. The loader reads a segment's offset from everything before the first dot.
 fn odd_name(path: &Path, name: &str, len: u64) -> Problem {
+    if name.starts_with("._") {
+        let cause = "attributes that macOS has saved: not read. Remove it before a broker starts here";
+        return Problem::of_file(path, Kind::Foreign, cause).at(Position(0), len);
+    }
     let suffixes = FileType::ALL.map(FileType::suffix);
     if !suffixes.iter().any(|suffix| name.ends_with(suffix)) {
         return Problem::of_file(path, Kind::Foreign, "no file of a partition: not read")

@@ -20,7 +20,6 @@
 
 use std::path::Path;
 
-use crate::log::partition::Partition;
 use crate::log::problem::{Problem, Severity};
 use crate::log::verify::data_directory::DataDirectory;
 
@@ -53,12 +52,6 @@ pub use report::{Counts, Progress, Report};
 /// leftovers.
 pub fn cheap_checks(partition: &Path) -> Vec<Problem> {
     without_notes(partition::cheap(partition))
-}
-
-/// Reports a partition that has no segments, although other files say that it had records.
-pub(crate) fn lost_segments(partition: &Partition) -> Option<Problem> {
-    partition.segments().ok().filter(|segments| segments.is_empty())?;
-    partition::lost_segments(partition)
 }
 
 /// Problems of the files at the top of a data directory.

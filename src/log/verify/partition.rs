@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::format::batch::Limits;
-use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir, SegmentFile};
+use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir};
 use crate::log::LogError;
 use crate::log::files;
 use crate::log::files::name_of;
+use crate::log::gap::{self, Cause};
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
@@ -19,8 +20,8 @@ use crate::log::verify::index_file::{are_joined, wrong_txn};
 use crate::log::verify::report::{Counts, ProblemList, Progress, Report};
 use crate::log::verify::segment::{self, Gap, SegmentContext, SegmentReport};
 use crate::log::verify::txn_index::OpenTxns;
-use crate::log::verify::{kraft, small, sources};
-use crate::units::{Offset, Position, TopicPartition};
+use crate::log::verify::{kraft, small};
+use crate::units::{Offset, Position};
 
 /// A partition with more gaps was compacted. A missing segment makes one gap.
 const MAX_GAPS: usize = 16;
@@ -46,15 +47,16 @@ impl Job {
         let real = directory.and_then(|path| files::canonical(path).ok());
         let dir = real.and_then(|real| PartitionDir::parse(name_of(&real)));
         let is_current = dir.is_some_and(|dir| dir.kind == names::Kind::Current);
-        let (segments, unlisted) = match partition.segments() {
-            Ok(segments) => (segments, None),
-            // If a broker has deleted the partition since it was listed, that is no problem.
-            Err(LogError::Stale { .. }) => (Arc::from([]), None),
-            Err(error) => {
-                let problem = Problem::unreadable(partition.origin.path(), &error);
-                (Arc::from([]), Some(problem))
-            }
-        };
+        let (segments, unlisted) =
+            match partition.compare_uploads(ALL_OFFSETS).and_then(|_| partition.segments()) {
+                Ok(segments) => (segments, None),
+                // If a broker has deleted the partition since it was listed, that is no problem.
+                Err(LogError::Stale { .. }) => (Arc::from([]), None),
+                Err(error) => {
+                    let problem = Problem::unreadable(partition.origin.path(), &error);
+                    (Arc::from([]), Some(problem))
+                }
+            };
         let context = SegmentContext {
             is_clean: data_directory.is_clean && is_current,
             has_time_indexes: listing.has_time_indexes,
@@ -94,19 +96,7 @@ impl Job {
         self.sequence(&segments, &mut found);
         let end = self.log_end(&segments);
         if self.is_current {
-            found.extend(self.data_directory.behind(&self.partition.name, end));
-            // After an orderly stop, the line above reports a log whose segments are empty.
-            let is_empty = segments.iter().all(|segment| segment.next.is_none() && !segment.has_damage);
-            if segments.is_empty() || is_empty && !self.data_directory.is_clean {
-                let path = self.partition.origin.path();
-                found.extend(lost_records(
-                    path,
-                    &self.partition.name,
-                    end,
-                    &self.listing,
-                    &self.data_directory,
-                ));
-            }
+            self.ends(&segments, end, &mut found);
         }
         self.small_files(&mut found);
         self.epochs(&segments, end, &mut found);
@@ -123,6 +113,19 @@ impl Job {
             }
         }
         Report { problems: found.finish(&mut counts), counts }
+    }
+
+    /// Reports records that are lost before the first segment, or behind the last one.
+    fn ends(&self, segments: &[SegmentReport], end: Offset, found: &mut ProblemList) {
+        // The check of a segment reports it if it can't be read.
+        let problem = |loss: Result<Option<gap::Gap>, LogError>| Some(loss.ok()??.problem);
+        found.extend(problem(self.partition.lost_start()));
+        let beyond = self.data_directory.behind(&self.partition.name, end);
+        let is_reported = |last: &SegmentReport| !beyond.is_empty() || last.has_lost_end;
+        if !segments.last().is_some_and(is_reported) {
+            found.extend(problem(self.partition.lost_end()));
+        }
+        found.extend(beyond);
     }
 
     fn log_end(&self, segments: &[SegmentReport]) -> Offset {
@@ -151,15 +154,24 @@ impl Job {
         };
         let is_compacted = gaps.len() > MAX_GAPS || segments.iter().any(|segment| segment.is_compacted);
         let kind = match compaction {
-            Compaction::Done => return,
-            _ if is_compacted => return,
-            Compaction::Never => Kind::Hole,
-            Compaction::Unknown => Kind::Gap,
+            Compaction::Done => None,
+            _ if is_compacted => None,
+            Compaction::Never => Some(Kind::Hole),
+            Compaction::Unknown => Some(Kind::Gap),
         };
         for (segment, Gap { position, from, to }) in gaps {
+            let is_lost = position == Position(0) && self.is_lost(from);
+            let Some(kind) = is_lost.then_some(Kind::Hole).or(kind) else { continue };
             let cause = format!("offsets {from} to {} are missing", Offset(to.0 - 1));
             found.add(Problem::of_file(&segment.path, kind, cause).at(position, 0).about(from));
         }
+    }
+
+    /// Whether readers take the offsets from `from` to the next segment for lost.
+    fn is_lost(&self, from: Offset) -> bool {
+        let before = self.segments.get(Partition::floor(&self.segments, from));
+        let hole = before.and_then(|before| self.partition.hole_behind(before).ok()?);
+        hole.is_some_and(|hole| hole.cause() == Cause::Lost && hole.problem.offset == Some(from))
     }
 
     fn gaps(&self, segments: &[SegmentReport]) -> Vec<(&Segment, Gap)> {
@@ -211,7 +223,11 @@ impl Job {
             .segments
             .iter()
             .zip(segments)
-            .flat_map(|(segment, report)| report.epochs.iter().map(|run| (segment.path.as_path(), *run)))
+            .flat_map(|(segment, report)| {
+                // The next upload to a tiered store replaces the batches that overlap it.
+                let shown = report.epochs.iter().filter(|run| run.first < segment.next_segment_offset());
+                shown.map(|run| (segment.path.as_path(), *run))
+            })
             .collect();
         let plain: Vec<EpochRun> = runs.iter().map(|(_, run)| *run).collect();
         let wrong = epochs::going_back(&plain);
@@ -276,37 +292,6 @@ impl Job {
             }
         }
     }
-}
-
-/// Reports a partition without batches if other files say that it had records from `end` on.
-fn lost_records(
-    path: &Path,
-    name: &TopicPartition,
-    end: Offset,
-    listing: &Listing,
-    data_directory: &DataDirectory,
-) -> Option<Problem> {
-    let named = listing
-        .snapshots
-        .iter()
-        .filter_map(|path| Some((SegmentFile::parse(path.file_name()?.to_str()?)?.base, path.as_path())));
-    let (known_end, witness) = data_directory.known_ends(name).chain(named).max()?;
-    let start = end.max(data_directory.log_start(name));
-    // A running broker empties a partition before it renews the checkpoints.
-    if known_end <= start || listing.has_logs() && data_directory.is_in_use() || !files::exists(path) {
-        return None;
-    }
-    let state = if listing.has_logs() { "its segments are empty" } else { "it has no segments" };
-    let witness = witness.file_name()?.display();
-    let cause = format!("{state}, but {witness} says that it had records below offset {known_end}");
-    Some(Problem::of_file(path, Kind::LostEnd, cause).about(start))
-}
-
-/// Like [`lost_records`], for a partition that is known to have no segments.
-pub(super) fn lost_segments(partition: &Partition) -> Option<Problem> {
-    let directory = partition.origin.directory().filter(|_| partition.has_bounds)?;
-    let data_directory = DataDirectory::read(&sources::data_directory_of(partition)).0;
-    lost_records(directory, &partition.name, Offset(0), &Listing::of(directory), &data_directory)
 }
 
 /// Checks file names, small files and the newest producer snapshot. This is cheap enough to repeat for each reader of `problems`.

@@ -40,6 +40,7 @@ impl Plan {
         for path in source.data_directories() {
             let (directory, problems) = DataDirectory::read(path);
             top.extend(problems);
+            top.extend(directory.lost_partitions(&tree));
             top.extend(bootstrap(path, source));
             directories.insert(real(path), Arc::new(directory));
         }

@@ -61,6 +61,8 @@ pub(super) struct SegmentReport {
     pub(super) begins_damaged: bool,
     /// Whether there are such bytes after the last batch.
     pub(super) ends_damaged: bool,
+    /// Whether a problem says that the end of the segment is lost or damaged.
+    pub(super) has_lost_end: bool,
     pub(super) epochs: Vec<EpochRun>,
     pub(super) carried: CarriedTxns,
 }
@@ -147,7 +149,12 @@ impl SegmentCheck<'_> {
     fn log(&mut self) -> Result<(u64, Tail), LogError> {
         let (file, len) = self.segment.open()?;
         let file = Arc::new(Tolerant::new(file));
-        let mut scanner = Scanner::new(file.clone(), len, self.segment.start(), self.limits);
+        let mut start = self.segment.start();
+        // An upload may overlap the next one, and its indexes cover all of its batches.
+        if self.segment.is_tiered() {
+            start.next_segment_offset = Offset(i64::MAX);
+        }
+        let mut scanner = Scanner::new(file.clone(), len, start, self.limits);
         let tail = loop {
             match scanner.step().map_err(|error| self.segment.error(error))? {
                 Step::Batch { position, batch } => self.batch(position, &batch),
@@ -291,6 +298,7 @@ impl SegmentCheck<'_> {
         };
         let mut found = std::mem::take(&mut self.report.found);
         if indexes.report_offsets(&log, self.offsets, &mut found) {
+            self.report.has_lost_end |= log.ends_clean;
             self.times.damage();
         }
         indexes.report_times(&log, self.times, &mut found);
@@ -316,6 +324,7 @@ impl SegmentCheck<'_> {
             Tail::Zero(_) => Kind::Zeros,
             Tail::Bad(damage) => Kind::of_fault(&damage.fault),
         };
+        self.report.has_lost_end = kind != Kind::ZeroTail;
         if let Some(damage) = tail.damage() {
             self.report.found.add(Problem::of_damage(&self.segment.path, damage, kind));
         }

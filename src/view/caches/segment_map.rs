@@ -151,6 +151,11 @@ impl SegmentMap {
         self.measured.read().ended.is_some_and(|ended| ended.unreadable && ended.at.is_sealed())
     }
 
+    /// Whether the measured part has damage.
+    pub(in crate::view) fn has_damage(&self) -> bool {
+        self.ends_damaged() || self.measured.read().layout.blocks.iter().any(Block::is_after_damage)
+    }
+
     /// The last measured offset.
     pub fn reached(&self) -> Option<Offset> {
         self.measured.read().layout.blocks.last().map(Block::last)
@@ -161,6 +166,14 @@ impl SegmentMap {
         let measured = self.measured.read();
         let index = measured.layout.at_output(format, at)?;
         block_in_file(&measured.layout, format, index)
+    }
+
+    /// The blocks behind damage whose output begins at byte `at`. A block without visible records has no byte of its own.
+    pub(in crate::view) fn behind_damage_at(&self, format: Format, at: u64) -> Vec<BlockInFile> {
+        let layout = &self.measured.read().layout;
+        let count = layout.at_output(format, at).map_or(layout.blocks.len(), |index| index + 1);
+        let blocks = (0..count).rev().filter_map(|index| block_in_file(layout, format, index));
+        blocks.take_while(|one| one.start == at).filter(|one| one.block.is_after_damage()).collect()
     }
 
     /// The first measured block that reaches `offset`. If there is none: the length of the measured output.

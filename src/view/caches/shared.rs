@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::log::bounded;
 use crate::log::files::unpacked::UnpackedFiles;
+use crate::log::gap::Warnings;
 use crate::log::keys::KeySpace;
 use crate::log::segment::SegmentUid;
 use crate::log::sidecar::Sidecars;
@@ -47,6 +48,7 @@ pub struct Shared {
     pub ahead: Ahead,
     /// The counters for the mount's metrics.
     pub counts: Counts,
+    pub(crate) warnings: Warnings,
     pace: Option<Pace>,
     workspaces: Mutex<Vec<Workspace>>,
     permits: Permits,
@@ -106,6 +108,7 @@ impl Shared {
             sidecars,
             key_space: Arc::new(key_space),
             counts: Counts::default(),
+            warnings: Warnings::default(),
             times: KnownTimes::default(),
             pace: max_read_rate.map(Pace::new),
             blocks: RenderedBlocks::new(buffers.clone(), files.clone()),

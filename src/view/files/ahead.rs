@@ -57,6 +57,8 @@ pub struct Reader {
     pattern: Mutex<ReadPattern>,
     /// Locked while a thread reads ahead. Threads of later reads would only wait for the same measurement.
     pub(super) reading_ahead: Mutex<()>,
+    /// Whether a read has found the end without an error. `tail -f` finds it again and again.
+    pub(crate) has_ended: AtomicBool,
 }
 
 #[derive(Debug, Default)]

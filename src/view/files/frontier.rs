@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use crate::format::batch::{Batch, Codec, Decoder, Header};
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::batches::scan::{Start, Tail};
+use crate::log::batches::scan::Start;
 use crate::log::transactions::events::TxnEvent;
 use crate::units::Position;
 use crate::view::caches::layout::{BatchTotals, OpenBlock};
@@ -156,7 +156,7 @@ impl<'a> Frontier<'a> {
             },
             Found::Damage(_) => self.close_before_damage(),
             Found::Limit => self.ended = Some(false),
-            Found::End(tail) => self.ended = Some(matches!(tail, Tail::Torn(_) | Tail::Bad(_))),
+            Found::End(tail) => self.ended = Some(tail.may_hide_records(self.at)),
         }
         let is_blocked = self.is_blocked();
         self.at = if is_blocked { step.before } else { step.after };

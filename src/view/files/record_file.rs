@@ -16,7 +16,7 @@ use crate::log::partition::{Continuity, Partition};
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::caches::reply_bytes::ReplyBytes;
-use crate::view::caches::segment_map::BlockInFile;
+use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::ahead::{BlockToRender, Reader};
 use crate::view::files::measuring::Goal;
@@ -104,6 +104,7 @@ impl RecordFile {
             Effort::All | Effort::Background => u64::MAX,
         };
         let snapshot = &self.snapshot()?.in_background(effort == Effort::Background);
+        let _horizon = self.view.partition.read_ahead_until(self.current_end(snapshot));
         let (mut index, mut total) = self.part_before(u64::MAX);
         loop {
             let part = match effort {
@@ -131,10 +132,11 @@ impl RecordFile {
         Ok(Some(total + self.format.header().len() as u64))
     }
 
-    /// Returns the index of the part to begin at when looking for byte `at`, and the part's position in the file.
+    /// Returns the index of the part to begin at when looking for byte `at`, and the part's position in the file. A read
+    /// at the end of a part begins with that part, so that it meets the gap behind it.
     fn part_before(&self, at: u64) -> (usize, u64) {
         let Ends { ends, .. } = &*self.ends();
-        let index = ends.partition_point(|end| *end <= at);
+        let index = ends.partition_point(|end| *end < at);
         (index, index.checked_sub(1).and_then(|before| ends.get(before)).copied().unwrap_or(0))
     }
 
@@ -245,6 +247,7 @@ impl RecordFile {
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
         let snapshot = &self.snapshot()?;
+        let _horizon = self.view.partition.read_ahead_until(self.current_end(snapshot));
         let begun = out.len();
         let goal = begun.saturating_add(len);
         let (mut index, mut part_start) = self.part_before(at);
@@ -271,6 +274,14 @@ impl RecordFile {
                 }
             }
             part_start += self.part_len(snapshot, &part)?;
+            if part_start >= at && self.fails_behind(snapshot, &part)? {
+                let segment = &part.map.segment;
+                return if out.len() > begun {
+                    Ok(())
+                } else {
+                    Err(damaged(segment, segment.next_segment_offset()))
+                };
+            }
             self.note_end(&part, index, part_start);
             index += 1;
         }
@@ -292,6 +303,7 @@ impl RecordFile {
     /// Hands the blocks that contain these bytes to the threads that render ahead.
     fn render_ahead(&self, reader: &Reader, bytes: Range<u64>) -> Result<(), ViewError> {
         let snapshot = &self.snapshot()?;
+        let _horizon = self.view.partition.read_ahead_until(self.current_end(snapshot));
         let mut at = bytes.start;
         let (mut index, mut part_start) = self.part_before(at);
         while at < bytes.end {
@@ -361,18 +373,10 @@ impl RecordFile {
                 }
                 extended => extended?,
             }
-            let Some(in_file) = map.at_output(format, at) else {
-                if self.view.scope.fail_on_damage
-                    && map.ends_damaged()
-                    && self.goes_on_after(snapshot, map.reached())
-                {
-                    return Err(damaged(&map.segment, map.segment.next_segment_offset()));
-                }
-                return Ok(PartRead::Ended);
-            };
-            if self.fails_before(snapshot, &in_file, at) {
-                return Err(damaged(&map.segment, in_file.block.base()));
+            if let Some(behind) = self.failure_at(snapshot, map, at) {
+                return Err(damaged(&map.segment, behind));
             }
+            let Some(in_file) = map.at_output(format, at) else { return Ok(PartRead::Ended) };
             let end = self.end_in_block(snapshot, part, &in_file)?;
             if at >= end {
                 return Ok(PartRead::Ended);
@@ -387,13 +391,26 @@ impl RecordFile {
         Ok(PartRead::Full)
     }
 
-    /// Whether a read at `at` must fail, because there is damage between this block and the one before it.
-    fn fails_before(&self, snapshot: &Snapshot, in_file: &BlockInFile, at: u64) -> bool {
-        self.view.scope.fail_on_damage
-            && in_file.block.is_after_damage()
-            && at == in_file.start
-            && self.start < in_file.block.base()
-            && self.goes_on_after(snapshot, in_file.before)
+    /// Returns the offset behind the damage at which a read of a map's byte `at` must fail.
+    fn failure_at(&self, snapshot: &Snapshot, map: &SegmentMap, at: u64) -> Option<Offset> {
+        let blocks = self.view.scope.fail_on_damage.then(|| map.behind_damage_at(self.format, at))?;
+        let is_in_file =
+            |one: &&BlockInFile| self.start < one.block.base() && self.goes_on_after(snapshot, one.before);
+        blocks.iter().rfind(is_in_file).map(|one| one.block.base())
+    }
+
+    /// Whether a read must fail at the end of a part, because of damage or a hole behind its last batch.
+    fn fails_behind(&self, snapshot: &Snapshot, part: &Part) -> Result<bool, LogError> {
+        let map = &part.map;
+        if self.failure_at(snapshot, map, map.output(self.format)).is_some() {
+            return Ok(true);
+        }
+        if map.ends_damaged() {
+            return Ok(self.view.scope.fail_on_damage && self.goes_on_after(snapshot, map.reached()));
+        }
+        let next = map.reached().map_or(part.from, Offset::next).max(part.from);
+        Ok(!self.is_within_segment
+            && self.view.fails_behind(&map.segment, &(next..self.current_end(snapshot)))?)
     }
 
     /// Whether offsets after `last` belong to the file.

@@ -32,11 +32,13 @@ impl Snapshot {
         visit: impl FnOnce(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, ViewError> {
         if offset < self.start()? || offset >= self.limit() || offset >= self.bound() {
-            return Ok(None);
+            return self.obey(self.gaps_around(&(offset..offset.next()))?).map(|()| None);
         }
+        self.check_uploads(offset..offset.next())?;
         let shown = self.record_at(offset, format, visit)?;
         if shown.is_none() {
             self.fail_at_damage(offset, offset.next())?;
+            self.check_losses(&(offset..offset.next()))?;
         }
         Ok(shown)
     }
@@ -61,13 +63,19 @@ impl Snapshot {
     /// # Errors
     /// [`ViewError::Damaged`], or if the log can't be read.
     pub fn fail_at_damage(&self, from: Offset, to: Offset) -> Result<(), ViewError> {
-        if !self.scope.fail_on_damage {
-            return Ok(());
-        }
+        if self.scope.fail_on_damage { self.check_damage(from, to) } else { Ok(()) }
+    }
+
+    /// Reads the offsets from `from` to `to`, and obeys `on_damage` for their damage.
+    pub(super) fn check_damage(&self, from: Offset, to: Offset) -> Result<(), ViewError> {
         for segment in self.segments_in(from..to)? {
             let segment = &segment?;
             let map = self.segment_map_near(segment, None, from)?;
             map.measure_until(self, None, Goal::Offset(to))?;
+            // Measuring has logged the damage.
+            if !self.scope.fail_on_damage {
+                continue;
+            }
             let mut next = Offset(i64::MIN);
             for block in map.blocks() {
                 if block.is_after_damage() && block.base() > from && next < to {

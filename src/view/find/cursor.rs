@@ -9,8 +9,10 @@ use std::sync::Arc;
 
 use crate::format::batch::{Batch, Header};
 use crate::log::LogError;
-use crate::log::batches::scan::{Start, Tail};
+use crate::log::batches::scan::Start;
+use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Continuity, LocatedBatch, Partition};
+use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::units::{LeaderEpoch, Offset, Position};
 use crate::view::error::{ViewError, damaged};
@@ -31,6 +33,8 @@ pub(crate) struct Cursor {
     pub(crate) next: Offset,
     /// A live cluster is fetched ahead up to here.
     pub(crate) end: Offset,
+    /// The damage and the hole that the last read has passed.
+    pub(crate) gaps: Vec<Gap>,
     at: Option<NextBatch>,
     last: Option<LastBatch>,
     continuity: Continuity,
@@ -67,10 +71,10 @@ pub(crate) enum Stop {
 }
 
 /// The result of working with a batch.
-pub(in crate::view) struct Taken {
-    pub(in crate::view) damage: Option<BatchDamage>,
+pub(crate) struct Taken {
+    pub(crate) damage: Option<BatchDamage>,
     /// Whether the cursor stops behind the batch.
-    pub(in crate::view) is_enough: bool,
+    pub(crate) is_enough: bool,
 }
 
 /// Works with the next batch.
@@ -79,12 +83,20 @@ type Take<'a> = dyn FnMut(&BatchReader<'_>, &Batch<'_>, Position) -> Result<Take
 impl Cursor {
     pub(crate) fn new(view: Arc<PartitionView>, offsets: Range<Offset>) -> Self {
         let continuity = Continuity::new(&view.partition);
-        Self { view, next: offsets.start, end: offsets.end, at: None, last: None, continuity }
+        Self {
+            view,
+            next: offsets.start,
+            end: offsets.end,
+            gaps: Vec::new(),
+            at: None,
+            last: None,
+            continuity,
+        }
     }
 
     /// Continues in the current segment, and calls `visit` with each batch that shows records, until it breaks. The records
     /// include those behind [`Self::end`]. Damage is added to the partition's problems.
-    pub(crate) fn read_records(
+    fn read_records(
         &mut self,
         snapshot: &Snapshot,
         mut visit: impl FnMut(&Batch<'_>, Visible<'_>) -> ControlFlow<()>,
@@ -108,35 +120,41 @@ impl Cursor {
         })
     }
 
-    /// Like [`Self::read_records`], but goes on through all segments up to [`Self::end`].
+    /// Like [`Self::read_records`], but goes on through all segments up to [`Self::end`]. Returns the gaps on the way.
     pub(crate) fn read_to_end(
-        mut self,
+        &mut self,
         snapshot: &Snapshot,
         mut visit: impl FnMut(&Batch<'_>, Visible<'_>) -> ControlFlow<()>,
-    ) -> Result<(), ViewError> {
+    ) -> Result<Vec<Gap>, ViewError> {
+        let mut gaps = Vec::new();
         let (mut flow, mut stop) = (ControlFlow::Continue(()), Stop::Enough);
         while flow.is_continue() && self.next < self.end && !matches!(stop, Stop::End | Stop::Limit) {
             stop = self.read_records(&snapshot.listed_anew(), |batch, records| {
                 flow = visit(batch, records);
                 flow
             })?;
+            gaps.append(&mut self.gaps);
         }
-        Ok(())
+        Ok(gaps)
     }
 
     /// Continues in the current segment. `take` renders in `format`.
-    pub(in crate::view) fn read_segment(
+    pub(crate) fn read_segment(
         &mut self,
         snapshot: &Snapshot,
         format: Option<Format>,
         take: &mut Take<'_>,
     ) -> Result<Stop, ViewError> {
+        self.gaps.clear();
         // The segments are listed before reading, so that a segment which is sealed by then is read to its end.
         let Some(segment) = self.place(snapshot.segments()?)? else { return Ok(Stop::End) };
         // Checked before reading, since the segment may get more records and be sealed meanwhile.
         let was_sealed = !segment.is_active();
         match self.read(snapshot, &segment, format, take)? {
             Stop::End if was_sealed => {
+                if let Some(hole) = self.view.hole_behind(&segment, &(self.next..self.end))? {
+                    self.pass(hole, &segment, segment.next_segment_offset())?;
+                }
                 self.next = self.next.max(segment.next_segment_offset());
                 self.at = None;
                 Ok(Stop::NextSegment)
@@ -217,22 +235,38 @@ impl Cursor {
         let mut scan = Scan::new(&reader, segment.scanner(file, len, start));
         loop {
             let step = scan.step(|batch, position| self.take(&reader, batch, position, take))?;
-            let fails = self.view.scope.fail_on_damage;
             let is_enough = match step.found {
                 Found::Batch(taken) => taken?,
-                Found::Damage(damage) if fails => return Err(damaged(segment, damage.expected)),
-                Found::Damage(_) => false,
-                Found::Limit => return Ok(Stop::Limit),
-                Found::End(Tail::Torn(_) | Tail::Bad(_)) if fails && start.is_sealed() => {
-                    return Err(damaged(segment, segment.next_segment_offset()));
+                Found::Damage(damage) => {
+                    let problem = Problem::of_damage(&segment.path, &damage, Kind::of_fault(&damage.fault));
+                    self.pass(Gap::new(Cause::Damage, problem), segment, damage.expected)?;
+                    false
                 }
-                Found::End(_) => return Ok(Stop::End),
+                Found::Limit => return Ok(Stop::Limit),
+                Found::End(tail) => {
+                    // The last segment may still grow, so `Snapshot::gaps_after` judges its end.
+                    let problem = segment
+                        .problem_of_tail(start, &tail)
+                        .filter(|_| start.is_sealed() && tail.may_hide_records(start));
+                    if let Some(gap) = problem.and_then(Gap::of_damage) {
+                        let end = segment.next_segment_offset();
+                        self.pass(gap.ending_at(end), segment, end)?;
+                    }
+                    return Ok(Stop::End);
+                }
             };
             self.at = Some(NextBatch { segment: segment.clone(), start: step.after });
             if is_enough || step.after.position.since(start.position) >= STEP_BYTES {
                 return Ok(Stop::Enough);
             }
         }
+    }
+
+    /// Notes a gap before `offset`, and fails if the user has asked for that.
+    fn pass(&mut self, gap: Gap, segment: &Segment, offset: Offset) -> Result<(), ViewError> {
+        let fails = self.view.scope.fails_at(&gap);
+        self.gaps.push(gap);
+        if fails { Err(damaged(segment, offset)) } else { Ok(()) }
     }
 
     fn take(
@@ -250,10 +284,8 @@ impl Cursor {
         let Taken { damage, is_enough } = take(reader, batch, position)?;
         if let Some(damage) = damage {
             let first = batch.header.first_known();
-            reader.note(damage, (position, position.plus(batch.bytes.len() as u64)), first);
-            if self.view.scope.fail_on_damage {
-                return Err(damaged(reader.segment, first));
-            }
+            let problem = reader.note(damage, (position, position.plus(batch.bytes.len() as u64)), first);
+            self.pass(Gap::new(Cause::Damage, problem), reader.segment, first)?;
         }
         self.next = offset.next();
         Ok(is_enough)

@@ -124,7 +124,11 @@ impl Filtered {
             let mut found = self.found.lock();
             match self.find_next_piece(snapshot, &mut found, &mut left)? {
                 Some(true) => {}
-                Some(false) => return Ok(Some(found.size() + self.format.header().len() as u64)),
+                Some(false) => {
+                    // `tar` reads no further than the size, so the byte that fails has to count.
+                    let failing = u64::from(found.damage.is_some());
+                    return Ok(Some(found.size() + self.format.header().len() as u64 + failing));
+                }
                 None => return Ok(None),
             }
         }
@@ -176,6 +180,9 @@ impl Filtered {
     /// If the log can't be read.
     pub fn offsets(&self, count: usize) -> Result<(Vec<Offset>, Option<Offset>), ViewError> {
         self.size(Effort::All)?;
+        if let Some((map, offset)) = &self.found.lock().damage {
+            return Err(damaged(&map.segment, *offset));
+        }
         let pieces = self.found.lock().pieces.clone();
         let (mut first, mut last) = (Vec::new(), None);
         let snapshot = &self.passing.snapshot()?;

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, Entries, Entry};
+use crate::log::partition::ALL_OFFSETS;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::keys::{Bounds, Failure, SearchedKey};
@@ -48,6 +49,7 @@ impl Snapshot {
     /// If the log can't be read, or if building the index fails.
     pub fn keys_at(&self) -> Result<KeysAt, ViewError> {
         self.with_keys(|snapshot, entries| {
+            snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = snapshot.bounds()?;
             let end = bounds.end.min(snapshot.partition.log_end()?);
             Ok(KeysAt { entries: entries.clone(), bounds: Bounds { end, ..bounds } })

@@ -3,11 +3,13 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::keys::hash::hash;
 use crate::log::keys::{self, BuildOptions, Entries, Entry};
+use crate::log::partition::ALL_OFFSETS;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::formats::format::Format;
@@ -132,6 +134,7 @@ impl Snapshot {
             })?;
             let from = found.as_ref().map_or(bounds.start, |(offset, _)| *offset);
             snapshot.fail_at_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
+            snapshot.check_keys_from(if found.is_some() { from } else { ALL_OFFSETS.start }, entries)?;
             Ok(found.map(|(_, shown)| shown))
         })
     }
@@ -146,10 +149,25 @@ impl Snapshot {
         })?;
         let Some((key, end)) = latest else { return Ok(None) };
         let start = self.with_keys(|snapshot, entries| {
+            snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = Bounds { end, ..snapshot.bounds()? };
             snapshot.first(entries, bounds, &key)
         })?;
         Ok(start.map(|start| KeyRange { key, offsets: start..end }))
+    }
+
+    /// Obeys `on_damage` for the gaps from an offset on. Each of them may have had any key.
+    pub(super) fn check_keys_from(&self, from: Offset, entries: &Entries) -> Result<(), Failure> {
+        if let Some(damage) = entries.last_damage()? {
+            let first = damage.max(from).max(self.start()?);
+            self.check_damage(first, first.next())?;
+        }
+        if self.scope.fail_on_damage {
+            self.check_losses(&(from..ALL_OFFSETS.end))?;
+        } else if !self.has_warned_of_keys.swap(true, Ordering::Relaxed) {
+            self.check_losses(&ALL_OFFSETS)?;
+        }
+        Ok(())
     }
 
     /// Calls `work` with an up-to-date index. Tries again with a new snapshot if the index is damaged, or if a broker
@@ -165,6 +183,9 @@ impl Snapshot {
         };
         let options = BuildOptions { cache: shared.sidecars.as_ref(), pace: &pace };
         let (mut attempt, mut later) = (1, None);
+        if self.partition.compare_uploads(ALL_OFFSETS)? {
+            later = Some(self.view().snapshot(self.isolation())?);
+        }
         loop {
             let snapshot = later.as_ref().unwrap_or(self);
             // Listed first, so that the index covers all records of the snapshot.

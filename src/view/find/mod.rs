@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `by_offset`, `counting`, `shown` | one record; the n-th record from any offset; the number of records of a segment |
 //! | `walk`, `cursor` | all records in a range of offsets; the same in steps, while the log changes |
+//! | `skipped` | the gaps in the offsets that a look-up has skipped |
 //! | `newest` | a sample of the keys that a topic got last |
 //! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
 //! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
@@ -27,5 +28,6 @@ pub(crate) mod newest;
 pub mod passing;
 mod period_end;
 mod shown;
+mod skipped;
 mod times;
 mod walk;

@@ -258,6 +258,10 @@ impl Passing {
                     partition.makes_segments() && partition.segments().map(|_| !map.segment.is_active())?;
                 return Ok(if is_sealed { Step::On } else { Step::Done });
             }
+            let has_ended = map.reached().is_none_or(|last| last < next);
+            if has_ended && self.view.fails_behind(&map.segment, &(next..stop))? {
+                return Ok(Step::Damage(map.clone(), stop));
+            }
             self.leave_map(walk, stop);
             return Ok(Step::On);
         };

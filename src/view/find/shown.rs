@@ -37,7 +37,7 @@ pub(super) fn note(snapshot: &Snapshot, segment: &Segment, map: &SegmentMap) -> 
         return None;
     }
     let shown = map.shown();
-    if let Some(facts) = facts.filter(|_| !map.ends_damaged()) {
+    if let Some(facts) = facts.filter(|_| !map.has_damage()) {
         let _ = place(snapshot, facts).set(shown);
     }
     Some(shown)

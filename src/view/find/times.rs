@@ -9,6 +9,7 @@ use crate::log::segment::{Segment, time_hint};
 use crate::log::sidecar::open_if_final;
 use crate::log::source::{TimeAnswer, TimeQuery};
 use crate::units::{Offset, Period, Timestamp};
+use crate::view::find::shown;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
 
@@ -41,7 +42,8 @@ impl Snapshot {
             let facts = segment.facts();
             let (file, len) = segment.open()?;
             if times.unread(segment, &file, len) == 0 {
-                if let Some(facts) = facts.filter(|_| times.is_all()) {
+                if let Some(facts) = facts.filter(|_| times.is_all() && times.first_damage(segment).is_none())
+                {
                     let _ = facts.largest.set(times.largest());
                 }
                 let times = times.clone();
@@ -61,7 +63,7 @@ impl Snapshot {
     }
 
     /// Returns a range of offsets in a segment that contains all its records of a period; `None` if that reads more
-    /// than `left` bytes.
+    /// than `left` bytes. Damage may have had records of any time, so it lies within the range.
     ///
     /// # Errors
     /// If the segment can't be read.
@@ -72,20 +74,24 @@ impl Snapshot {
         left: &mut u64,
     ) -> Result<Option<(Offset, Offset)>, LogError> {
         let none = (segment.next_segment_offset(), segment.next_segment_offset());
+        let all = (segment.min_offset(), segment.next_segment_offset());
         if let Some(shown) = self.shown(segment) {
             let touches = shown.times.is_some_and(|(smallest, largest)| period.overlaps(smallest, largest));
-            return Ok(Some(if touches {
-                (segment.min_offset(), segment.next_segment_offset())
-            } else {
-                none
-            }));
+            let has_damage =
+                || shown::known(self, segment).is_none() && self.segment_map(segment).has_damage();
+            return Ok(Some(if touches || has_damage() { all } else { none }));
         }
         let cost = self.times_cost(segment);
         if cost > *left {
             return Ok(None);
         }
         *left -= cost;
-        Ok(Some(self.times(segment)?.offsets_of(period).unwrap_or(none)))
+        let times = self.times(segment)?;
+        Ok(Some(if times.first_damage(segment).is_some() {
+            all
+        } else {
+            times.offsets_of(period).unwrap_or(none)
+        }))
     }
 
     /// Returns the first record at or after `time`, like a broker that answers ListOffsets. Transaction markers and

@@ -41,19 +41,7 @@ impl Problems {
     /// Adds the damage at the end of a segment, which a scan found at `end`. A clean end is no problem, nor is one that
     /// a broker may still be writing.
     pub fn note_tail(&self, segment: &Segment, end: Start, tail: &Tail) {
-        let kind = match tail {
-            Tail::Clean => return,
-            Tail::Torn(_) => Kind::TornTail,
-            Tail::Zero(_) if !end.is_sealed() => Kind::ZeroTail,
-            Tail::Zero(_) => Kind::Zeros,
-            Tail::Bad(damage) => Kind::of_fault(&damage.fault),
-        };
-        if !end.is_sealed() && segment.may_be_written() {
-            return;
-        }
-        if let Some(damage) = tail.damage() {
-            self.note(&Problem::of_damage(&segment.path, damage, kind));
-        }
+        segment.problem_of_tail(end, tail).inspect(|problem| self.note(problem));
     }
 
     /// Removes the problems of `segment` from `position` on, before it is read again.
@@ -76,15 +64,12 @@ impl Problems {
         expected: Offset,
         error: BatchError,
     ) {
-        let kind = Kind::of_records(&error);
-        let damage = Damage { position, len, expected, fault: Fault::Batch(error) };
-        self.note(&Problem::of_damage(&segment.path, &damage, kind));
+        self.note(&of_records(segment, position, len, expected, error));
     }
 
     /// Adds unreadable messages of a compressed set in which others can be read.
     pub fn note_messages(&self, segment: &Segment, position: Position, len: u64, bad: &BadMessages) {
-        let problem = Problem::of_file(&segment.path, Kind::BadRecords, bad.to_string());
-        self.note(&problem.at(position, len).about(bad.offset));
+        self.note(&of_messages(segment, position, len, bad));
     }
 
     /// Notes offsets that were not searched for late records of a period.
@@ -111,15 +96,20 @@ impl Problems {
         }
     }
 
-    fn note(&self, problem: &Problem) {
+    /// Adds a problem without logging it. Returns whether it is new.
+    pub(super) fn keep(&self, problem: &Problem) -> bool {
         let mut found = self.found.lock();
         let key = (problem.file.clone(), problem.position);
         if found.kept.len() >= MAX_KEPT && !found.kept.contains_key(&key) {
             found.left_out += 1;
-            return;
+            return false;
         }
-        let known = found.kept.insert(key, problem.clone());
-        if known.as_ref() != Some(problem) {
+        found.kept.insert(key, problem.clone()).as_ref() != Some(problem)
+    }
+
+    pub(super) fn note(&self, problem: &Problem) {
+        // A broker may have preallocated the zeros. If they stand for records, the lost end is a gap of its own.
+        if self.keep(problem) && problem.kind != Kind::ZeroTail {
             let what =
                 if problem.kind == Kind::TooLarge { "a batch is left out" } else { "damage in the source" };
             tracing::warn!(
@@ -152,4 +142,20 @@ impl Problems {
         }
         met
     }
+}
+
+pub(super) fn of_records(
+    segment: &Segment,
+    position: Position,
+    len: u64,
+    expected: Offset,
+    error: BatchError,
+) -> Problem {
+    let kind = Kind::of_records(&error);
+    let damage = Damage { position, len, expected, fault: Fault::Batch(error) };
+    Problem::of_damage(&segment.path, &damage, kind)
+}
+
+pub(super) fn of_messages(segment: &Segment, position: Position, len: u64, bad: &BadMessages) -> Problem {
+    Problem::of_file(&segment.path, Kind::BadRecords, bad.to_string()).at(position, len).about(bad.offset)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -31,13 +32,15 @@ pub struct PartitionView {
     /// Renders this partition's records.
     pub renderer: Renderer,
     /// The memory and the caches that all partitions share.
-    pub(in crate::view) shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     transactions: Transactions,
     /// Created by the first read under `read_committed`, if the source knows the last stable offset.
     nearby: OnceLock<Box<NearbyTransactions>>,
     suspects: Mutex<FoundSuspects>,
     /// Created by the first look-up of a key, since there may be 10,000 partitions.
     keys: OnceLock<Box<KeyIndex>>,
+    /// Whether a look-up of a key has warned of the log's losses. Finding them takes far longer than a look-up.
+    pub(in crate::view) has_warned_of_keys: AtomicBool,
 }
 
 impl PartitionView {
@@ -56,6 +59,7 @@ impl PartitionView {
             nearby: OnceLock::new(),
             suspects,
             keys,
+            has_warned_of_keys: AtomicBool::new(false),
         }
     }
 

@@ -15,12 +15,14 @@ use crate::format::batch::{BadMessages, Batch, BatchError, Decoder, Records};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::files::memory;
+use crate::log::problem::Problem;
 use crate::log::segment::Segment;
 use crate::log::transactions::TransactionOutcomes;
 use crate::units::{Offset, Position};
 use crate::view::caches::shared::Workspace;
 use crate::view::dump::{self, entry::Tools};
 use crate::view::formats::format::Format;
+use crate::view::records::damage;
 use crate::view::records::partition_view::PartitionView;
 
 /// Decides which batches of one segment have visible records.
@@ -216,13 +218,15 @@ impl<'a> BatchReader<'a> {
         }
     }
 
-    /// Adds the damage of the batch at `span` to the partition's problems. `first` is its first offset.
-    pub(crate) fn note(&self, damage: BatchDamage, span: (Position, Position), first: Offset) {
-        let (problems, len) = (&self.view.problems, span.1.since(span.0));
-        match damage {
-            BatchDamage::Records(error) => problems.note_records(self.segment, span.0, len, first, error),
-            BatchDamage::Messages(bad) => problems.note_messages(self.segment, span.0, len, &bad),
-        }
+    /// Adds the damage of the batch at `span` to the partition's problems, and returns it. `first` is its first offset.
+    pub(crate) fn note(&self, damage: BatchDamage, span: (Position, Position), first: Offset) -> Problem {
+        let len = span.1.since(span.0);
+        let problem = match damage {
+            BatchDamage::Records(error) => damage::of_records(self.segment, span.0, len, first, error),
+            BatchDamage::Messages(bad) => damage::of_messages(self.segment, span.0, len, &bad),
+        };
+        self.view.problems.note(&problem);
+        problem
     }
 
     /// Adds the segment's path to an error.
@@ -235,6 +239,12 @@ impl<'a> Visible<'a> {
     /// The bytes of the remaining records, without compression. They include records that are not visible.
     pub(crate) fn stored(&self) -> &'a [u8] {
         self.records.stored()
+    }
+
+    /// Leaves out the records from `end` on.
+    pub(crate) fn below(mut self, end: Offset) -> Self {
+        self.offsets.end = self.offsets.end.min(end);
+        self
     }
 
     /// Reads the remaining records. Returns whether none of them is damaged.

@@ -3,21 +3,23 @@
 use std::sync::Arc;
 
 use crate::decode::{Note, Part};
+use crate::log::gap::Gap;
+use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::{LogError, verify};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::info;
+use crate::view::scope::CHEAP_BYTES;
 
 /// Returns the problems that are known without reading the log: damage that was found earlier, and problems of the
 /// small files.
 pub fn known(view: &PartitionView) -> Vec<Problem> {
-    let mut known = view.problems.met();
+    let mut known = [view.partition.notes(), view.problems.met()].concat();
     if let Some(directory) = view.partition.origin.directory() {
         known.extend(verify::cheap_checks(directory));
-        known.extend(verify::lost_segments(&view.partition));
+        known.extend(lost_ends(&view.partition).unwrap_or_default());
     }
-    known.extend(view.partition.notes());
     known.extend(view.problems.unsearched.lock().iter().cloned());
     for Note { offset, cause, .. } in view
         .renderer
@@ -32,6 +34,16 @@ pub fn known(view: &PartitionView) -> Vec<Problem> {
     }
     known.sort_by(|a, b| (&a.file, a.position).cmp(&(&b.file, b.position)));
     known
+}
+
+/// Returns the losses at both ends of a log. The last segment is not fetched or searched for this.
+fn lost_ends(partition: &Partition) -> Result<Vec<Problem>, LogError> {
+    let is_cheap = match partition.segments()?.last() {
+        Some(last) => last.has_known_end() || last.is_local() && last.end_within(CHEAP_BYTES)?.is_some(),
+        None => true,
+    };
+    let end = if is_cheap { partition.lost_end()? } else { None };
+    Ok(partition.lost_start()?.into_iter().chain(end).filter(Gap::is_fault).map(|gap| gap.problem).collect())
 }
 
 /// Reads the log as far as that is cheap, and returns all known problems. If a part of the log was not read, a line

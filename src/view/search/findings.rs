@@ -81,17 +81,14 @@ impl Findings {
         self.entries.iter().map(|entry| entry.with_text(&self.text[entry.text.clone()]))
     }
 
-    pub(super) const fn memory_bytes(&self) -> usize {
+    pub(crate) const fn memory_bytes(&self) -> usize {
         self.text.len() + self.entries.len() * size_of::<Entry<Range<usize>>>()
     }
 }
 
 impl Search {
-    /// The format whose schemas a search needs: it decodes both keys and values, and goes on without a schema.
-    pub(super) const SCHEMAS: Format = Format::Jsonl;
-
     /// Adds the results for the records of a batch that lie before `end`.
-    pub(super) fn in_batch(
+    pub(crate) fn in_batch(
         &self,
         reader: &BatchReader<'_>,
         (batch, position): (&Batch<'_>, Position),

@@ -6,10 +6,8 @@
 //! | `query` | decides whether a record is a hit |
 //! | `line` | a hit as a line for people |
 //! | `findings` | the hits of a part of a log, and the records around them |
-//! | `piece` | reads a range of offsets in turns, and splits it for several threads |
 
 pub(crate) mod findings;
 pub(crate) mod line;
 pub(crate) mod pattern;
-pub(crate) mod piece;
 pub(crate) mod query;

@@ -131,6 +131,7 @@ impl State {
         if one.timestamp == -1 {
             // A consumer has the id -1, and learns only the high watermark.
             if sender != BrokerId(-1) {
+                self.writes.hides_unreplicated_end.map_or(Ok(()), Err)?;
                 offset += self.writes.unreplicated(one.partition_index);
             }
             self.advance_held_batch(one.partition_index);

@@ -16,6 +16,8 @@ use crate::common::shown::ShownRecord;
 pub struct Writes {
     /// Each request with one of these numbers gets no answer, and its batches stop at this stage. Numbers count from 0.
     pub interruptions: HashMap<usize, Stage>,
+    /// The error code for a request for the end of a log beyond its high watermark.
+    pub hides_unreplicated_end: Option<i16>,
     requests: usize,
     /// The batch of each partition that can't be read yet.
     held: HashMap<i32, (Stage, Vec<Record>)>,

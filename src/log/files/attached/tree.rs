@@ -20,6 +20,8 @@ use crate::log::files::open_file::ReadAt;
 const MAX_MEMBERS: usize = 5_000_000;
 /// The limit of Linux. A longer path can't have come from a disk.
 const MAX_NAME_BYTES: usize = 4096;
+/// Each directory is kept under its whole path, so the cost of a name grows with the square of its depth.
+const MAX_DEPTH: usize = 100;
 const MAX_FAULTS: usize = 1000;
 
 /// The bytes of a file in an archive.
@@ -95,7 +97,7 @@ impl Tree {
     pub(in crate::log) fn add(&mut self, name: &Path, member: Member) -> io::Result<()> {
         let Some(path) = inside(name) else {
             let name = name.to_string_lossy().chars().take(200).collect::<String>();
-            self.note(0, 0, format!("{name} is not shown: its name has `..`, or is too long"));
+            self.note(0, 0, format!("{name} is not shown: its name has `..`, or is too long or too deep"));
             return Ok(());
         };
         let (mut path, mut member) = (path.as_path(), member);
@@ -209,6 +211,7 @@ impl Member {
 /// Drops a leading slash, as tar does. `None` for a name with `..`.
 fn inside(name: &Path) -> Option<PathBuf> {
     let is_sound = name.as_os_str().len() <= MAX_NAME_BYTES
+        && name.components().count() <= MAX_DEPTH
         && !name.components().any(|part| part == Component::ParentDir);
     is_sound.then(|| name.components().filter(|part| matches!(part, Component::Normal(_))).collect())
 }

@@ -8,6 +8,7 @@
 //! 4  the length of the last chunk
 //! ```
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use base64::Engine;
@@ -15,6 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
 use crate::format::names::FileType;
+use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// A segment of 2 GiB in chunks of 1 KiB has this many.
 const MAX_CHUNKS: u64 = 2 << 20;
@@ -25,6 +27,9 @@ const MAX_CHUNKS: u64 = 2 << 20;
 pub(super) struct Manifest {
     chunk_index: Option<ChunkIndex>,
     segment_indexes: Option<Indexes>,
+    /// It only spares a read, so a form that we don't know must not make the manifest malformed.
+    #[serde(default)]
+    remote_log_segment_metadata: serde_json::Value,
     #[serde(default)]
     pub(super) compression: bool,
     pub(super) encryption: Option<Encryption>,
@@ -62,6 +67,24 @@ struct Span {
     size: u32,
 }
 
+/// The broker's description of a segment.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SegmentMetadata {
+    end_offset: i64,
+    max_timestamp_ms: i64,
+    /// The first offset of each epoch.
+    segment_leader_epochs: BTreeMap<i32, i64>,
+}
+
+/// The last batch of a segment in a tiered store.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::log) struct UploadEnd {
+    pub(in crate::log) epoch: Option<LeaderEpoch>,
+    pub(in crate::log) last_offset: Offset,
+    pub(in crate::log) time: Timestamp,
+}
+
 /// The chunks of a segment.
 #[derive(Debug)]
 pub(super) struct Chunks {
@@ -74,6 +97,17 @@ pub(super) struct Chunks {
 }
 
 impl Manifest {
+    pub(super) fn end(&self) -> Option<UploadEnd> {
+        let stated = SegmentMetadata::deserialize(&self.remote_log_segment_metadata).ok()?;
+        let (epoch, _) =
+            stated.segment_leader_epochs.iter().rfind(|(_, first)| **first <= stated.end_offset)?;
+        Some(UploadEnd {
+            epoch: Some(LeaderEpoch(*epoch)),
+            last_offset: Offset(stated.end_offset),
+            time: Timestamp(stated.max_timestamp_ms),
+        })
+    }
+
     /// Returns where an index lies in the `.indexes` file.
     pub(super) fn index(&self, file_type: FileType) -> Option<Range<u64>> {
         let indexes = self.segment_indexes.as_ref()?;

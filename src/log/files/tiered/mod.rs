@@ -32,6 +32,8 @@ use crate::log::files::tiered::chunked::{ChunkedLog, DecodedChunks, Transform, c
 use crate::log::files::tiered::keys::{DataKey, Keys};
 use crate::log::files::tiered::manifest::Manifest;
 
+pub(in crate::log) use manifest::UploadEnd;
+
 /// The manifest lists the length of each chunk.
 const MAX_MANIFEST_BYTES: u64 = 16 << 20;
 /// Each open segment needs a descriptor.
@@ -147,6 +149,11 @@ impl TieredFiles {
 pub(in crate::log) fn is_transformed(log: &Path) -> bool {
     manifest_of(log)
         .map_or(true, |manifest| manifest.is_some_and(|of| of.compression || of.encryption.is_some()))
+}
+
+/// Returns the end of a log by its manifest. Reading the last batch would decode a chunk of some MiB.
+pub(in crate::log) fn stated_end(log: &Path) -> Option<UploadEnd> {
+    manifest_of(log).ok()??.end()
 }
 
 /// Returns the path of another file of a tiered segment.

@@ -53,6 +53,8 @@ impl Position {
     pub(super) fn add(&self, run: Run) -> bool {
         let mut state = self.partition.state.lock();
         if self.bounds_in(&state).is_some() {
+            let offsets = self.from..run.extent().next;
+            state.unanswered.retain(|earlier| !offsets.contains(&earlier.start));
             state.add(run);
         }
         state.runs.holding(self.from).is_some()
@@ -60,17 +62,18 @@ impl Position {
 
     /// Adds a run without batches, unless a later batch is known: the broker would have sent that one.
     pub(super) fn add_gap(&self, until: Offset) -> bool {
-        let state = self.partition.state.lock();
+        let mut state = self.partition.state.lock();
         let is_followed =
             state.runs.iter().any(|run| run.extent().last.is_some_and(|last| last.offset >= self.from));
         let Some(hole) = state.runs.hole_around(self.from).filter(|_| !is_followed) else { return false };
-        drop(state);
-        self.add(Run::new(
-            self.from,
-            Extent::empty(until.min(hole.end)),
-            Stored::InMemory(Bytes::new()),
-            SystemTime::now(),
-        ))
+        if self.bounds_in(&state).is_none() {
+            return false;
+        }
+        let end = until.min(hole.end);
+        state.add(Run::new(self.from, Extent::empty(end), Stored::InMemory(Bytes::new()), SystemTime::now()));
+        state.unanswered.retain(|offsets| offsets.start != self.from);
+        state.unanswered.push(self.from..end);
+        state.runs.holding(self.from).is_some()
     }
 }
 

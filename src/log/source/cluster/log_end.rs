@@ -3,6 +3,8 @@
 //! A fetch there gets an empty answer, but so does a fetch from a broker that can't read its log. `ListOffsets` can't tell the two
 //! apart: it never finds a record that is older than one before it. So the broker has to send the last batch before these offsets,
 //! in an answer that has room for more. After that, all fetches and searches by time must still find nothing later.
+//!
+//! A broker whose tiered store is slow can pass all these checks. So readers go on, but they report the offsets as a gap.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

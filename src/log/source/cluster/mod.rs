@@ -333,6 +333,10 @@ impl OnDemand for ClusterSource {
             .for_each(|bounds| bounds.age.fresh_until = bounds.age.requested);
     }
 
+    fn unanswered(&self, info: &PartitionInfo) -> Vec<Range<Offset>> {
+        self.shared.partition(info).state.lock().unanswered.clone()
+    }
+
     fn truncations(&self, info: &PartitionInfo, skipped: usize) -> Vec<Offset> {
         self.shared.partition(info).state.lock().truncations.get(skipped..).unwrap_or_default().to_vec()
     }

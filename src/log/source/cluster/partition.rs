@@ -51,6 +51,8 @@ pub(super) struct State {
     pub(super) version: u64,
     /// The offsets from which records were replaced, in the order in which that was noticed.
     pub(super) truncations: Vec<Offset>,
+    /// The offsets of the runs that stand for empty answers.
+    pub(super) unanswered: Vec<Range<Offset>>,
     /// The run in which the last truncation has fallen. It is no longer listed, but readers of its first records go on.
     pub(super) cut_run: Option<Arc<Run>>,
     /// Set if a broker has called a known offset out of range.
@@ -257,6 +259,7 @@ impl State {
             (bounds.start, bounds.end) = (bounds.start.min(offset), bounds.end.min(offset));
         }
         self.truncations.push(offset);
+        self.unanswered.retain(|offsets| offsets.start < offset);
         self.answers = Answers::default();
         // The offsets are requested again before anything is fetched or shown.
         self.is_suspect = true;

@@ -87,6 +87,7 @@ fn list(metadata: &Metadata, path: &Path, broker: Option<BrokerId>) -> Partition
     for topic in &metadata.topics {
         if let Some(error) = topic.error {
             let cause = format!("topic {}: {error}", topic.name);
+            list.failed_topics.insert(list.problems.len(), topic.name.clone());
             list.problems.push(Problem::of_file(path, Kind::Unreadable, cause));
         }
         let shown = topic.partitions.iter().filter(|one| broker.is_none_or(|id| one.replicas.contains(&id)));

@@ -30,6 +30,9 @@ pub(in crate::log) struct Archived {
     tiered: BTreeMap<Offset, Vec<SegmentInfo>>,
 }
 
+/// See [`Uploads::take_superseded`](super::uploads::Uploads::take_superseded).
+pub(super) type TakeSuperseded<'a> = &'a dyn Fn(&mut Vec<SegmentInfo>) -> Vec<SegmentInfo>;
+
 /// The parsed name of an archived segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::log) enum ArchivedName {
@@ -73,6 +76,19 @@ impl Archived {
             cost,
         };
         copies.entry(name.base()).or_default().push(segment);
+    }
+
+    /// Returns all files with the names of a tiered store.
+    pub(super) fn into_uploads(self) -> Vec<SegmentInfo> {
+        self.tiered.into_values().flatten().collect()
+    }
+
+    /// Removes the uploads to a tiered store that `take` takes out of the list, and returns them.
+    pub(super) fn take_superseded(&mut self, take: TakeSuperseded<'_>) -> Vec<SegmentInfo> {
+        let mut uploads = std::mem::take(&mut self.tiered).into_values().flatten().collect();
+        let superseded = take(&mut uploads);
+        uploads.into_iter().for_each(|upload| self.tiered.entry(upload.base).or_default().push(upload));
+        superseded
     }
 
     /// Adds the archived segments to `files` that are not there under a plain name.
@@ -162,7 +178,7 @@ pub(in crate::log) fn single_file(
 }
 
 /// Returns the archived segments that are not shown, or not whole, with reasons.
-pub(in crate::log) fn notes(origin: &Origin, pool: &FilePool) -> Vec<Problem> {
+pub(super) fn notes(origin: &Origin, pool: &FilePool, take: TakeSuperseded<'_>) -> Vec<Problem> {
     let damaged = |path: &Path, id| Some(Problem::of_file(path, Kind::Packed, pool.unpacked.problem(id)?));
     let directory = match origin {
         Origin::Directory(directory) => directory,
@@ -190,6 +206,10 @@ pub(in crate::log) fn notes(origin: &Origin, pool: &FilePool) -> Vec<Problem> {
             notes.push(problem.at(Position(0), file.len));
         }
     };
+    note(
+        archived.take_superseded(take),
+        Some("another upload begins at or before it, and is longer or has a newer leader epoch"),
+    );
     for (base, copies) in archived.packed {
         note(copies, plain.contains(&base).then_some("the segment is here uncompressed"));
     }

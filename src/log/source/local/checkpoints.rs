@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::format::checkpoint;
+use crate::format::{checkpoint, names};
 use crate::log::files::{self, FileId, FileState, attached};
 use crate::units::{Offset, TopicPartition};
 
@@ -16,6 +16,18 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// Offsets by partition.
 pub type Offsets = HashMap<TopicPartition, Offset>;
+
+/// The checkpoints of a data directory.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Checkpoints {
+    /// `None` if the partition lies in no data directory.
+    pub(in crate::log) directory: Option<PathBuf>,
+    pub(in crate::log) log_start: Option<CheckpointFile>,
+    pub(in crate::log) high_watermark: Option<CheckpointFile>,
+    pub(in crate::log) recovery_point: Option<CheckpointFile>,
+    pub(in crate::log) cleaner: Option<CheckpointFile>,
+}
 
 /// One checkpoint file, such as `log-start-offset-checkpoint`.
 #[derive(Debug)]
@@ -30,8 +42,32 @@ pub struct CheckpointFile {
 struct CachedOffsets {
     state: Option<(FileId, FileState)>,
     offsets: Arc<Offsets>,
+    /// Why the file exists, but can't be read.
+    fault: Option<String>,
     /// When a bucket has failed to send the file.
     failed_at: Option<Instant>,
+}
+
+impl Checkpoints {
+    /// Returns the checkpoints in `directory` for which `is_wanted` is true.
+    pub(super) fn of(directory: &Path, is_wanted: impl Fn(&Path) -> bool) -> Self {
+        let checkpoint = |name| {
+            let path = directory.join(name);
+            is_wanted(&path).then(|| CheckpointFile::new(path))
+        };
+        Self {
+            directory: Some(directory.to_owned()),
+            log_start: checkpoint(names::LOG_STARTS),
+            high_watermark: checkpoint(names::HIGH_WATERMARKS),
+            recovery_point: checkpoint(names::RECOVERY_POINTS),
+            cleaner: checkpoint(names::CLEANER_OFFSETS),
+        }
+    }
+
+    /// Whether the data directory has an entry of this name.
+    pub(in crate::log) fn lie_beside(&self, name: &str) -> bool {
+        self.directory.as_ref().is_some_and(|directory| files::exists(&directory.join(name)))
+    }
 }
 
 impl CheckpointFile {
@@ -43,6 +79,22 @@ impl CheckpointFile {
     /// Returns the current offsets. A file that is missing or malformed has none, as in Kafka's loader.
     pub fn offsets(&self) -> Arc<Offsets> {
         self.refreshed().offsets.clone()
+    }
+
+    /// Like [`Self::offsets`], but returns `None` if the file is missing or can't be read.
+    pub(in crate::log) fn sound_offsets(&self) -> Option<Arc<Offsets>> {
+        let known = self.refreshed();
+        (known.state.is_some() && known.fault.is_none()).then(|| known.offsets.clone())
+    }
+
+    /// Tells why the file exists, but can't be read.
+    pub(in crate::log) fn fault(&self) -> Option<String> {
+        self.refreshed().fault.clone()
+    }
+
+    /// Whether the fault is a failed request to a bucket, which is logged at once.
+    pub(in crate::log) fn has_logged_fault(&self) -> bool {
+        self.known.lock().failed_at.is_some()
     }
 
     fn refreshed(&self) -> MutexGuard<'_, CachedOffsets> {
@@ -57,8 +109,15 @@ impl CheckpointFile {
             tracing::warn!(file = %self.path.display(), %error, "a checkpoint can't be read, so its offsets are ignored");
             Instant::now()
         });
-        let offsets = checkpoint::parse_offsets(&bytes.unwrap_or_default()).unwrap_or_default();
-        *known = CachedOffsets { state, offsets: Arc::new(offsets.into_iter().collect()), failed_at };
+        let parsed = match bytes {
+            // A broker creates the file empty.
+            Ok(bytes) if bytes.is_empty() => Ok(BTreeMap::new()),
+            Ok(bytes) => checkpoint::parse_offsets(&bytes).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        let fault = parsed.as_ref().err().filter(|_| state.is_some()).cloned();
+        let offsets = Arc::new(parsed.into_iter().flatten().collect());
+        *known = CachedOffsets { state, offsets, fault, failed_at };
         known
     }
 }

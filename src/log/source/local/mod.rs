@@ -8,6 +8,7 @@
 //! | [`checkpoints`] | offsets of partitions that a broker has saved |
 //! | [`tiered`] | the directories of a tiered store (KIP-405) |
 //! | `archived` | segments under names that no broker gives its own |
+//! | `uploads` | chooses among the overlapping segments of a tiered store |
 //! | `layouts` | finds the data directories in an archive |
 //! | `redpanda` | recognises Redpanda's files, which are refused |
 //! | `swaps` | resolves the files that an interrupted compaction left, as Kafka's loader does |
@@ -21,6 +22,7 @@ pub(in crate::log) mod roots;
 pub(in crate::log) mod segments;
 mod swaps;
 pub mod tiered;
+mod uploads;
 
 pub use roots::data_directories;
 pub use segments::segment_at;
@@ -38,14 +40,17 @@ use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::Tail;
 use crate::log::files::pool::FilePool;
+use crate::log::files::tiered::{UploadEnd, stated_end};
 use crate::log::files::{self, TIME_GRAIN, attached};
 use crate::log::listed::SharedSource;
 use crate::log::partition::Partition;
 use crate::log::problem::Problem;
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
+use crate::log::source::local::checkpoints::Checkpoints;
 use crate::log::source::local::directory::Directory;
 use crate::log::source::local::roots::Root;
+use crate::log::source::local::uploads::Uploads;
 use crate::log::source::{
     Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, ReadCost, SegmentId,
     SegmentInfo, Source, Version,
@@ -60,6 +65,7 @@ pub struct LocalSource {
     pool: Arc<FilePool>,
     limits: Limits,
     read_cost: ReadCost,
+    uploads: Uploads,
 }
 
 impl LocalSource {
@@ -70,7 +76,13 @@ impl LocalSource {
         limits: Limits,
     ) -> Self {
         let read_cost = if attached::is_far(root.path()) { ReadCost::Range } else { ReadCost::Local };
-        Self { directory: Arc::new(Directory::new(root, follow_symlinks)), pool, limits, read_cost }
+        Self {
+            directory: Arc::new(Directory::new(root, follow_symlinks)),
+            pool,
+            limits,
+            read_cost,
+            uploads: Uploads::default(),
+        }
     }
 
     /// A source without partitions, for segments whose paths are known. At most `open_files` descriptors stay open.
@@ -94,6 +106,18 @@ impl LocalSource {
     /// Makes the next request check the directory, even if it was just checked.
     pub fn look_again(&self) {
         self.directory.look_again();
+    }
+
+    fn take_superseded(&self, uploads: &mut Vec<SegmentInfo>) -> Vec<SegmentInfo> {
+        self.uploads.take_superseded(uploads, &|upload| self.end_of_upload(upload))
+    }
+
+    fn end_of_upload(&self, upload: &SegmentInfo) -> io::Result<Option<UploadEnd>> {
+        if let Some(end) = stated_end(&upload.path) {
+            return Ok(Some(end));
+        }
+        let log = self.open(upload, FileType::Log).map_err(io::Error::other)?;
+        log.map_or(Ok(None), |log| uploads::read_end(&log, upload.base, self.limits))
     }
 }
 
@@ -122,7 +146,11 @@ impl Source for LocalSource {
 
     fn listing(&self, partition: &PartitionInfo) -> Result<Vec<SegmentInfo>, LogError> {
         match &partition.origin {
-            Origin::Directory(path) => segments::of_directory(path, &|swap| end_of_swap(swap, self.limits)),
+            Origin::Directory(path) => {
+                segments::of_directory(path, &|swap| end_of_swap(swap, self.limits), &|uploads| {
+                    self.take_superseded(uploads)
+                })
+            }
             Origin::File(path) => Ok(vec![archived::single_file(path, &self.pool, self.limits)?]),
             Origin::Elsewhere(_) => Ok(Vec::new()),
         }
@@ -176,9 +204,29 @@ impl Source for LocalSource {
     }
 
     fn bound(&self, partition: &PartitionInfo, bound: Bound) -> Option<KnownBound> {
-        let checkpoint = self.directory.root.checkpoint(bound).filter(|_| partition.has_bounds)?;
+        let checkpoints = self.checkpoints(partition)?;
+        let checkpoint = match bound {
+            Bound::LogStart => checkpoints.log_start.as_ref()?,
+            Bound::HighWatermark => checkpoints.high_watermark.as_ref()?,
+            Bound::LogEnd => return None,
+        };
         let offset = checkpoint.offsets().get(&partition.name).copied();
         Some(KnownBound { offset, file: checkpoint.path.clone() })
+    }
+
+    fn checkpoints(&self, partition: &PartitionInfo) -> Option<&Checkpoints> {
+        self.directory.root.checkpoints().filter(|_| partition.has_bounds)
+    }
+
+    fn examine_uploads(&self, partition: &PartitionInfo, wanted: &[&SegmentInfo]) -> Result<bool, LogError> {
+        if wanted.iter().all(|upload| self.uploads.is_compared(upload)) {
+            return Ok(false);
+        }
+        let all = segments::uploads_in(partition.origin.path())?;
+        if all.len() > 1 {
+            self.uploads.compare(&all, wanted, &|upload| self.end_of_upload(upload));
+        }
+        Ok(all.len() > 1)
     }
 
     fn is_local(&self, segment: &SegmentInfo) -> bool {
@@ -190,7 +238,7 @@ impl Source for LocalSource {
     }
 
     fn problems(&self, partition: &PartitionInfo) -> Vec<Problem> {
-        archived::notes(&partition.origin, &self.pool)
+        archived::notes(&partition.origin, &self.pool, &|uploads| self.take_superseded(uploads))
     }
 
     fn forget(&self, segment: SegmentId) {

@@ -21,10 +21,10 @@ use crate::log::files::unpacked;
 use crate::log::files::{self, FileId, attached, real};
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
-use crate::log::source::local::checkpoints::CheckpointFile;
+use crate::log::source::local::checkpoints::Checkpoints;
 use crate::log::source::local::{redpanda, tiered};
 use crate::log::source::spec::{SourceOptions, expand, not_a_source, not_openable, split_spec};
-use crate::log::source::{Bound, Origin, PartitionInfo};
+use crate::log::source::{Origin, PartitionInfo};
 use crate::units::TopicPartition;
 
 /// The kind of one part of SOURCE.
@@ -35,24 +35,6 @@ pub(in crate::log) enum Root {
     Partition(PartitionInfo, Checkpoints),
     /// No partition: only segments whose paths are known.
     Files,
-}
-
-/// The checkpoints of a data directory that say where a partition's log begins and how far it is replicated.
-#[derive(Debug, Default)]
-pub(in crate::log) struct Checkpoints {
-    log_start: Option<CheckpointFile>,
-    high_watermark: Option<CheckpointFile>,
-}
-
-impl Checkpoints {
-    /// Returns the checkpoints in `directory` for which `is_wanted` is true.
-    fn of(directory: &Path, is_wanted: impl Fn(&Path) -> bool) -> Self {
-        let checkpoint = |name| {
-            let path = directory.join(name);
-            is_wanted(&path).then(|| CheckpointFile::new(path))
-        };
-        Self { log_start: checkpoint(names::LOG_STARTS), high_watermark: checkpoint(names::HIGH_WATERMARKS) }
-    }
 }
 
 impl Root {
@@ -97,14 +79,10 @@ impl Root {
         }
     }
 
-    pub(in crate::log) const fn checkpoint(&self, bound: Bound) -> Option<&CheckpointFile> {
-        let (Self::DataDirectory(_, checkpoints) | Self::Partition(_, checkpoints)) = self else {
-            return None;
-        };
-        match bound {
-            Bound::LogStart => checkpoints.log_start.as_ref(),
-            Bound::HighWatermark => checkpoints.high_watermark.as_ref(),
-            Bound::LogEnd => None,
+    pub(in crate::log) const fn checkpoints(&self) -> Option<&Checkpoints> {
+        match self {
+            Self::DataDirectory(_, checkpoints) | Self::Partition(_, checkpoints) => Some(checkpoints),
+            Self::Files => None,
         }
     }
 }

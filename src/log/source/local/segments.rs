@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::format::names::{self, FileState, FileType};
 use crate::log::LogError;
 use crate::log::files::{self, Stat, TIME_GRAIN, attached};
-use crate::log::source::local::archived::Archived;
+use crate::log::source::local::archived::{Archived, TakeSuperseded};
 use crate::log::source::local::swaps::Swaps;
 use crate::log::source::{Cost, SegmentInfo};
 use crate::units::Offset;
@@ -30,10 +30,11 @@ type EndOfSwap<'a> = &'a dyn Fn(&SegmentInfo) -> Option<Offset>;
 pub(super) fn of_directory(
     directory: &Path,
     end_of_swap: EndOfSwap<'_>,
+    take_superseded: TakeSuperseded<'_>,
 ) -> Result<Vec<SegmentInfo>, LogError> {
     let begun = Instant::now();
     loop {
-        if let Some(segments) = list_once(directory, end_of_swap)? {
+        if let Some(segments) = list_once(directory, end_of_swap, take_superseded)? {
             return Ok(segments);
         }
         if begun.elapsed() > LISTING_TIMEOUT {
@@ -44,8 +45,19 @@ pub(super) fn of_directory(
     }
 }
 
+/// Lists all uploads in a partition of a tiered store, also those that are not shown.
+pub(super) fn uploads_in(directory: &Path) -> Result<Vec<SegmentInfo>, LogError> {
+    let mut archived = Archived::default();
+    segment_files(directory, |path| archived.note(path))?;
+    Ok(archived.into_uploads())
+}
+
 /// Returns `None` if segments are being renamed or deleted.
-fn list_once(directory: &Path, end_of_swap: EndOfSwap<'_>) -> Result<Option<Vec<SegmentInfo>>, LogError> {
+fn list_once(
+    directory: &Path,
+    end_of_swap: EndOfSwap<'_>,
+    take_superseded: TakeSuperseded<'_>,
+) -> Result<Option<Vec<SegmentInfo>>, LogError> {
     // A change just after another one may leave the time as it is.
     let settled = change_time(directory).filter(|time| *time + TIME_GRAIN < SystemTime::now());
     let (mut segments, mut swaps, mut archived) = (Vec::new(), Swaps::default(), Archived::default());
@@ -68,6 +80,7 @@ fn list_once(directory: &Path, end_of_swap: EndOfSwap<'_>) -> Result<Option<Vec<
         }
     }
     swaps.resolve(&mut segments, end_of_swap);
+    archived.take_superseded(take_superseded);
     archived.resolve(&mut segments);
     let is_unchanged = settled.is_some() && settled == change_time(directory);
     Ok((is_unchanged || still_has(directory, &names)?).then_some(segments))

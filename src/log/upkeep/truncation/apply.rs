@@ -79,7 +79,10 @@ impl Truncation {
         if let Some(high_watermark) = checkpoints.high_watermarks.get_mut(name) {
             *high_watermark = after.end.min(*high_watermark);
         }
-        if after.start < before.start {
+        if matches!(self.last, LastSegment::New) {
+            // The new segment tells the start. After a crash, an entry below the old segments would look like a loss.
+            checkpoints.log_starts.remove(name);
+        } else if after.start < before.start {
             checkpoints.log_starts.insert(name.clone(), after.start);
         }
         let active = match &self.last {

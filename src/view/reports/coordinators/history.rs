@@ -49,7 +49,7 @@ struct CommitLine {
 /// `snapshot` is the group's partition of `__consumer_offsets`.
 pub(crate) fn commits_jsonl(snapshot: &Snapshot, group: &[u8]) -> Result<Vec<u8>, ViewError> {
     let (mut commits, mut left_out) = (VecDeque::new(), 0_u64);
-    let cursor = Cursor::new(snapshot.view().clone(), snapshot.start()?..snapshot.end()?);
+    let mut cursor = Cursor::new(snapshot.view().clone(), snapshot.start()?..snapshot.end()?);
     cursor.read_to_end(snapshot, |batch, records| {
         let own = records.filter(|record| record.key.is_some_and(|key| is_commit_of(key, group)));
         commits.extend(own.map(|record| Written::new(&batch.header, &record)));

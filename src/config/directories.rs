@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 /// Returns topicfs's directory for files that can be made again. `None` without `HOME`.
-pub(super) fn cache() -> Option<PathBuf> {
+pub(crate) fn cache() -> Option<PathBuf> {
     own_directory("XDG_CACHE_HOME", ".cache")
 }
 
 /// Returns topicfs's directory for logs and for the state of copies. `None` without `HOME`.
-pub(super) fn state() -> Option<PathBuf> {
+pub(crate) fn state() -> Option<PathBuf> {
     own_directory("XDG_STATE_HOME", ".local/state")
 }
 

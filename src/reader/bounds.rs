@@ -1,17 +1,15 @@
 //! The arguments `--from` and `--to`, and the offsets that they mean in each partition.
 
-use anyhow::{anyhow, bail};
-
 use crate::fs::names::time_names::{Clock, end_of_range, instant};
 use crate::log::LogError;
-use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
+use crate::reader::error::Error;
 use crate::units::{Offset, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 
 /// An end of a range of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Bound {
+pub(crate) enum Bound {
     Offset(Offset),
     Time(Timestamp),
     Latest,
@@ -19,7 +17,7 @@ pub(super) enum Bound {
 
 impl Bound {
     /// Parses the values of `--from` and `--to`.
-    pub(super) fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> anyhow::Result<[Option<Self>; 2]> {
+    pub(crate) fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> Result<[Option<Self>; 2], Error> {
         let parse = |flag, text: Option<&str>| text.map(|text| Self::parse(flag, text, clock)).transpose();
         let mut range = [parse("--from", texts[0])?, parse("--to", texts[1])?];
         if let ([Some(from), Some(to)], [_, Some(Self::Time(end))]) = (texts, &mut range) {
@@ -30,13 +28,13 @@ impl Bound {
             | [Some(Self::Time(Timestamp(from))), Some(Self::Time(Timestamp(to)))]
                 if from > to =>
             {
-                bail!("--from lies behind --to")
+                Err(Error::argument("--from lies behind --to"))
             }
             range => Ok(range),
         }
     }
 
-    pub(super) fn parse(flag: &str, text: &str, clock: &Clock) -> anyhow::Result<Self> {
+    pub(crate) fn parse(flag: &str, text: &str, clock: &Clock) -> Result<Self, Error> {
         let bound = match text {
             "earliest" => Some(Self::Offset(Offset(0))),
             "latest" => Some(Self::Latest),
@@ -46,12 +44,12 @@ impl Bound {
             _ => instant(text.strip_prefix('@').unwrap_or(text), clock).map(Self::Time),
         };
         bound.ok_or_else(|| {
-            anyhow!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861")
+            Error::argument(format!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861"))
         })
     }
 
     /// Returns the question that a live cluster has to answer for each partition.
-    pub(super) const fn detail(self) -> Detail {
+    pub(crate) const fn detail(self) -> Detail {
         match self {
             Self::Time(time) => Detail::Time(time),
             Self::Offset(_) | Self::Latest => Detail::Offsets,
@@ -59,17 +57,11 @@ impl Bound {
     }
 
     /// Returns the offset in a partition. A time means the first record at or after it, as for a consumer.
-    pub(super) fn offset(self, snapshot: &Snapshot) -> Result<Offset, LogError> {
+    pub(crate) fn offset(self, snapshot: &Snapshot) -> Result<Offset, LogError> {
         match self {
             Self::Offset(offset) => Ok(offset),
             Self::Time(time) => snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok),
             Self::Latest => snapshot.end(),
         }
-    }
-
-    /// Returns the offset in each partition, after one round trip.
-    pub(super) fn offsets(self, snapshots: &[Snapshot]) -> Result<Vec<Offset>, LogError> {
-        look_at_all(snapshots.iter().map(|snapshot| &*snapshot.partition), self.detail());
-        snapshots.iter().map(|snapshot| self.offset(snapshot)).collect()
     }
 }

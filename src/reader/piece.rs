@@ -1,6 +1,6 @@
-//! A range of offsets that is searched in turns. Each turn has a bounded output.
+//! A range of offsets that is read in turns. Each turn has a bounded output.
 //!
-//! A local log is split, so that each thread reads, checks and searches its own bytes. A turn in a live cluster is one fetched answer,
+//! A local log is split, so that each thread reads and checks its own bytes. A turn in a live cluster is one fetched answer,
 //! and the next one arrives while other partitions have theirs. An answer is split only if threads would be idle.
 
 use std::io;
@@ -8,13 +8,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::log::LogError;
+use crate::log::gap::{Cause, Gap};
 use crate::log::segment::Segment;
+use crate::reader::work::{InBatch, Work};
 use crate::units::{Offset, Position};
 use crate::view::caches::shared::Workspace;
 use crate::view::error::ViewError;
 use crate::view::find::cursor::{Cursor, Stop, Taken};
 use crate::view::records::snapshot::Snapshot;
-use crate::view::search::findings::{Findings, Search};
 
 /// The end of a piece that follows new records.
 pub(crate) const NO_END: Offset = Offset(i64::MAX);
@@ -22,15 +23,21 @@ pub(crate) const NO_END: Offset = Offset(i64::MAX);
 const PIECE_BYTES: u64 = 16 << 20;
 /// The least part of a fetched answer that is worth a thread.
 const SHARED_ANSWER_BYTES: u64 = 512 << 10;
-/// A turn ends when its findings take this much memory.
-const FINDINGS_BYTES: usize = 1 << 20;
 
-/// The offsets of a partition that are still to be searched.
+/// The offsets of a partition that are still to be read.
 #[derive(Debug)]
 pub(crate) struct Piece {
+    /// The caller's number for the partition.
+    pub(crate) lane: usize,
     pub(crate) snapshot: Snapshot,
     cursor: Cursor,
     start: Offset,
+    /// The end that the user has asked for. It may lie beyond the log.
+    limit: Offset,
+    /// The size of the last turn; `None` until the source is told to fetch the piece.
+    pub(super) turn_bytes: Option<u64>,
+    /// Whether the gaps at the log's end were reported. A piece that follows new records reaches the end many times.
+    is_end_checked: bool,
     /// Whether no other piece of the same range follows.
     pub(crate) is_last: bool,
     pub(crate) progress: Progress,
@@ -49,35 +56,49 @@ pub(crate) enum Progress {
 }
 
 /// The result of a turn.
-#[derive(Debug, Default)]
-pub(crate) struct Turn {
-    pub(crate) found: Findings,
+pub(crate) struct Turn<T> {
+    pub(crate) output: T,
     /// The offsets that the turn has passed.
     pub(crate) offsets: Range<Offset>,
     pub(crate) read_bytes: u64,
-    pub(crate) miss: Option<Miss>,
-}
-
-/// The reason why records were not searched, apart from damage.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Miss {
-    #[error("retention has deleted the offsets {0}..{1} before they were searched")]
-    Deleted(Offset, Offset),
-    #[error("the log was cut during the search, and no longer reaches offset {0}")]
-    Cut(Offset),
-    #[error("not searched from offset {0}: {1}")]
-    Read(Offset, ViewError),
+    /// Another turn may report the same gap again. If the piece has failed, the last one says why.
+    pub(crate) gaps: Vec<Gap>,
 }
 
 impl Piece {
-    pub(crate) fn new(snapshot: Snapshot, offsets: Range<Offset>) -> Self {
-        let (start, cursor) = (offsets.start, Cursor::new(snapshot.view().clone(), offsets));
-        Self { snapshot, cursor, start, is_last: true, progress: Progress::Open, is_outdated: false }
+    pub(super) fn new(lane: usize, snapshot: Snapshot, offsets: Range<Offset>, limit: Offset) -> Self {
+        Self {
+            lane,
+            start: offsets.start,
+            cursor: Cursor::new(snapshot.view().clone(), offsets),
+            snapshot,
+            limit,
+            turn_bytes: None,
+            is_end_checked: false,
+            is_last: true,
+            progress: Progress::Open,
+            is_outdated: false,
+        }
+    }
+
+    /// Returns a piece with some of this one's offsets.
+    pub(crate) fn window(&self, offsets: Range<Offset>) -> Self {
+        let limit = if offsets.end == self.cursor.end { self.limit } else { offsets.end };
+        Self::new(self.lane, self.snapshot.clone(), offsets, limit)
     }
 
     /// Opens a piece without an end again, since its log may have grown.
-    pub(crate) fn renewed(self) -> Self {
-        Self { progress: Progress::Open, is_outdated: true, ..self }
+    pub(super) fn renewed(self) -> Self {
+        Self { progress: Progress::Open, is_outdated: true, turn_bytes: None, ..self }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.progress == Progress::Open
+    }
+
+    /// Whether the records come from a live cluster.
+    pub(crate) fn is_fetched(&self) -> bool {
+        self.snapshot.partition.makes_segments()
     }
 
     /// The offsets that are left.
@@ -85,8 +106,8 @@ impl Piece {
         self.cursor.next..self.cursor.end
     }
 
-    /// Returns consecutive pieces that threads can search side by side. `threads` is the number of those that have no other partition.
-    pub(crate) fn split(self, threads: usize) -> impl Iterator<Item = Self> + Send {
+    /// Returns consecutive pieces that threads can read side by side. `threads` is the number of those that have no other partition.
+    pub(super) fn split(self, threads: usize) -> impl Iterator<Item = Self> + Send {
         let Range { start, end } = self.offsets();
         let partition = &self.snapshot.partition;
         // New records are few, and their pieces would need the new snapshot.
@@ -101,7 +122,7 @@ impl Piece {
         std::iter::from_fn(move || {
             let mut piece = rest.take()?;
             if let Some(cut) = cuts.find(|cut| *cut > piece.cursor.next) {
-                rest = Some(Self { start: piece.start, ..Self::new(piece.snapshot.clone(), cut..end) });
+                rest = Some(Self { start: piece.start, ..piece.window(cut..end) });
                 (piece.cursor.end, piece.is_last) = (cut, false);
             }
             Some(piece)
@@ -123,73 +144,89 @@ impl Piece {
         Some((1..count).map(|number| start.plus(step * number)).collect())
     }
 
-    /// Searches the next batches.
-    pub(crate) fn take_turn(&mut self, search: &Search) -> Turn {
-        let (mut turn, from, shared) = (Turn::default(), self.cursor.next, self.snapshot.shared.clone());
-        turn.miss = shared
-            .with_workspace(|workspace| self.read(search, workspace, &mut turn))
-            .unwrap_or_else(|error| self.recover(error));
-        turn.offsets = from..self.cursor.next.min(self.cursor.end).max(from);
+    /// Reads the next batches. `partitions` is the number of those that share the round.
+    pub(super) fn take_turn<W: Work>(&mut self, work: &W, partitions: usize) -> Turn<W::Output> {
+        let from = self.cursor.next;
+        let mut turn =
+            Turn { output: work.begin(partitions), offsets: from..from, read_bytes: 0, gaps: Vec::new() };
+        let _horizon = self.snapshot.partition.read_ahead_until(self.limit);
+        let shared = self.snapshot.shared.clone();
+        let read = shared.with_workspace(|workspace| self.read(work, workspace, &mut turn));
+        match read.and_then(|()| Ok(self.gaps_at_end(W::DONE)?)) {
+            Ok(gaps) => turn.gaps.extend(gaps),
+            Err(error) => turn.gaps.extend(self.recover(&error, W::DONE)),
+        }
+        turn.offsets.end = self.cursor.next.min(self.cursor.end).max(from);
+        self.turn_bytes = Some(turn.read_bytes);
         if self.is_last {
             self.snapshot.partition.release(self.start..self.cursor.next);
         }
         turn
     }
 
-    fn read(
+    fn read<W: Work>(
         &mut self,
-        search: &Search,
+        work: &W,
         workspace: &mut Workspace,
-        turn: &mut Turn,
-    ) -> Result<Option<Miss>, ViewError> {
+        turn: &mut Turn<W::Output>,
+    ) -> Result<(), ViewError> {
         if self.is_outdated {
             self.snapshot = self.snapshot.view().snapshot(self.snapshot.isolation())?;
             self.is_outdated = false;
         }
-        let (end, is_fetched) = (self.cursor.end, self.snapshot.partition.makes_segments());
-        // A local log is read beyond the last batch, since damage there may have held records.
-        let last_wanted = if is_fetched { end.plus(-1) } else { end };
-        let is_enough = |turn: &Turn| {
-            turn.found.hits >= search.enough_hits
-                || turn.found.memory_bytes() >= FINDINGS_BYTES
-                || turn.read_bytes >= 2 * PIECE_BYTES
-        };
+        let end = self.cursor.end;
+        // A local piece is read one step beyond its last batch, since no other piece would meet damage there.
+        let last_wanted = if self.is_fetched() || end == self.limit { end.plus(-1) } else { end };
+        let is_full = |turn: &Turn<_>| work.is_full(&turn.output) || turn.read_bytes >= 2 * PIECE_BYTES;
         loop {
-            let snapshot = self.snapshot.listed_anew();
             let stop = self.cursor.read_segment(
-                &snapshot,
-                Some(Search::SCHEMAS),
+                &self.snapshot.listed_anew(),
+                W::SCHEMAS,
                 &mut |reader, batch, position| {
                     turn.read_bytes += batch.bytes.len() as u64;
                     let damage = match batch.header.base_offset {
                         Some(first) if first >= end => None,
-                        _ => search.in_batch(reader, (batch, position), end, workspace, &mut turn.found)?,
+                        _ => {
+                            work.add(InBatch { reader, batch, position, end, workspace }, &mut turn.output)?
+                        }
                     };
-                    Ok(Taken {
-                        damage,
-                        is_enough: batch.header.last_offset >= last_wanted || is_enough(turn),
-                    })
+                    Ok(Taken { damage, is_enough: batch.header.last_offset >= last_wanted || is_full(turn) })
                 },
-            )?;
-            let (next, has_left_segment) = (self.cursor.next, stop == Stop::NextSegment);
-            let has_log_ended = matches!(stop, Stop::End | Stop::Limit);
-            if has_log_ended && next < end && end < NO_END && snapshot.partition.log_end()? < end {
-                self.progress = Progress::Failed;
-                return Ok(Some(Miss::Cut(end)));
-            }
-            if has_log_ended || next > last_wanted || next == end && has_left_segment && !self.is_last {
+            );
+            turn.gaps.append(&mut self.cursor.gaps);
+            let stop = stop?;
+            let is_at_next_piece = self.cursor.next == end && stop == Stop::NextSegment && !self.is_last;
+            if matches!(stop, Stop::End | Stop::Limit) || self.cursor.next > last_wanted || is_at_next_piece {
                 self.progress = Progress::Done;
             }
-            if self.progress == Progress::Done || is_enough(turn) || is_fetched && has_left_segment {
-                return Ok(None);
+            // The next answer of a cluster arrives while the other partitions have their turns.
+            if !self.is_open() || is_full(turn) || self.is_fetched() && stop == Stop::NextSegment {
+                return Ok(());
             }
         }
     }
 
-    /// Goes on behind records that retention has deleted. Any other failure ends the piece.
-    fn recover(&mut self, error: ViewError) -> Option<Miss> {
+    /// Returns the gaps that show when a piece is done.
+    fn gaps_at_end(&mut self, done: &str) -> Result<Vec<Gap>, LogError> {
         let Range { start: next, end } = self.offsets();
-        let start = match &error {
+        if self.is_open() {
+            return Ok(Vec::new());
+        }
+        if next < end && end < NO_END && self.snapshot.partition.log_end()? < end {
+            self.progress = Progress::Failed;
+            let text = format!("the log was cut while it was {done}, and no longer reaches offset {end}");
+            return Ok(vec![self.gap(Cause::Unreadable, next..end, text)]);
+        }
+        if !self.is_last || std::mem::replace(&mut self.is_end_checked, true) {
+            return Ok(Vec::new());
+        }
+        self.snapshot.listed_anew().gaps_after(&(self.start..self.limit))
+    }
+
+    /// Goes on behind records that retention has deleted. Any other failure ends the piece.
+    fn recover(&mut self, error: &ViewError, done: &str) -> Option<Gap> {
+        let Range { start: next, end } = self.offsets();
+        let start = match error {
             ViewError::Log(LogError::Stale { .. }) => self.snapshot.partition.log_start().ok(),
             ViewError::Log(LogError::Io { source, .. })
                 if end == NO_END && source.kind() == io::ErrorKind::TimedOut =>
@@ -201,11 +238,22 @@ impl Piece {
         };
         let Some(start) = start.filter(|start| *start > next && next < end) else {
             self.progress = Progress::Failed;
-            return Some(Miss::Read(next, error));
+            return Some(self.gap(
+                Cause::Unreadable,
+                next..end,
+                format!("not {done} from offset {next}: {error}"),
+            ));
         };
         self.cursor = Cursor::new(self.snapshot.view().clone(), start..end);
         self.progress = if start < end { Progress::Open } else { Progress::Done };
-        Some(Miss::Deleted(next, start.min(end)))
+        let deleted = next..start.min(end);
+        let text =
+            format!("retention has deleted the offsets {next}..{} before they were {done}", deleted.end);
+        Some(self.gap(Cause::Deleted, deleted, text))
+    }
+
+    fn gap(&self, cause: Cause, offsets: Range<Offset>, text: String) -> Gap {
+        Gap::at(self.snapshot.partition.origin.path(), cause, text).with_offsets(offsets)
     }
 }
 

@@ -1,0 +1,305 @@
+//! Collects the gaps of a file or a topic, and obeys `on_damage`. [`crate::view::records::gaps`] judges each partition.
+
+use std::ops::Range;
+use std::path::Path;
+
+use crate::fs::call::Call;
+use crate::fs::error::FsError;
+use crate::fs::metadata;
+use crate::fs::names::node::{
+    AT_OPENING, AllItem, AllKind, FollowStart, Item, Node, PartitionKey, RecordsKind,
+};
+use crate::fs::names::time_names::Unit;
+use crate::log::LogError;
+use crate::log::coordinators::spread::Spread;
+use crate::log::gap::{Cause, Gap};
+use crate::log::metadata::Cluster;
+use crate::log::partition::ALL_OFFSETS;
+use crate::units::{Offset, PartitionId, Period, Timestamp};
+use crate::view::records::snapshot::Snapshot;
+
+/// The most ranges of absent partitions that a message names.
+const MAX_NAMED: usize = 10;
+
+/// When a file is checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Moment {
+    /// Before the first read. No segment is read for this.
+    Start,
+    /// After the last read.
+    End,
+}
+
+/// The offsets of one partition in a file.
+struct Share {
+    key: PartitionKey,
+    offsets: Range<Offset>,
+    selects: Selects,
+}
+
+/// Which records of its offsets a file has.
+#[derive(Clone, Copy)]
+enum Selects {
+    All,
+    /// A single record or segment, which the rest of the log doesn't concern.
+    Fixed,
+    Period(Period),
+    /// All from the first record of a time on.
+    Since(Timestamp),
+    Key,
+}
+
+/// Warns of the gaps of a file. With `on_damage=error` it fails at the first fault.
+pub(crate) fn check(call: &Call<'_>, node: &Node, moment: Moment) -> Result<(), FsError> {
+    let Some(topic) = node.topic() else { return Ok(()) };
+    obey(call, topic, of_file(call, node, moment)?)?;
+    // A read never reaches the end of such a file.
+    if moment == Moment::Start
+        && matches!(node, Node::Of(_, Item::Follow(_)) | Node::OfAll(_, AllItem::Follow(_)))
+    {
+        check(call, node, Moment::End)?;
+    }
+    Ok(())
+}
+
+/// Checks a directory whose names stand for records.
+pub(super) fn check_listed(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
+    check(call, node, Moment::Start)?;
+    check(call, node, Moment::End)
+}
+
+/// Checks a file that a program opens in a mount. `tar` reads as many bytes as `stat` reports, and would miss an error behind
+/// them. So a file fails here if it is known to lack records. Damage fails only the read that reaches it.
+pub(super) fn check_opened(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
+    let Some(topic) = node.topic().filter(|_| has_records(node)) else { return Ok(()) };
+    check(call, node, Moment::Start)?;
+    if call.of_topic(topic).scope().fail_on_damage {
+        let gaps = of_file(call, node, Moment::End)?;
+        obey(call, topic, gaps.into_iter().filter(|gap| gap.cause() != Cause::Damage).collect())?;
+    }
+    Ok(())
+}
+
+/// Obeys `on_damage` for an answer from the files of a coordinators' topic, or from `only` one of its partitions.
+pub(super) fn check_state_topic(
+    call: &Call<'_>,
+    topic: &str,
+    only: Option<PartitionId>,
+    spread: &Spread,
+) -> Result<(), FsError> {
+    let tree = call.tree();
+    let mut gaps = tree.archive_gaps().to_vec();
+    for partition in tree.numbered(topic).filter(|partition| !partition.makes_segments()) {
+        let number = partition.name.partition;
+        if only.is_some_and(|only| only != number) {
+            continue;
+        }
+        gaps.extend_from_slice(tree.replica_gaps(partition));
+        if !spread.missing.contains(&number) {
+            gaps.extend(partition.lost_start()?.into_iter().chain(partition.lost_end()?));
+        }
+        // The answer itself names these partitions, so they need no warning.
+        let is_named = spread.damaged.contains(&number) || spread.missing.contains(&number);
+        if is_named && call.of_topic(topic).scope().fail_on_damage {
+            gaps.push(Gap::at(
+                partition.origin.path(),
+                Cause::Unreadable,
+                "some of its records can't be read",
+            ));
+        }
+    }
+    obey(call, topic, gaps)
+}
+
+/// Compares the uploads to a tiered store that a file needs. Returns whether its name has to be looked up again.
+pub(crate) fn compare_uploads(call: &Call<'_>, node: &Node) -> Result<bool, FsError> {
+    // A directory of days or hours reads no records.
+    if matches!(node, Node::Of(_, Item::Times(times)) if times.unit != Unit::Records) {
+        return Ok(false);
+    }
+    let mut has_changed = false;
+    for Share { key, mut offsets, selects } in shares(call, node) {
+        let snapshot = call.partition(&key)?;
+        let is_far_store =
+            snapshot.partition.has_far_files() && snapshot.segments()?.iter().any(|one| one.is_tiered());
+        if let (Selects::Period(period), true) = (selects, is_far_store) {
+            let offset_at = |time| Ok::<_, LogError>(snapshot.first_at(time)?.unwrap_or(offsets.end));
+            offsets = offset_at(period.from)?.plus(-1)..offset_at(period.to)?.next();
+        }
+        has_changed |= snapshot.partition.compare_uploads(offsets)?;
+    }
+    Ok(has_changed)
+}
+
+/// Whether a node is a file that shows records.
+pub(super) const fn has_records(node: &Node) -> bool {
+    node.format().is_some() || matches!(node, Node::Of(_, Item::Record(..)))
+}
+
+pub(super) fn obey(call: &Call<'_>, topic: &str, gaps: Vec<Gap>) -> Result<(), FsError> {
+    Ok(call.of_topic(topic).scope().check(gaps, &call.views.shared.warnings)?)
+}
+
+/// Returns the gaps of a topic that lie in none of its partitions.
+pub(crate) fn of_topic(call: &Call<'_>, topic: &str) -> Vec<Gap> {
+    let tree = call.tree();
+    let mut gaps = tree.listing_gaps(&|other| other == topic);
+    gaps.extend(tree.mixed_topics(topic));
+    // A user who names one partition's directory, or one broker, knows that there are others.
+    if call.source.data_directories().next().is_some() {
+        gaps.extend(absent_partitions(call, topic));
+    }
+    gaps
+}
+
+/// Returns the gaps that make the start and end offsets of a topic wrong. The overview itself names unreadable partitions.
+pub(crate) fn of_overview(call: &Call<'_>, topic: &str) -> Vec<Gap> {
+    let tree = call.tree();
+    let mut gaps = of_topic(call, topic);
+    for partition in tree.numbered(topic).filter(|partition| !partition.makes_segments()) {
+        let view = call.views.get_or_temporary(&topic.into(), &call.of_topic(topic), partition);
+        gaps.extend_from_slice(tree.replica_gaps(partition));
+        gaps.extend(Snapshot::new(view).gaps_around(&ALL_OFFSETS).unwrap_or_default());
+    }
+    gaps
+}
+
+/// Returns the number of a topic's partitions. A directory may hold only some of them.
+pub(crate) fn partition_count(call: &Call<'_>, topic: &str) -> PartitionId {
+    let tree = call.tree();
+    let last = tree
+        .numbered(topic)
+        .last()
+        .map(|last| last.last_checkpointed_sibling().unwrap_or(last.name.partition));
+    let own_directory = call.source.data_directory_of_all(topic);
+    // A topic on a local disk must stay readable while another data directory hangs.
+    let is_local = own_directory.is_some_and(|path| tree.remote_device(&path).is_none());
+    let configs = match call.source.has_local_files() {
+        true if is_local => metadata::ask(call, metadata::TIMEOUT, Cluster::now),
+        true => Some(call.cluster.now()),
+        false => None,
+    };
+    let stated = configs.and_then(|configs| configs.partitions(topic));
+    stated.max(last.map(|last| last.saturating_add(1))).unwrap_or(0)
+}
+
+/// Names the partitions of a topic that the source doesn't hold.
+pub(crate) fn absent_partitions(call: &Call<'_>, topic: &str) -> Option<Gap> {
+    let tree = call.tree();
+    let held = tree.numbered(topic).map(|partition| partition.name.partition);
+    let mut names = Vec::new();
+    let mut next = 0;
+    for number in held.chain([partition_count(call, topic)]) {
+        match number - next {
+            ..=0 => {}
+            1 => names.push(format!("{topic}/{next}")),
+            _ => names.push(format!("{topic}/{next}-{}", number - 1)),
+        }
+        next = number.saturating_add(1);
+    }
+    let more = if names.len() > MAX_NAMED { " and others" } else { "" };
+    names.truncate(MAX_NAMED);
+    let text = format!("the topic also has {}{more}, which the source doesn't hold", names.join(", "));
+    (!names.is_empty()).then(|| Gap::at(Path::new(&call.source.spec), Cause::AbsentPartition, text))
+}
+
+fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsError> {
+    let mut gaps = match (moment, node) {
+        (Moment::Start, Node::OfAll(key, _)) if has_records(node) => of_topic(call, &key.topic),
+        (Moment::Start, _) => Vec::new(),
+        (Moment::End, _) => call.tree().archive_gaps().to_vec(),
+    };
+    for share in shares(call, node) {
+        match share.gaps(call, moment) {
+            // An open file may outlive its partition.
+            Err(error) if [libc::ENOENT, libc::ESTALE].contains(&error.errno()) => {}
+            found => gaps.extend(found?),
+        }
+    }
+    Ok(gaps)
+}
+
+/// Returns the offsets that a file has of each partition.
+fn shares(call: &Call<'_>, node: &Node) -> Vec<Share> {
+    const NO_END: Offset = ALL_OFFSETS.end;
+    let share = |(index, key)| {
+        let (offsets, selects) = match node {
+            Node::Of(_, Item::Record(offset, ..)) => (*offset..offset.next(), Selects::Fixed),
+            Node::Of(_, Item::Records(records)) => {
+                let selects =
+                    if records.kind == RecordsKind::Segment { Selects::Fixed } else { Selects::All };
+                (records.start..records.end.unwrap_or(NO_END), selects)
+            }
+            Node::Of(_, Item::Range(range)) => (range.start..range.end, Selects::All),
+            Node::Of(_, Item::Timed(timed)) => (timed.start..timed.end, Selects::Period(timed.period)),
+            Node::Of(_, Item::Times(times)) => (times.start..times.end, Selects::Period(times.period)),
+            Node::Of(_, Item::KeyRecords(_)) => (ALL_OFFSETS, Selects::Key),
+            Node::Of(_, Item::Follow(follow)) | Node::OfAll(_, AllItem::Follow(follow)) => match follow.since
+            {
+                FollowStart::Offset(start) => (start..NO_END, Selects::All),
+                FollowStart::Now => (AT_OPENING..NO_END, Selects::All),
+                FollowStart::Time(from) => (ALL_OFFSETS, Selects::Since(from)),
+            },
+            Node::OfAll(_, AllItem::Records(records)) => {
+                let end = records.ends.as_ref().and_then(|ends| ends.get(index).copied());
+                let offsets = *records.starts.get(index)?..end.unwrap_or(NO_END);
+                match records.kind {
+                    AllKind::Period(period) => (offsets, Selects::Period(period)),
+                    AllKind::Key(_) => (ALL_OFFSETS, Selects::Key),
+                    AllKind::Log | AllKind::Tail | AllKind::Range => (offsets, Selects::All),
+                }
+            }
+            _ => return None,
+        };
+        // A tail whose start is found later has at least the end of the log.
+        Some(Share { key, offsets: offsets.start.min(NO_END.plus(-1))..offsets.end, selects })
+    };
+    call.partitions_in(node).into_iter().enumerate().filter_map(share).collect()
+}
+
+impl Share {
+    fn gaps(&self, call: &Call<'_>, moment: Moment) -> Result<Vec<Gap>, FsError> {
+        let partition = &call.view(&self.key)?.partition;
+        if partition.makes_segments() {
+            return Ok(partition.unanswered().into_iter().filter(|gap| gap.touches(&self.offsets)).collect());
+        }
+        let snapshot = call.snapshot(&self.key)?;
+        let mut wanted = self.offsets.clone();
+        // A look-up limits the range in a name to the log. So a file that reaches an end of the log may be meant to go on.
+        let is_fixed = matches!(self.selects, Selects::Fixed);
+        if !is_fixed && wanted.start <= snapshot.start()? {
+            wanted.start = ALL_OFFSETS.start;
+        }
+        if moment == Moment::Start {
+            let mut gaps = Vec::new();
+            if let Some(time) = self.start_time(&snapshot) {
+                wanted.start = snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok)?;
+                gaps = snapshot.gaps_skipped_by_time(wanted.start)?;
+            }
+            gaps.extend(snapshot.gaps_before(&wanted)?);
+            gaps.extend(
+                call.tree().replica_gaps(partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
+            );
+            gaps.extend((!is_fixed).then(|| call.tree().outdated_choice(partition)).flatten());
+            return Ok(gaps);
+        }
+        if !is_fixed && snapshot.end_up_to(wanted.end.next())? <= wanted.end {
+            wanted.end = ALL_OFFSETS.end;
+        }
+        let mut gaps = snapshot.gaps_after(&wanted)?;
+        // Readers of these files skip segments, but a hole may have had records of any time and key.
+        if matches!(self.selects, Selects::Period(_) | Selects::Key) && self.start_time(&snapshot).is_none() {
+            gaps.extend(snapshot.holes_in(&self.offsets)?);
+        }
+        Ok(gaps)
+    }
+
+    /// Returns the time at whose first record reading begins. A period on a disk is searched in the whole log instead.
+    fn start_time(&self, snapshot: &Snapshot) -> Option<Timestamp> {
+        match self.selects {
+            Selects::Since(time) => Some(time),
+            Selects::Period(period) if snapshot.partition.has_far_files() => Some(period.from),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Decides where each partition begins and ends, and finds the gaps that are known before reading.
+
+use std::convert::Infallible;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::fs::mounted::Fs;
+use crate::log::LogError;
+use crate::log::catalog::Tree;
+use crate::log::gap::{Cause, Gap};
+use crate::log::partition::{Partition, look_at_all};
+use crate::log::source::on_demand::Detail;
+use crate::reader::bounds::Bound;
+use crate::reader::piece::{NO_END, Piece};
+use crate::units::Offset;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
+
+/// The records that a caller wants of one partition.
+pub(crate) struct Wanted {
+    pub(crate) view: Arc<PartitionView>,
+    pub(crate) isolation: Isolation,
+    pub(crate) from: Option<Bound>,
+    pub(crate) to: Option<Bound>,
+}
+
+/// The offsets to read of one partition.
+pub(crate) struct Plan {
+    pub(crate) snapshot: Snapshot,
+    /// The wanted offsets that the log has now.
+    pub(crate) offsets: Range<Offset>,
+    /// The wanted end, which may lie beyond the log.
+    pub(crate) limit: Offset,
+    pub(crate) gaps: Vec<Gap>,
+}
+
+/// Plans all partitions in a few round trips. A partition that can't be read has a gap in the place of its plan.
+pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+    if wanted.is_empty() {
+        return Vec::new();
+    }
+    let mut by_detail: Vec<(Detail, Vec<&Partition>)> = Vec::new();
+    for one in wanted {
+        for detail in one.from.into_iter().chain(one.to).map(Bound::detail).chain([one.isolation.detail()]) {
+            match by_detail.iter_mut().find(|(known, _)| *known == detail) {
+                Some((_, partitions)) => partitions.push(&one.view.partition),
+                None => by_detail.push((detail, vec![&one.view.partition])),
+            }
+        }
+    }
+    by_detail.into_iter().for_each(|(detail, partitions)| look_at_all(partitions, detail));
+    let tree = fs.source.tree();
+    let plan_one = |one: &Wanted| {
+        let failed =
+            |error: LogError| Gap::at(one.view.partition.origin.path(), Cause::Unreadable, error.to_string());
+        one.plan(&tree).map_err(failed)
+    };
+    let mut plans = Vec::new();
+    let Ok(()) = super::rounds::crew().each(wanted, plan_one, |plan| {
+        plans.push(plan);
+        Ok::<(), Infallible>(())
+    });
+    plans
+}
+
+impl Wanted {
+    fn plan(&self, tree: &Tree) -> Result<Plan, LogError> {
+        let snapshot = self.view.snapshot(self.isolation)?;
+        let from = self.from.map_or(Ok(Offset(0)), |from| from.offset(&snapshot))?;
+        let limit = match self.to {
+            // Lost records behind the log may be older than a time that no record reaches.
+            Some(Bound::Time(time)) => snapshot.first_at(time)?.unwrap_or(NO_END),
+            Some(Bound::Offset(offset)) => offset,
+            Some(Bound::Latest) | None => NO_END,
+        };
+        if snapshot.partition.compare_uploads(from.plus(-1)..limit)? {
+            return self.plan(tree);
+        }
+        let start = snapshot.start()?;
+        let offsets = start.max(from)..snapshot.end()?.min(limit);
+        let is_from_time = matches!(self.from, Some(Bound::Time(_)));
+        let wanted = if is_from_time && from <= start { Offset(0) } else { from }..limit;
+        let mut gaps = snapshot.gaps_before(&wanted)?;
+        gaps.extend(
+            tree.replica_gaps(&snapshot.partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
+        );
+        gaps.extend(tree.outdated_choice(&snapshot.partition));
+        if is_from_time && from > start {
+            gaps.extend(snapshot.gaps_skipped_by_time(from)?);
+        }
+        if offsets.is_empty() && !wanted.is_empty() {
+            gaps.extend(snapshot.gaps_after(&wanted)?);
+        }
+        // The listing would keep segments in memory until all partitions are read.
+        Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps })
+    }
+}
+
+impl Plan {
+    /// Returns the piece that reads the offsets; `None` if there are none.
+    pub(crate) fn into_piece(self, lane: usize) -> Option<Piece> {
+        (!self.offsets.is_empty()).then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit))
+    }
+
+    /// Returns a piece that goes on with new records.
+    pub(crate) fn into_endless_piece(self, lane: usize) -> Piece {
+        Piece::new(lane, self.snapshot, self.offsets.start..NO_END, NO_END)
+    }
+}

@@ -1,0 +1,117 @@
+//! Gives the partitions their turns on several threads.
+//!
+//! Each partition of a live cluster gets one turn in a round, so they share their round trips. For files, the work's
+//! [`Order`] decides.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::fs::mounted::Fs;
+use crate::log::partition::announce;
+use crate::log::side_by_side::Crew;
+use crate::reader::piece::{Piece, Turn};
+use crate::reader::work::{Order, Work};
+
+/// Each thread has a turn's output in memory.
+const MAX_THREADS: usize = 8;
+/// The bytes that the partitions of a cluster get in one round. Up to three times as much waits in the cache.
+const ROUND_BYTES: u64 = 96 << 20;
+/// The guess for a partition's turn, and the least that it counts as.
+const MIN_TURN_BYTES: u64 = 64 << 10;
+
+/// Takes the turns of all partitions. Those of one partition come in the order of its log.
+pub(crate) trait Receiver<T>: Send {
+    type Error: Send;
+
+    /// Takes a turn. `piece` has the offsets that are left after it.
+    fn take(&mut self, piece: &Piece, turn: Turn<T>) -> Result<(), Self::Error>;
+
+    /// Whether more turns of a partition are wanted.
+    fn wants(&self, _lane: usize) -> bool {
+        true
+    }
+
+    /// Whether no more turns are wanted at all.
+    fn is_done(&self) -> bool;
+}
+
+/// Reads the pieces to their ends, or until the receiver is done.
+pub(crate) fn read<W: Work, R: Receiver<W::Output>>(
+    fs: &Fs,
+    work: &W,
+    mut pieces: Vec<Piece>,
+    receiver: &mut R,
+) -> Result<(), R::Error> {
+    while !pieces.is_empty() && !receiver.is_done() {
+        round(fs, work, &mut pieces, receiver)?;
+        pieces.retain(Piece::is_open);
+    }
+    Ok(())
+}
+
+/// Gives the first pieces their turns. Pieces that have ended stay in the list, unless the receiver wants no more of them.
+pub(super) fn round<W: Work, R: Receiver<W::Output>>(
+    fs: &Fs,
+    work: &W,
+    pieces: &mut Vec<Piece>,
+    receiver: &mut R,
+) -> Result<(), R::Error> {
+    let count = announce_next(pieces);
+    let later = pieces.split_off(count);
+    let unwanted = AtomicUsize::new(usize::MAX);
+    let is_wanted = |piece: &Piece| unwanted.load(Ordering::Relaxed) != piece.lane;
+    let threads = crew().threads.div_ceil(count.max(1));
+    let whole = std::mem::take(pieces).into_iter();
+    let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match W::ORDER {
+        Order::Consecutive => Box::new(whole.flat_map(|piece| piece.split(threads).take_while(is_wanted))),
+        Order::Interleaved => Box::new(whole),
+    };
+    let pass_on = |(mut turn, mut piece): (_, Piece)| {
+        let waits = W::ORDER == Order::Interleaved || piece.is_last && piece.is_fetched();
+        while is_wanted(&piece) {
+            receiver.take(&piece, turn).map_err(Some)?;
+            if receiver.is_done() {
+                return Err(None);
+            }
+            if !receiver.wants(piece.lane) {
+                unwanted.store(piece.lane, Ordering::Relaxed);
+                break;
+            }
+            if waits || !piece.is_open() {
+                pieces.extend(piece.is_last.then_some(piece));
+                break;
+            }
+            turn = piece.take_turn(work, count);
+        }
+        Ok(())
+    };
+    let ended = crew().in_order(
+        || (),
+        |()| parts.next(),
+        |(), mut piece| (piece.take_turn(work, count), piece),
+        pass_on,
+    );
+    pieces.extend(later);
+    pieces.retain(|piece| receiver.wants(piece.lane));
+    // Only a mount has caches to clear of the segments that were released.
+    fs.source.take_gone();
+    ended.err().flatten().map_or(Ok(()), Err)
+}
+
+pub(super) fn crew() -> Crew {
+    let threads = Crew::of_all_processors().threads.min(MAX_THREADS);
+    Crew { threads, waiting: 3 * threads }
+}
+
+/// Returns the number of pieces in the next round, and has the new ones among them fetched.
+fn announce_next(pieces: &[Piece]) -> usize {
+    let mut bytes = 0;
+    let fits = |piece: &&Piece| {
+        let has_room = bytes < ROUND_BYTES;
+        bytes += piece.turn_bytes.unwrap_or(0).max(MIN_TURN_BYTES);
+        has_room || !piece.is_fetched()
+    };
+    let count = pieces.iter().take_while(fits).count();
+    let new = pieces[..count].iter().filter(|piece| piece.turn_bytes.is_none());
+    announce(new.map(|piece| (&*piece.snapshot.partition, piece.offsets())));
+    count
+}

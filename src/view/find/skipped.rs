@@ -1,0 +1,123 @@
+//! Judges the offsets that a look-up by time or by count has skipped. No reader of its result would meet their gaps.
+
+use std::ops::{ControlFlow, Range};
+use std::path::PathBuf;
+
+use crate::log::LogError;
+use crate::log::gap::{Cause, Gap};
+use crate::log::partition::ALL_OFFSETS;
+use crate::log::segment::Segment;
+use crate::units::{Offset, Timestamp};
+use crate::view::error::ViewError;
+use crate::view::find::cursor::Cursor;
+use crate::view::records::snapshot::Snapshot;
+
+impl Snapshot {
+    /// Returns the gaps before the offset to which a time has led.
+    ///
+    /// Those behind the previous record may have had records of that time. Earlier ones only get a warning.
+    pub(crate) fn gaps_skipped_by_time(&self, offset: Offset) -> Result<Vec<Gap>, LogError> {
+        if self.partition.makes_segments() {
+            return Ok(Vec::new());
+        }
+        let Some(previous) = self.previous_record(offset)? else {
+            let lost_start = self.partition.lost_start()?;
+            return Ok(lost_start.into_iter().chain(self.gaps_in(self.start()?..offset)?).collect());
+        };
+        let earlier = self.first_fault_before(previous)?.map(|place| {
+            let text = "records are missing or damaged before the start time. They matter if timestamps are out of order";
+            Gap::at(&place, Cause::Unexplained, text)
+        });
+        Ok(earlier.into_iter().chain(self.gaps_in(previous.next()..offset)?).collect())
+    }
+
+    /// Like [`Self::first_at`], and obeys `on_damage` for the gaps that may hide an earlier answer.
+    pub(crate) fn checked_first_at(&self, time: Timestamp) -> Result<Option<Offset>, ViewError> {
+        let found = self.first_at(time)?;
+        let offset = found.map_or_else(|| self.end(), Ok)?;
+        self.check_uploads(offset.plus(-1)..offset.next())?;
+        let mut gaps = self.gaps_skipped_by_time(offset)?;
+        if found.is_none() {
+            gaps.extend(self.gaps_after(&(offset..ALL_OFFSETS.end))?);
+        }
+        self.obey(gaps).map(|()| found)
+    }
+
+    /// Obeys `on_damage` for an answer that depends on the times of all records.
+    pub(crate) fn check_all_times(&self) -> Result<(), ViewError> {
+        self.check_uploads(ALL_OFFSETS)?;
+        for segment in self.segments()?.iter().filter(|_| !self.partition.makes_segments()) {
+            if self.first_damage(segment)?.is_some() {
+                self.check_damage(segment.min_offset(), segment.next_segment_offset())?;
+            }
+        }
+        self.check_losses(&ALL_OFFSETS)
+    }
+
+    /// Returns the offset at which the last `count` records begin. If there are fewer, a lost start of the log concerns them.
+    pub(crate) fn start_of_last(&self, count: u64) -> Result<Offset, ViewError> {
+        let found = self.nth_from_end(count)?;
+        let wanted = found.unwrap_or(ALL_OFFSETS.start)..ALL_OFFSETS.end;
+        self.check_uploads(wanted.clone())?;
+        self.obey(self.gaps_before(&wanted)?)?;
+        Ok(found.map_or_else(|| self.start(), Ok)?)
+    }
+
+    /// Obeys `on_damage` for offsets whose records were counted. Counting has logged their damage.
+    pub(crate) fn check_counted(&self, offsets: Range<Offset>) -> Result<(), ViewError> {
+        self.check_uploads(offsets.clone())?;
+        self.fail_at_damage(offsets.start.max(self.start()?), self.end_up_to(offsets.end)?)?;
+        self.check_losses(&offsets)
+    }
+
+    /// Fails as stale if a tiered store has other segments for these offsets than the snapshot. The caller then looks again.
+    pub(crate) fn check_uploads(&self, offsets: Range<Offset>) -> Result<(), LogError> {
+        if self.partition.compare_uploads(offsets)? { Err(self.partition.stale()) } else { Ok(()) }
+    }
+
+    fn previous_record(&self, offset: Offset) -> Result<Option<Offset>, LogError> {
+        // Counting backwards reads more, and the record is nearly always there.
+        let is_adjacent =
+            offset > self.start()? && self.record_at(offset.plus(-1), None, |_, _| ())?.is_some();
+        if is_adjacent { Ok(Some(offset.plus(-1))) } else { self.nth_before(offset, 1) }
+    }
+
+    /// Reads a range of offsets, and returns its gaps.
+    fn gaps_in(&self, offsets: Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let mut cursor = Cursor::new(self.view().clone(), offsets);
+        match cursor.read_to_end(self, |_, _| ControlFlow::Continue(())) {
+            Ok(gaps) => Ok(gaps),
+            Err(ViewError::Log(error)) => Err(error),
+            Err(ViewError::Damaged { .. } | ViewError::Incomplete(_)) => Ok(cursor.gaps),
+        }
+    }
+
+    /// Returns the place of a fault that a look-up by time has passed. In a bucket it has read no earlier segment.
+    fn first_fault_before(&self, offset: Offset) -> Result<Option<PathBuf>, LogError> {
+        if let Some(lost) = self.partition.lost_start()? {
+            return Ok(Some(lost.problem.file));
+        }
+        let start = self.start()?;
+        let passed = self
+            .segments()?
+            .iter()
+            .take_while(|segment| segment.base <= offset && !self.partition.has_far_files());
+        for segment in passed.filter(|segment| segment.next_segment_offset() > start) {
+            let has_hole = segment.next_segment_offset() <= offset
+                && self.partition.hole_behind(segment)?.is_some_and(|hole| hole.is_fault());
+            if has_hole || self.first_damage(segment)?.is_some_and(|damage| damage < offset) {
+                return Ok(Some(segment.path.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    fn first_damage(&self, segment: &Segment) -> Result<Option<Offset>, LogError> {
+        // Only a sound segment keeps its largest timestamp.
+        if segment.known_largest().is_some() {
+            Ok(None)
+        } else {
+            Ok(self.times(segment)?.first_damage(segment))
+        }
+    }
+}

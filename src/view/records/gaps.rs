@@ -1,0 +1,174 @@
+//! The verdict on whether a range of a partition's offsets is whole.
+//!
+//! A reader meets damage and holes on its way, so a sound log costs no extra read. [`Snapshot::gaps_around`] has the gaps that
+//! no reader meets. Its range is the one that the user has asked for, which may reach beyond the log.
+
+use std::ops::Range;
+
+use crate::log::LogError;
+use crate::log::gap::{Cause, Gap, Warnings};
+use crate::log::problem::Kind;
+use crate::log::segment::Segment;
+use crate::log::source::Bound;
+use crate::units::Offset;
+use crate::view::error::ViewError;
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Scope;
+
+impl Scope {
+    /// Whether a read fails at this gap.
+    pub(crate) const fn fails_at(self, gap: &Gap) -> bool {
+        self.fail_on_damage && gap.is_fault()
+    }
+
+    /// Obeys `on_damage`: warns of the gaps, or fails at the first fault.
+    pub(crate) fn check(self, gaps: Vec<Gap>, warnings: &Warnings) -> Result<(), ViewError> {
+        // A file ends before an incomplete last batch, which may still be written. A lost end is a gap of its own.
+        for gap in gaps.into_iter().filter(|gap| !gap.is_torn_end()) {
+            if self.fails_at(&gap) {
+                return Err(ViewError::Incomplete(Box::new(gap)));
+            }
+            // The partition's problems have logged a gap with a position.
+            if gap.problem.len == 0 {
+                warnings.add(&gap);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PartitionView {
+    /// Returns the hole between a segment and the next one, if it has offsets that the reader still wants. Also warns of it.
+    pub(in crate::view) fn hole_behind(
+        &self,
+        segment: &Segment,
+        wanted: &Range<Offset>,
+    ) -> Result<Option<Gap>, LogError> {
+        if wanted.start >= segment.next_segment_offset().min(wanted.end) {
+            return Ok(None);
+        }
+        let hole = self.partition.hole_behind(segment)?.filter(|hole| hole.touches(wanted));
+        if let Some(hole) = &hole {
+            self.shared.warnings.add(hole);
+            if hole.is_fault() {
+                self.problems.keep(&hole.problem);
+            }
+        }
+        Ok(hole)
+    }
+
+    /// Like [`Self::hole_behind`], but only says whether the read has to fail.
+    pub(in crate::view) fn fails_behind(
+        &self,
+        segment: &Segment,
+        wanted: &Range<Offset>,
+    ) -> Result<bool, LogError> {
+        Ok(self.hole_behind(segment, wanted)?.is_some_and(|hole| self.scope.fails_at(&hole)))
+    }
+}
+
+impl Snapshot {
+    /// Returns the gaps at both ends of the log, and those that concern all of its records.
+    pub(crate) fn gaps_around(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let mut gaps = self.gaps_before(wanted)?;
+        gaps.extend(self.gaps_after(wanted)?);
+        Ok(gaps)
+    }
+
+    /// Returns the gaps that are known before reading.
+    pub(crate) fn gaps_before(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let partition = &self.partition;
+        if partition.makes_segments() {
+            return Ok(Vec::new());
+        }
+        let mut gaps = Vec::from_iter(partition.unfinished());
+        if !self.scope.from_first_segment {
+            gaps.extend(partition.unreadable_bound(Bound::LogStart));
+        }
+        if self.scope.up_to_high_watermark {
+            gaps.extend(partition.unreadable_bound(Bound::HighWatermark));
+        }
+        if wanted.start < self.start()? {
+            gaps.extend(partition.lost_start()?);
+        }
+        for (gap, offsets) in self.transactions().iter().flat_map(|outcomes| outcomes.in_doubt()) {
+            let text = format!(
+                "transactions from offset {} on don't count as committed, since their markers may be lost at offset {gap}",
+                offsets.start
+            );
+            if offsets.end > self.start()? {
+                gaps.push(Gap::at(partition.origin.path(), Cause::Lost, text).with_offsets(offsets));
+            }
+        }
+        gaps.retain(|gap| gap.touches(wanted));
+        Ok(gaps)
+    }
+
+    /// Returns the gaps that are cheap to find after reading.
+    pub(crate) fn gaps_after(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let partition = &self.partition;
+        let mut gaps = partition.unanswered();
+        if !partition.makes_segments() {
+            gaps.extend(self.gaps_of_unpacking(wanted)?);
+        }
+        gaps.retain(|gap| gap.touches(wanted));
+        // The marker of an open transaction may be lost with the end, and then the records behind its start are hidden.
+        let end = if wanted.end > self.bound() { Offset(i64::MAX) } else { wanted.end };
+        if !partition.makes_segments() && self.segments()?.last().is_none_or(|last| last.base < end) {
+            // A witness only tells how far the log has reached at least.
+            let at_end = self.damaged_end()?.into_iter().chain(partition.lost_end()?);
+            gaps.extend(at_end.filter(|gap| gap.problem.offset < Some(end)));
+        }
+        Ok(gaps)
+    }
+
+    /// Returns the holes in a range, for a reader that doesn't pass all of its segments. This reads the end of each.
+    pub(crate) fn holes_in(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let mut holes = Vec::new();
+        if !self.partition.makes_segments() {
+            let visible = wanted.start.max(self.start()?)..wanted.end;
+            for segment in self.segments_in(visible.clone())? {
+                holes.extend(self.hole_behind(&*segment?, &visible)?);
+            }
+        }
+        Ok(holes)
+    }
+
+    /// Obeys `on_damage` for the records of a range that no segment has.
+    pub(crate) fn check_losses(&self, wanted: &Range<Offset>) -> Result<(), ViewError> {
+        self.obey([self.holes_in(wanted)?, self.gaps_around(wanted)?].concat())
+    }
+
+    /// See [`Scope::check`].
+    pub(crate) fn obey(&self, gaps: Vec<Gap>) -> Result<(), ViewError> {
+        self.scope.check(gaps, &self.shared.warnings)
+    }
+
+    fn damaged_end(&self) -> Result<Option<Gap>, LogError> {
+        let Some(last) = self.segments()?.last() else { return Ok(None) };
+        let start = last.start();
+        let problem = last.problem_of_tail(start, &last.end()?.tail);
+        let is_visible = |gap: &Gap| gap.problem.offset < Some(self.limit());
+        Ok(problem
+            .and_then(Gap::of_damage)
+            .filter(is_visible)
+            .inspect(|gap| self.problems.note(&gap.problem)))
+    }
+
+    /// Returns the compressed segments that could not be unpacked to their end.
+    fn gaps_of_unpacking(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
+        let segments = self.segments()?;
+        if !segments.iter().any(|segment| segment.is_fetched()) {
+            return Ok(Vec::new());
+        }
+        let is_wanted = |gap: &Gap| {
+            let segment = segments.iter().find(|segment| segment.path == gap.place());
+            segment.is_some_and(|segment| {
+                segment.base < wanted.end && segment.next_segment_offset() > wanted.start
+            })
+        };
+        let packed = self.partition.notes().into_iter().filter(|note| note.kind == Kind::Packed);
+        Ok(packed.filter_map(Gap::of_damage).filter(is_wanted).collect())
+    }
+}
