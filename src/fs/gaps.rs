@@ -273,8 +273,12 @@ impl Share {
         if moment == Moment::Start {
             let mut gaps = Vec::new();
             if let Some(time) = self.start_time(&snapshot) {
-                wanted.start = snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok)?;
-                gaps = snapshot.gaps_skipped_by_time(wanted.start)?;
+                let first = snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok)?;
+                // Otherwise the time may reach back before the log, where another copy may have records.
+                if first > snapshot.start()? {
+                    wanted.start = first;
+                    gaps = snapshot.gaps_skipped_by_time(first)?;
+                }
             }
             gaps.extend(snapshot.gaps_before(&wanted)?);
             gaps.extend(

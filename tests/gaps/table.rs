@@ -227,8 +227,10 @@ fn an_index_proves_that_its_log_was_cut_between_batches() {
         "mkdir d; for n in $(seq 9); do echo $n | topicfs append --create --partitions 2 -o index.interval.bytes=1 d t/1; done
         rm d/*-checkpoint d/t-1/*.snapshot; truncate -s $(($(stat -c %s {FIRST}.log) / 9 * 6)) {FIRST}.log"
     ));
-    let (_, said) = run(&directory, 2, "topicfs grep '' d t");
-    assert!(said.contains("its log ends at offset 6, but the index"), "{said}");
+    for zeros in [0, 1000] {
+        let (_, said) = run(&directory, 2, &format!("truncate -s +{zeros} {FIRST}.log; topicfs grep '' d t"));
+        assert!(said.contains("its log ends at offset 6, but the index"), "{said}");
+    }
 }
 
 #[test]

@@ -131,6 +131,8 @@ impl Transfer<'_> {
         let log = self.open_log(state)?;
         let planned = now();
         let (pieces, offsets) = self.pieces(state)?;
+        // A request that has failed since the copy caught up is still to be sent again.
+        state.run.has_caught_up = false;
         let earlier_requests = state.open_requests;
         state.open_requests = earlier_requests.max(OpenRequests::OfThisProducer);
         state.keep_passed_gaps();

@@ -9,7 +9,7 @@ use crate::format::batch::Decoder;
 use crate::format::index::{OFFSET_ENTRY_LEN, StoredOffsetEntry};
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::batches::scan::{Scanner, Start, Step};
+use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::files::{self, ReadAt};
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{Offset, Position, Timestamp};
@@ -118,11 +118,19 @@ impl Segment {
         self.index_floor(offset).map(|(_, entry)| entry.position)
     }
 
-    /// Returns an offset that the log has reached, if its index lists batches beyond the file's end.
+    /// Returns an offset that the log has reached, if its index lists batches beyond the file's end or in its zero tail.
     pub(in crate::log) fn indexed_lost_end(&self) -> Option<Offset> {
         let (_, last) = self.index_floor(Offset(i64::MAX))?;
         // A broker writes the log first, so the length is read last.
-        let (_, len) = self.open().ok().filter(|(_, len)| *len <= last.position.0)?;
+        let (_, mut len) = self.open().ok()?;
+        if self.is_active()
+            && let Tail::Zero(zeros) = self.end().ok()?.tail
+        {
+            len = zeros.position.0;
+        }
+        if len > last.position.0 {
+            return None;
+        }
         // An index that doesn't fit the rest of the log proves nothing.
         let fits = || {
             self.start_near(self.end().ok()?.next_offset.plus(-1))
