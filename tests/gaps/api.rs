@@ -88,7 +88,7 @@ fn each_selection_of_a_cluster_reaches_the_current_ends_in_few_requests() {
     let cluster = SimulatedCluster::start(PARTITIONS, 0);
     let scratch = tempfile::tempdir().unwrap();
     let topics = open(cluster.spec(), scratch.path());
-    for end in 1..=2 {
+    for end in 1..=5 {
         (0..PARTITIONS).for_each(|partition| drop(cluster.fill(partition, end - 1..end, 10)));
         assert_eq!(offsets(&topics.select("t")).1.unwrap().records(), end as u64 * PARTITIONS as u64);
         let traffic = cluster.take_traffic();

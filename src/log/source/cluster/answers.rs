@@ -95,6 +95,8 @@ pub(super) struct Need {
     pub(super) since: Instant,
     /// A program that has appended a record must be able to read it at once.
     pub(super) produced: u64,
+    /// Answers to earlier requests don't count, however fresh they are.
+    pub(super) not_before: Option<Instant>,
 }
 
 impl Age {
@@ -117,14 +119,19 @@ impl Age {
 
     /// Like [`Self::of_later`], but never older than before: answers may overtake each other.
     pub(super) fn renewed(self, request: Need) -> Self {
-        let request =
-            Need { since: request.since.max(self.requested), produced: request.produced.max(self.produced) };
+        let request = Need {
+            since: request.since.max(self.requested),
+            produced: request.produced.max(self.produced),
+            ..request
+        };
         let later = self.of_later(request);
         Self { fresh_until: later.fresh_until.max(self.fresh_until), ..later }
     }
 
     pub(super) fn meets(&self, need: Need) -> bool {
-        self.produced >= need.produced && (self.requested >= need.since || Instant::now() < self.fresh_until)
+        self.produced >= need.produced
+            && Some(self.requested) >= need.not_before
+            && (self.requested >= need.since || Instant::now() < self.fresh_until)
     }
 }
 

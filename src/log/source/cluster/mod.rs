@@ -324,13 +324,7 @@ impl OnDemand for ClusterSource {
     }
 
     fn forget_end(&self, info: &PartitionInfo) {
-        let partition = self.shared.partition(info);
-        partition
-            .state
-            .lock()
-            .bounds
-            .iter_mut()
-            .for_each(|bounds| bounds.age.fresh_until = bounds.age.requested);
+        self.shared.partition(info).state.lock().forgotten_at = Some(Instant::now());
     }
 
     fn unanswered(&self, info: &PartitionInfo) -> Vec<Range<Offset>> {

@@ -78,7 +78,7 @@ impl Asked {
 impl Shared {
     /// Returns what a caller that begins now accepts.
     pub(super) fn need_now(&self) -> Need {
-        Need { since: Instant::now(), produced: self.cluster.produced() }
+        Need { since: Instant::now(), produced: self.cluster.produced(), not_before: None }
     }
 
     /// Renews a partition's offsets for a listing. During an outage the last known ones have to do.

@@ -47,6 +47,8 @@ pub(super) struct State {
     pub(super) runs: Runs,
     /// When a program has last looked at one of its files.
     pub(super) looked_at: Option<Instant>,
+    /// When a reader has last demanded new answers. That also outdates the last stable offset, and answers that are under way.
+    pub(super) forgotten_at: Option<Instant>,
     /// Changes with the listing.
     pub(super) version: u64,
     /// The offsets from which records were replaced, in the order in which that was noticed.
@@ -209,7 +211,12 @@ impl State {
     /// Returns the known answer to a question. For [`Question::Bounds`] and [`Question::Stable`], it has the end.
     pub(super) fn answer(&self, question: Question, need: Need) -> Option<TimeAnswer> {
         let bounds = self.bounds.filter(|_| !self.is_suspect)?;
-        self.answers.get(question, need, &self.offsets(), bounds.age)
+        self.answers.get(
+            question,
+            Need { not_before: self.forgotten_at, ..need },
+            &self.offsets(),
+            bounds.age,
+        )
     }
 
     /// See [`Wants::add`].
