@@ -62,7 +62,7 @@ pub(crate) fn check(call: &Call<'_>, node: &Node, moment: Moment) -> Result<(), 
     Ok(())
 }
 
-/// Checks a directory whose names stand for records.
+/// Checks an answer that needs no read: an empty file, or a directory whose names stand for records.
 pub(super) fn check_listed(call: &Call<'_>, node: &Node) -> Result<(), FsError> {
     check(call, node, Moment::Start)?;
     check(call, node, Moment::End)

@@ -167,13 +167,20 @@ impl Fs {
         };
         // The page cache takes a short answer for the end, and doesn't read again.
         let is_at_end = out.len() < len && (out.is_empty() || handle.read_mode == ReadMode::Cached);
-        if is_at_end
+        // `tar` stops at the size that `stat` has reported.
+        let may_be_last =
+            is_at_end || self.open_files.reported_sizes.is_reported_end(handle.ino, at + out.len() as u64);
+        if may_be_last
             && !matches!(handle.content, Content::Bytes(_))
             && gaps::has_records(&handle.node)
             && !handle.reader.has_ended.load(Ordering::Relaxed)
         {
-            gaps::check(&waiting.call, &handle.node, Moment::End)?;
-            handle.reader.has_ended.store(true, Ordering::Relaxed);
+            match gaps::check(&waiting.call, &handle.node, Moment::End) {
+                Ok(()) => handle.reader.has_ended.store(true, Ordering::Relaxed),
+                Err(error) if is_at_end => return Err(error),
+                // The bytes before the gap are delivered first.
+                Err(_) => {}
+            }
         }
         self.not_text.check(&waiting.call, &handle.node, &handle.content, at, out.iter());
         handle.counts.read_bytes.add(out.len() as u64);

@@ -51,7 +51,7 @@ pub fn lose_segment(history: &mut History, root: &Path, node: usize, index: usiz
         }
         1 => {
             fs::write(&path, "").unwrap();
-            !is_cleaned
+            true
         }
         _ => {
             super::run(root, 0, &format!("rm {}.*", path.with_extension("").display()));

@@ -9,10 +9,13 @@ use crate::common::fixtures;
 use crate::common::mounted::{Mounted, has};
 use crate::common::script::made_by;
 use crate::common::size::some_of;
+use crate::common::store::Store;
 
 const FIRST: &str = "d/t-1/00000000000000000000";
 const MIDDLE: &str = "d/t-1/00000000000000000010";
 const LAST: &str = "d/t-1/00000000000000000020";
+/// Lets a leader epoch begin behind the end of `t/1`.
+const LATE_EPOCH: &str = r"printf '0\n2\n0 0\n1 35\n' > d/t-1/leader-epoch-checkpoint";
 
 /// Makes `d` with two partitions, and runs `change`. `t/1` has three segments of ten records, one record a second.
 fn data(change: &str) -> TempDir {
@@ -47,6 +50,11 @@ fn each_reader_names_each_fault_and_ends_with_its_documented_status() {
         (format!("rm {MIDDLE}.*"), "offsets 10 to 19 are missing"),
         (format!("rm {LAST}.*"), "its log ends at offset 20"),
         (format!("rm d/*-checkpoint d/t-1/*.snapshot {LAST}.log"), "an index without its log"),
+        (format!("rm d/*-checkpoint d/t-1/0*; {LATE_EPOCH}"), "leader-epoch-checkpoint says"),
+        (
+            format!(r": > {MIDDLE}.log; printf '0\n1\nt 1 20\n' > d/cleaner-offset-checkpoint"),
+            "offsets 10 to 19 are missing",
+        ),
         (format!("truncate -s -9 {MIDDLE}.log"), "00000000000000000010.log"),
         (
             format!(
@@ -79,7 +87,12 @@ fn healthy_oddities_raise_no_alarm() {
     let oddities = [
         (format!("rm {FIRST}.*"), 21),
         (format!("for file in {FIRST}.*; do mv $file $file.deleted; done"), 21),
-        (format!(r": > {MIDDLE}.log; printf '0\n1\nt 1 20\n' > d/cleaner-offset-checkpoint"), 21),
+        (
+            format!(
+                r"truncate -s 0 {MIDDLE}.log {MIDDLE}.*index; printf '0\n1\nt 1 20\n' > d/cleaner-offset-checkpoint"
+            ),
+            21,
+        ),
         (r"printf '0\n1\nt 1 99\n' > d/log-start-offset-checkpoint".to_owned(), 31),
         (
             "for file in d/* d/*/*; do echo attributes > ${file%/*}/._${file##*/}; done; topicfs verify d"
@@ -183,11 +196,17 @@ fn a_program_that_never_reads_the_end_of_a_file_fails_all_the_same() {
 
 #[test]
 fn offsets_that_nothing_explains_get_a_warning_but_fail_no_reader() {
-    let directory = data(&format!("rm {MIDDLE}.* d/cleaner-offset-checkpoint"));
-    for (reader, _) in READERS {
-        let Some(answer) = source(&directory, "d").read(reader, "error") else { continue };
-        let is_named = answer.messages.iter().any(|line| line.contains("offsets 10 to 19 are missing"));
-        assert!(is_named && answer.status == 0, "{reader}: {answer:#?}");
+    let doubts = [
+        (format!("rm {MIDDLE}.* d/cleaner-offset-checkpoint"), "offsets 10 to 19 are missing"),
+        (LATE_EPOCH.to_owned(), "records below offset 35"),
+    ];
+    for (change, message) in doubts {
+        let directory = data(&change);
+        for (reader, _) in READERS {
+            let Some(answer) = source(&directory, "d").read(reader, "error") else { continue };
+            let is_named = answer.messages.iter().any(|line| line.contains(message));
+            assert!(is_named && answer.status == 0, "{change}: {reader}: {answer:#?}");
+        }
     }
 }
 
@@ -221,15 +240,82 @@ fn the_files_of_a_running_broker_prove_a_loss_once_they_are_at_rest() {
     }
 }
 
+/// Makes `d` with nine batches of one size in `t/1`. Only the indexes tell its end.
+fn indexed(interval: u32) -> TempDir {
+    made_by(&format!(
+        r#"mkdir d; for n in $(seq 9); do echo '{{"timestamp":170000000'$n'000,"value":"'$n'"}}' |
+            topicfs append --create --partitions 2 -o index.interval.bytes={interval} d t/1.jsonl; done
+        rm d/*-checkpoint d/t-1/*.snapshot; cp {FIRST}.log whole"#
+    ))
+}
+
 #[test]
-fn an_index_proves_that_its_log_was_cut_between_batches() {
-    let directory = made_by(&format!(
-        "mkdir d; for n in $(seq 9); do echo $n | topicfs append --create --partitions 2 -o index.interval.bytes=1 d t/1; done
-        rm d/*-checkpoint d/t-1/*.snapshot; truncate -s $(($(stat -c %s {FIRST}.log) / 9 * 6)) {FIRST}.log"
-    ));
-    for zeros in [0, 1000] {
-        let (_, said) = run(&directory, 2, &format!("truncate -s +{zeros} {FIRST}.log; topicfs grep '' d t"));
-        assert!(said.contains("its log ends at offset 6, but the index"), "{said}");
+fn an_index_proves_each_cut_between_batches() {
+    for (interval, removed) in [(1, "timeindex"), (250, "timeindex"), (4096, "index")] {
+        let directory = indexed(interval);
+        run(&directory, 0, &format!("rm {FIRST}.{removed}; topicfs grep '' d t"));
+        for (kept, zeros) in (0..9).map(|kept| (kept, 0)).chain([(1, 1000), (6, 1000)]) {
+            let cut = format!(
+                "head -c $(($(stat -c %s whole) / 9 * {kept})) whole > {FIRST}.log; truncate -s +{zeros} {FIRST}.log"
+            );
+            let (hits, said) = run(&directory, 2, &format!("{cut}; topicfs grep '' d t"));
+            let is_named =
+                said.contains("the index of its last segment says that it had records below offset 9");
+            assert!(is_named && hits.lines().count() == kept, "{interval}, {kept}: {said}");
+        }
+        run(&directory, 0, "{ topicfs salvage --dry-run d --out out || true; } | grep 'below offset 9'");
+    }
+}
+
+#[test]
+fn an_index_with_a_wrong_byte_proves_no_loss() {
+    let directory = indexed(250);
+    for suffix in ["index", "timeindex"] {
+        let path = directory.path().join(format!("{FIRST}.{suffix}"));
+        let sound = std::fs::read(&path).unwrap();
+        for at in sound.len() - 16..sound.len() {
+            let mut wrong = sound.clone();
+            wrong[at] ^= 0x40;
+            std::fs::write(&path, wrong).unwrap();
+            let (hits, said) = run(&directory, 0, "topicfs grep '' d t");
+            assert_eq!((hits.lines().count(), &*said), (9, ""), "{suffix}, byte {at}");
+        }
+        std::fs::write(&path, sound).unwrap();
+    }
+}
+
+#[test]
+fn a_mount_names_a_lost_end_to_tar_which_stops_at_the_size() {
+    for change in [format!("rm {LAST}.*"), "rm d/t-1/*.log d/t-1/*index".to_owned()] {
+        let directory = data(&change);
+        for (on_damage, status) in ON_DAMAGE.into_iter().zip([0, 2]).filter(|_| has("tar")) {
+            let Some(mounted) = Mounted::with(directory.path().join("d"), &format!("on_damage={on_damage}"))
+            else {
+                return;
+            };
+            run(&directory, status, &format!("tar -cf out -C {:?} log", mounted.path("t/1")));
+            assert!(mounted.log().contains("had records below offset 30"), "{change}: {}", mounted.log());
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn a_search_from_a_time_in_a_bucket_names_earlier_and_later_losses() {
+    let Some(store) = Store::start() else { return };
+    let losses = [
+        (format!("rm {MIDDLE}.log"), "before the start time"),
+        (format!(": > {MIDDLE}.log"), "before the start time"),
+        (LATE_EPOCH.to_owned(), "records below offset 35"),
+    ];
+    for (number, (change, message)) in losses.into_iter().enumerate() {
+        let directory = data(&change);
+        store.upload(&directory.path().join("d"), &format!("d{number}"));
+        let bucket =
+            Source { spec: format!("s3://logs/d{number}"), directory: directory.path(), store: Some(&store) };
+        let answer = bucket.run("topicfs grep -o $O --from @1700000025 '' $S t/1", "skip");
+        let is_named = answer.messages.iter().any(|line| line.contains(message));
+        assert!(is_named && answer.status == 0 && answer.lines.len() == 5, "{change}: {answer:#?}");
     }
 }
 

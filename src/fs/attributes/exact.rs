@@ -9,6 +9,7 @@ use crate::fs::attributes::{Attributes, estimates, stat};
 use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::gaps;
 use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, Item, Node, RecordsKind};
@@ -35,13 +36,30 @@ pub(crate) struct Stat<'a> {
 /// end `tail -f`, and a smaller size would make it print the file anew.
 pub(crate) fn stat_or_last(fs: &Fs, stat: &Stat<'_>) -> Result<Attributes, FsError> {
     let sizes = &fs.open_files.reported_sizes;
-    match stat_as_needed(fs, &fs.call(), stat) {
+    let call = fs.call();
+    match stat_as_needed(fs, &call, stat).and_then(|found| check_if_empty(fs, &call, stat, found)) {
         Ok(attributes) => Ok(sizes.answer_stat(stat.caller, attributes)),
         Err(error) if error.errno() == libc::ETIMEDOUT => {
             sizes.last_exact(stat.caller, stat.ino).ok_or(error)
         }
         Err(error) => Err(error),
     }
+}
+
+/// `tar` never opens an empty file, so the size is all that it learns of a partition that has lost its records.
+fn check_if_empty(
+    fs: &Fs,
+    call: &Call<'_>,
+    stat: &Stat<'_>,
+    attributes: Attributes,
+) -> Result<Attributes, FsError> {
+    if attributes.size == 0 {
+        let node = fs.names.inodes.get(stat.ino)?;
+        if gaps::has_records(&node) && SizeNeed::of(stat.caller) == SizeNeed::Exact {
+            gaps::check_listed(call, &node)?;
+        }
+    }
+    Ok(attributes)
 }
 
 fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attributes, FsError> {

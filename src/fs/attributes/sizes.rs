@@ -54,6 +54,8 @@ pub(crate) struct ReportedSizes {
 struct KernelSize {
     /// The size in the last answer with attributes, or the one that was stored since.
     answered: u64,
+    /// The last size that was no guess.
+    exact: Option<u64>,
     /// Set from the first `open` to the last `release`.
     open: Option<Box<OpenFile>>,
     /// A text whose size a thread got before opening the file.
@@ -135,6 +137,11 @@ impl ReportedSizes {
         self.with_open(ino, |open| open.exact.get(&caller).copied())?
     }
 
+    /// Whether programs were told that the file ends at this position.
+    pub(crate) fn is_reported_end(&self, ino: u64, position: u64) -> bool {
+        self.files.lock().get(&ino).is_some_and(|file| file.exact == Some(position))
+    }
+
     /// Keeps `text` for the next `open` by `caller`, unless an earlier one is kept. Returns the size of the kept text.
     /// Texts such as `metrics` would otherwise have another size by then.
     pub(super) fn promise(&self, caller: u32, ino: u64, text: &Arc<Vec<u8>>) -> u64 {
@@ -158,7 +165,7 @@ impl ReportedSizes {
             entry => entry.or_default(),
         };
         match &file.open {
-            _ if attributes.is_sized => {}
+            _ if attributes.is_sized => file.exact = Some(attributes.size),
             None if attributes.size == 0 => {}
             // The file has grown since its end was found. That size is better than a guess.
             Some(open) if (open.raise_at.is_none() || !open.exact.is_empty()) && file.answered > 0 => {

@@ -63,10 +63,17 @@ fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail
             side_by_side(far, |partition| partition.first_by_time(time, Offset(0)).map(drop));
         }
         Detail::Offsets | Detail::Summary | Detail::Stable => {
-            let last = far.filter_map(|partition| partition.segments().ok()?.last().cloned());
-            side_by_side(last.filter(|last| last.is_read_by_range() && !last.has_known_end()), |last| {
-                last.end_within(MAX_READ_FOR_END).map(drop)
-            });
+            let last =
+                far.filter_map(|partition| Some((partition, partition.segments().ok()?.last()?.clone())));
+            side_by_side(
+                last.filter(|(_, last)| last.is_read_by_range() && !last.has_known_end()),
+                |(partition, last)| {
+                    last.end_within(MAX_READ_FOR_END)?;
+                    // The verdict on the log's end needs this file.
+                    partition.last_epoch_start();
+                    Ok(())
+                },
+            );
         }
     }
 }

@@ -9,6 +9,7 @@
 //! A running broker changes its logs before its checkpoints, and one file after the other. So in its directory, names and
 //! checkpoints prove nothing until the partition has been unchanged for a while.
 
+use std::cell::LazyCell;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use crate::format::names;
 use crate::log::batches::scan::Tail;
+use crate::log::derived::saved::read_epochs;
 use crate::log::files::tiered::stated_end;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::broker_files::has_tiered_store;
@@ -34,6 +36,11 @@ use crate::units::{Offset, PartitionId};
 const RENAMING_TIME: Duration = Duration::from_secs(10);
 /// How long a broker's checkpoints may lag behind a truncation. It writes them at least once a minute by default.
 const CHECKPOINT_LAG: Duration = Duration::from_secs(300);
+/// The shortest `leader-epoch-checkpoint` with an entry.
+const ONLY_FIRST_EPOCH: &str = "0\n1\n0 0\n";
+
+/// An offset that the log has reached, and the file that says so.
+type WitnessedEnd = (Offset, String);
 
 impl Partition {
     /// Returns the offsets that are lost before the first segment.
@@ -83,20 +90,19 @@ impl Partition {
         if segment.is_active() {
             return Ok(None);
         }
-        let has_lone_index =
-            self.witnesses().lone_indexes.range(segment.base..).next().is_some_and(|base| *base < below);
-        // In a bucket, the index of each compacted segment would cost a request.
+        // In a bucket, the indexes of each compacted segment would cost requests.
         let is_cut = || (segment.len == 0 || !self.has_far_files()) && segment.indexed_lost_end().is_some();
-        let is_proven = (has_lone_index || is_cut()) && !self.may_be_renaming();
-        // Most segments of a compacted log end early, so this answer must not read them.
-        if !is_proven && self.cleaned_below().is_some_and(|cleaned| below <= cleaned) {
+        let is_proven =
+            LazyCell::new(|| (self.has_lone_index_behind(segment) || is_cut()) && !self.may_be_renaming());
+        // Most segments of a compacted log end early.
+        if self.cleaned_below().is_some_and(|cleaned| below <= cleaned) && !*is_proven {
             return Ok(None);
         }
         let end = segment.end()?;
         if end.next_offset >= below || end.tail != Tail::Clean {
             return Ok(None);
         }
-        let cause = if is_proven { Some(Cause::Lost) } else { self.cause_of_hole(segment)? };
+        let cause = if *is_proven { Some(Cause::Lost) } else { self.cause_of_hole(segment)? };
         Ok(cause.map(|cause| {
             let missing = format!("offsets {} to {} are missing behind it", end.next_offset, below.plus(-1));
             let (kind, text) = match cause {
@@ -112,6 +118,16 @@ impl Partition {
             let problem = Problem::of_file(&segment.path, kind, text).at(end.position, 0);
             Gap::new(cause, problem).with_offsets(end.next_offset..below)
         }))
+    }
+
+    /// Whether the listing alone points to a hole behind a segment. This reads no file.
+    pub(crate) fn is_hole_listed(&self, segment: &Segment) -> bool {
+        segment.len == 0 || self.has_lone_index_behind(segment)
+    }
+
+    fn has_lone_index_behind(&self, segment: &Segment) -> bool {
+        let next = self.witnesses().lone_indexes.range(segment.base..).next().copied();
+        next.is_some_and(|base| base < segment.next_segment_offset())
     }
 
     /// Judges missing offsets that the cleaner's checkpoint doesn't cover. Returns `None` if compaction has removed them.
@@ -152,11 +168,26 @@ impl Partition {
 
     /// Returns the offsets that are lost behind the last batch. The log may have had still more.
     pub(crate) fn lost_end(&self) -> Result<Option<Gap>, LogError> {
+        if let Some(lost) = self.lost_end_without_epochs()? {
+            return Ok(Some(lost));
+        }
+        self.lost_end_by(|_| Some((self.last_epoch_start()?, names::LEADER_EPOCHS.to_owned())))
+    }
+
+    /// Like [`Self::lost_end`], for `verify`, which compares the leader epochs with all batches.
+    pub(in crate::log) fn lost_end_without_epochs(&self) -> Result<Option<Gap>, LogError> {
+        self.lost_end_by(|segments| self.witnessed_end(segments))
+    }
+
+    fn lost_end_by(
+        &self,
+        ask: impl Fn(&[Arc<Segment>]) -> Option<WitnessedEnd>,
+    ) -> Result<Option<Gap>, LogError> {
         // A broker deletes the files of a leftover in any order.
         let is_current = |directory: &&Path| self.has_bounds || tiered::of_directory(directory).is_some();
         let Some(directory) = self.origin.directory().filter(is_current) else { return Ok(None) };
         let segments = self.segments()?;
-        let Some((known_end, witness)) = self.witnessed_end(&segments) else { return Ok(None) };
+        let Some((known_end, witness)) = ask(&segments) else { return Ok(None) };
         if known_end <= self.stored_log_start().unwrap_or(Offset(0)) {
             return Ok(None);
         }
@@ -174,17 +205,24 @@ impl Partition {
             _ => format!("its log ends at offset {end}"),
         };
         let text = format!("{state}, but {witness} says that it had records below offset {known_end}");
-        if witness == names::HIGH_WATERMARKS
-            && segments.len() == 1
-            && self.is_newer_than_checkpoints() == Some(true)
-        {
-            let text = format!(
-                "{text}. That file is older than the partition, so it may mean a deleted topic of this name"
-            );
-            return Ok(Some(Gap::at(directory, Cause::Unexplained, text).with_offsets(end..known_end)));
+        let gap = match self.doubt_about(&witness, segments.len()) {
+            Some(doubt) => Gap::at(directory, Cause::Unexplained, format!("{text}. {doubt}")),
+            None => Gap::new(Cause::Lost, Problem::of_file(directory, Kind::LostEnd, text)),
+        };
+        Ok(Some(gap.with_offsets(end..known_end)))
+    }
+
+    /// Returns the reason why a file may lie beyond the end of a sound log with this many segments.
+    fn doubt_about(&self, witness: &str, segments: usize) -> Option<&'static str> {
+        match (witness, segments) {
+            (names::HIGH_WATERMARKS, 1) if self.is_newer_than_checkpoints()? => {
+                Some("That file is older than the partition, so it may mean a deleted topic of this name")
+            }
+            (names::LEADER_EPOCHS, 1..) => {
+                Some("A broker also leaves that if it is killed right after a truncation")
+            }
+            _ => None,
         }
-        let problem = Problem::of_file(directory, Kind::LostEnd, text);
-        Ok(Some(Gap::new(Cause::Lost, problem).with_offsets(end..known_end)))
     }
 
     /// Whether the broker was killed right after it had created the partition. It forgets the recovery point of a deleted topic at
@@ -197,8 +235,8 @@ impl Partition {
         Some(point <= Some(Offset(0)) && written(&checkpoints.high_watermark.as_ref()?.path)? < created)
     }
 
-    /// Returns the highest offset that the log has reached according to another file, and the name of that file.
-    fn witnessed_end(&self, segments: &[Arc<Segment>]) -> Option<(Offset, String)> {
+    /// Returns the highest offset that the log has reached according to another file.
+    fn witnessed_end(&self, segments: &[Arc<Segment>]) -> Option<WitnessedEnd> {
         let none = Checkpoints::default();
         let Checkpoints { high_watermark, recovery_point, cleaner, .. } = self.checkpoints().unwrap_or(&none);
         // Some releases keep the cleaner's offset of a deleted topic, so it counts only if all segments are gone.
@@ -215,6 +253,17 @@ impl Partition {
             None => Some((last.indexed_lost_end()?, "the index of its last segment".to_owned())),
         });
         stored.chain(snapshot).chain(index).chain(own).max()
+    }
+
+    /// Returns the offset at which the newest leader epoch began. The log had reached it.
+    pub(super) fn last_epoch_start(&self) -> Option<Offset> {
+        let directory = self.origin.directory()?;
+        // In a bucket, the size spares a request for a partition that has had only one leader.
+        let len = files::stat(&directory.join(names::LEADER_EPOCHS)).ok()?.len();
+        if self.has_far_files() && len <= ONLY_FIRST_EPOCH.len() as u64 {
+            return None;
+        }
+        Some(read_epochs(directory).entries().last()?.start_offset)
     }
 
     /// Returns the offsets for which a live cluster has sent only empty answers.

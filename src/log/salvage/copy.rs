@@ -425,6 +425,10 @@ impl<'a> Copier<'a> {
                 "the log went on to {known}, as its high watermark or a snapshot says: that end is lost"
             );
             self.notes.push(text);
+        } else if self.unbounded.is_none()
+            && let Ok(Some(lost)) = self.job.partition.lost_end()
+        {
+            self.notes.push(lost.problem.cause);
         }
     }
 

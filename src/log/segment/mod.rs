@@ -16,6 +16,7 @@ mod density;
 pub mod facts;
 pub mod file_state;
 mod first_offset;
+mod indexed_end;
 mod nearby;
 pub(in crate::log) mod resting;
 pub mod time_hint;

@@ -9,7 +9,7 @@ use crate::format::batch::Decoder;
 use crate::format::index::{OFFSET_ENTRY_LEN, StoredOffsetEntry};
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::batches::scan::{Scanner, Start, Step, Tail};
+use crate::log::batches::scan::{Scanner, Start, Step};
 use crate::log::files::{self, ReadAt};
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{Offset, Position, Timestamp};
@@ -20,7 +20,7 @@ const DEFAULT_INTERVAL_BYTES: u64 = 4096;
 /// An entry of an offset index. Its offset is the first or the last one of the batch at `position`, or the last one of several batches
 /// that were appended together. In each case the batch begins above the previous entry's offset.
 #[derive(Debug, Clone, Copy)]
-struct IndexHint {
+pub(super) struct IndexHint {
     position: Position,
     /// Relative to the segment's base.
     offset: i64,
@@ -87,7 +87,7 @@ impl Segment {
 
     /// Moves a scanner past the batch of an index entry, and returns that batch's largest timestamp. `None` if no sound batch begins there,
     /// or its first offset doesn't fit the entry and the previous one.
-    fn step_behind(
+    pub(super) fn step_behind(
         &self,
         scanner: &mut Scanner<LogFile>,
         indexed: &IndexHint,
@@ -118,28 +118,6 @@ impl Segment {
         self.index_floor(offset).map(|(_, entry)| entry.position)
     }
 
-    /// Returns an offset that the log has reached, if its index lists batches beyond the file's end or in its zero tail.
-    pub(in crate::log) fn indexed_lost_end(&self) -> Option<Offset> {
-        let (_, last) = self.index_floor(Offset(i64::MAX))?;
-        // A broker writes the log first, so the length is read last.
-        let (_, mut len) = self.open().ok()?;
-        if self.is_active()
-            && let Tail::Zero(zeros) = self.end().ok()?.tail
-        {
-            len = zeros.position.0;
-        }
-        if len > last.position.0 {
-            return None;
-        }
-        // An index that doesn't fit the rest of the log proves nothing.
-        let fits = || {
-            self.start_near(self.end().ok()?.next_offset.plus(-1))
-                .ok()
-                .filter(|start| start.position > Position(0))
-        };
-        (len == 0 || fits().is_some()).then(|| self.base.plus(last.offset).next())
-    }
-
     /// The last index entry whose offset is at most `target`, and the one before it.
     fn index_floor(&self, target: Offset) -> Option<Neighbours> {
         let relative = target.0.saturating_sub(self.base.0);
@@ -154,8 +132,19 @@ impl Segment {
     /// Finds the last entry for which `before` holds, and the one before it, by binary search. `None` if the segment's start is as near.
     fn search_index(&self, before: impl Fn(i64, u64) -> bool) -> Option<Neighbours> {
         let (index, len) = self.open_beside(FileType::OffsetIndex)?;
-        let entries = len / OFFSET_ENTRY_LEN as u64;
-        let mut index = IndexReader { file: &index, first: 0, bytes: Vec::new() };
+        let mut index = IndexReader::new(&index, len);
+        // The first entry has no previous one that it could be checked against.
+        let count = Some(self.count_entries(&mut index, before)).filter(|count| *count > 2)?;
+        Some((index.hint(count - 2)?, index.hint(count - 1)?))
+    }
+
+    /// Returns the number of leading entries for which `before` holds.
+    pub(super) fn count_entries(
+        &self,
+        index: &mut IndexReader<'_, impl ReadAt>,
+        before: impl Fn(i64, u64) -> bool,
+    ) -> u64 {
+        let entries = index.slots;
         let (mut low, mut high) = (0, entries);
         // A preallocated index has more slots than a log of this size fills by default. In a bucket, each visit to them is a request.
         let usual = self.len / DEFAULT_INTERVAL_BYTES + 1;
@@ -173,29 +162,35 @@ impl Segment {
                 _ => high = middle,
             }
         }
-        let mut indexed = |number: u64| {
-            let (above, _) = index.entry(number.checked_sub(1)?)?;
-            let (offset, position) = index.entry(number)?;
-            Some(IndexHint { position: Position(position), offset, above })
-        };
-        Some((indexed(low.checked_sub(2)?)?, indexed(low - 1)?))
+        low
     }
 }
 
 /// Reads index entries a page at a time, because the last steps of a binary search need neighbours.
-struct IndexReader<'a, T> {
+pub(super) struct IndexReader<'a, T> {
     file: &'a T,
+    slots: u64,
     /// The number of the first entry in `bytes`.
     first: u64,
     bytes: Vec<u8>,
 }
 
-impl<T: ReadAt> IndexReader<'_, T> {
+impl<'a, T: ReadAt> IndexReader<'a, T> {
     /// Entries in a page of 4096 bytes.
     const AROUND: u64 = 512;
 
+    pub(super) const fn new(file: &'a T, len: u64) -> Self {
+        Self { file, slots: len / OFFSET_ENTRY_LEN as u64, first: 0, bytes: Vec::new() }
+    }
+
+    pub(super) fn hint(&mut self, number: u64) -> Option<IndexHint> {
+        let above = number.checked_sub(1).map_or(Some(-1), |previous| Some(self.entry(previous)?.0))?;
+        let (offset, position) = self.entry(number)?;
+        Some(IndexHint { position: Position(position), offset, above })
+    }
+
     /// The relative offset and the position of an entry; `None` if there is no such entry, or its position is negative.
-    fn entry(&mut self, number: u64) -> Option<(i64, u64)> {
+    pub(super) fn entry(&mut self, number: u64) -> Option<(i64, u64)> {
         if self.known(number).is_none() {
             self.first = number.saturating_sub(Self::AROUND / 2);
             self.bytes.resize(Self::AROUND as usize * OFFSET_ENTRY_LEN, 0);

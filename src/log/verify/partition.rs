@@ -123,7 +123,12 @@ impl Job {
         let beyond = self.data_directory.behind(&self.partition.name, end);
         let is_reported = |last: &SegmentReport| !beyond.is_empty() || last.has_lost_end;
         if !segments.last().is_some_and(is_reported) {
-            found.extend(problem(self.partition.lost_end()));
+            let lost = if segments.is_empty() {
+                self.partition.lost_end()
+            } else {
+                self.partition.lost_end_without_epochs()
+            };
+            found.extend(problem(lost));
         }
         found.extend(beyond);
     }

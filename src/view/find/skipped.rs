@@ -92,20 +92,19 @@ impl Snapshot {
         }
     }
 
-    /// Returns the place of a fault that a look-up by time has passed. In a bucket it has read no earlier segment.
+    /// Returns the place of a fault that a look-up by time has passed. In a bucket it has only listed the earlier segments.
     fn first_fault_before(&self, offset: Offset) -> Result<Option<PathBuf>, LogError> {
         if let Some(lost) = self.partition.lost_start()? {
             return Ok(Some(lost.problem.file));
         }
         let start = self.start()?;
-        let passed = self
-            .segments()?
-            .iter()
-            .take_while(|segment| segment.base <= offset && !self.partition.has_far_files());
+        let is_read = !self.partition.has_far_files();
+        let passed = self.segments()?.iter().take_while(|segment| segment.base <= offset);
         for segment in passed.filter(|segment| segment.next_segment_offset() > start) {
             let has_hole = segment.next_segment_offset() <= offset
+                && (is_read || self.partition.is_hole_listed(segment))
                 && self.partition.hole_behind(segment)?.is_some_and(|hole| hole.is_fault());
-            if has_hole || self.first_damage(segment)?.is_some_and(|damage| damage < offset) {
+            if has_hole || is_read && self.first_damage(segment)?.is_some_and(|damage| damage < offset) {
                 return Ok(Some(segment.path.clone()));
             }
         }
