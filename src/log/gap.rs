@@ -20,8 +20,8 @@ pub struct Gap {
     pub(crate) problem: Problem,
     /// The offset behind the gap. The problem has its first one.
     end: Option<Offset>,
-    /// Whether the source has logged it already, as opening an archive does.
-    pub(in crate::log) is_logged: bool,
+    /// Whether it was logged when it was found, as by opening an archive.
+    pub(crate) is_logged: bool,
 }
 
 /// The reason for a [`Gap`].

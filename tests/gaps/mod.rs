@@ -6,12 +6,14 @@
 //! | `readers`, `law` | each way to read a topic; the law that all of them keep |
 //! | `selections` | the law for ranges, times, keys and counts |
 //! | `table` | the exit status of each command for each kind of gap |
+//! | `indexes` | cuts that only an index shows |
 //! | `replicas`, `uploads` | copies that can't be told apart; the segments of several leaders in a tiered store |
 //! | `resume`, `api` | `copy --resume` of a source that has changed; the public API |
 
 mod api;
 mod disks;
 mod history;
+mod indexes;
 mod law;
 mod readers;
 mod replicas;

@@ -197,6 +197,7 @@ fn a_program_that_never_reads_the_end_of_a_file_fails_all_the_same() {
 #[test]
 fn offsets_that_nothing_explains_get_a_warning_but_fail_no_reader() {
     let doubts = [
+        ("echo >> d/replication-offset-checkpoint".to_owned(), "may go unnoticed: line 5"),
         (format!("rm {MIDDLE}.* d/cleaner-offset-checkpoint"), "offsets 10 to 19 are missing"),
         (LATE_EPOCH.to_owned(), "records below offset 35"),
     ];
@@ -204,8 +205,8 @@ fn offsets_that_nothing_explains_get_a_warning_but_fail_no_reader() {
         let directory = data(&change);
         for (reader, _) in READERS {
             let Some(answer) = source(&directory, "d").read(reader, "error") else { continue };
-            let is_named = answer.messages.iter().any(|line| line.contains(message));
-            assert!(is_named && answer.status == 0, "{change}: {reader}: {answer:#?}");
+            let warnings = answer.messages.iter().filter(|line| line.contains(message)).count();
+            assert!(warnings == 1 && answer.status == 0, "{change}: {reader}: {answer:#?}");
         }
     }
 }
@@ -240,53 +241,13 @@ fn the_files_of_a_running_broker_prove_a_loss_once_they_are_at_rest() {
     }
 }
 
-/// Makes `d` with nine batches of one size in `t/1`. Only the indexes tell its end.
-fn indexed(interval: u32) -> TempDir {
-    made_by(&format!(
-        r#"mkdir d; for n in $(seq 9); do echo '{{"timestamp":170000000'$n'000,"value":"'$n'"}}' |
-            topicfs append --create --partitions 2 -o index.interval.bytes={interval} d t/1.jsonl; done
-        rm d/*-checkpoint d/t-1/*.snapshot; cp {FIRST}.log whole"#
-    ))
-}
-
-#[test]
-fn an_index_proves_each_cut_between_batches() {
-    for (interval, removed) in [(1, "timeindex"), (250, "timeindex"), (4096, "index")] {
-        let directory = indexed(interval);
-        run(&directory, 0, &format!("rm {FIRST}.{removed}; topicfs grep '' d t"));
-        for (kept, zeros) in (0..9).map(|kept| (kept, 0)).chain([(1, 1000), (6, 1000)]) {
-            let cut = format!(
-                "head -c $(($(stat -c %s whole) / 9 * {kept})) whole > {FIRST}.log; truncate -s +{zeros} {FIRST}.log"
-            );
-            let (hits, said) = run(&directory, 2, &format!("{cut}; topicfs grep '' d t"));
-            let is_named =
-                said.contains("the index of its last segment says that it had records below offset 9");
-            assert!(is_named && hits.lines().count() == kept, "{interval}, {kept}: {said}");
-        }
-        run(&directory, 0, "{ topicfs salvage --dry-run d --out out || true; } | grep 'below offset 9'");
-    }
-}
-
-#[test]
-fn an_index_with_a_wrong_byte_proves_no_loss() {
-    let directory = indexed(250);
-    for suffix in ["index", "timeindex"] {
-        let path = directory.path().join(format!("{FIRST}.{suffix}"));
-        let sound = std::fs::read(&path).unwrap();
-        for at in sound.len() - 16..sound.len() {
-            let mut wrong = sound.clone();
-            wrong[at] ^= 0x40;
-            std::fs::write(&path, wrong).unwrap();
-            let (hits, said) = run(&directory, 0, "topicfs grep '' d t");
-            assert_eq!((hits.lines().count(), &*said), (9, ""), "{suffix}, byte {at}");
-        }
-        std::fs::write(&path, sound).unwrap();
-    }
-}
-
 #[test]
 fn a_mount_names_a_lost_end_to_tar_which_stops_at_the_size() {
-    for change in [format!("rm {LAST}.*"), "rm d/t-1/*.log d/t-1/*index".to_owned()] {
+    for change in [
+        format!("rm {LAST}.*"),
+        format!("truncate -s -9 {LAST}.log"),
+        "rm d/t-1/*.log d/t-1/*index".to_owned(),
+    ] {
         let directory = data(&change);
         for (on_damage, status) in ON_DAMAGE.into_iter().zip([0, 2]).filter(|_| has("tar")) {
             let Some(mounted) = Mounted::with(directory.path().join("d"), &format!("on_damage={on_damage}"))

@@ -97,7 +97,12 @@ impl Transfer<'_> {
     }
 
     pub(super) fn note_gaps(&self, id: Option<PartitionId>, gaps: &[Gap], state: &mut State) {
-        gaps.iter().for_each(|gap| state.add_gap(id, gap, self.source.status_of(gap)));
+        for gap in gaps {
+            match self.source.status_of(gap) {
+                0 if gap.is_logged => {}
+                status => state.add_gap(id, gap, status),
+            }
+        }
     }
 
     /// Whether retention has left any record in the partitions that the copy writes to.

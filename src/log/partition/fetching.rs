@@ -67,11 +67,10 @@ fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail
                 far.filter_map(|partition| Some((partition, partition.segments().ok()?.last()?.clone())));
             side_by_side(
                 last.filter(|(_, last)| last.is_read_by_range() && !last.has_known_end()),
-                |(partition, last)| {
-                    last.end_within(MAX_READ_FOR_END)?;
-                    // The verdict on the log's end needs this file.
-                    partition.last_epoch_start();
-                    Ok(())
+                |(partition, last)| match last.end_within(MAX_READ_FOR_END)? {
+                    // The verdict on the end needs some small files too.
+                    Some(_) => partition.lost_end().map(drop),
+                    None => Ok(()),
                 },
             );
         }

@@ -27,7 +27,7 @@ use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::facts::Density;
 use crate::log::source::Bound;
-use crate::log::source::local::checkpoints::Checkpoints;
+use crate::log::source::local::checkpoints::{CheckpointFile, Checkpoints};
 use crate::log::source::local::tiered;
 use crate::log::{LogError, files};
 use crate::units::{Offset, PartitionId};
@@ -90,8 +90,7 @@ impl Partition {
         if segment.is_active() {
             return Ok(None);
         }
-        // In a bucket, the indexes of each compacted segment would cost requests.
-        let is_cut = || (segment.len == 0 || !self.has_far_files()) && segment.indexed_lost_end().is_some();
+        let is_cut = || segment.indexed_lost_end().is_some();
         let is_proven =
             LazyCell::new(|| (self.has_lone_index_behind(segment) || is_cut()) && !self.may_be_renaming());
         // Most segments of a compacted log end early.
@@ -250,13 +249,22 @@ impl Partition {
             witnesses.lone_indexes.last().map(|base| (base.next(), "an index without its log".to_owned()));
         let own = segments.last().and_then(|last| match stated_end(&last.path) {
             Some(end) => Some((end.last_offset.next(), "the manifest of its last segment".to_owned())),
-            None => Some((last.indexed_lost_end()?, "the index of its last segment".to_owned())),
+            None => Some((self.indexed_end_of(last)?, "the index of its last segment".to_owned())),
         });
         stored.chain(snapshot).chain(index).chain(own).max()
     }
 
+    /// A broker completes the last time index when it stops, and then writes its checkpoints. In a bucket they spare that request.
+    fn indexed_end_of(&self, last: &Segment) -> Option<Offset> {
+        if self.has_far_files() && self.stored_high_watermark().is_some() {
+            last.lost_end_by_offset_index()
+        } else {
+            last.indexed_lost_end()
+        }
+    }
+
     /// Returns the offset at which the newest leader epoch began. The log had reached it.
-    pub(super) fn last_epoch_start(&self) -> Option<Offset> {
+    fn last_epoch_start(&self) -> Option<Offset> {
         let directory = self.origin.directory()?;
         // In a bucket, the size spares a request for a partition that has had only one leader.
         let len = files::stat(&directory.join(names::LEADER_EPOCHS)).ok()?.len();
@@ -287,10 +295,13 @@ impl Partition {
             Bound::HighWatermark => (checkpoints.high_watermark.as_ref()?, "unreplicated"),
             Bound::LogEnd => return None,
         };
-        let text = format!("it can't be read, so {hidden} records may be shown: {}", checkpoint.fault()?);
-        let mut gap = Gap::at(&checkpoint.path, Cause::Unreadable, text);
-        gap.is_logged = checkpoint.has_logged_fault();
-        Some(gap)
+        unreadable(checkpoint, Cause::Unreadable, &format!("{hidden} records may be shown"))
+    }
+
+    /// Warns if the high watermarks can't be read. Often no other file tells where a log has ended.
+    pub(crate) fn unreadable_witness(&self) -> Option<Gap> {
+        let checkpoint = self.checkpoints()?.high_watermark.as_ref()?;
+        unreadable(checkpoint, Cause::Unexplained, "the loss of a log's end may go unnoticed")
     }
 
     /// Reports a partition in the output of a salvage that has not finished.
@@ -344,4 +355,11 @@ impl Partition {
         *self.witnesses.lock() = version.map(|version| (version, witnesses.clone()));
         witnesses
     }
+}
+
+fn unreadable(checkpoint: &CheckpointFile, cause: Cause, consequence: &str) -> Option<Gap> {
+    let text = format!("it can't be read, so {consequence}: {}", checkpoint.fault()?);
+    let mut gap = Gap::at(&checkpoint.path, cause, text);
+    gap.is_logged = checkpoint.has_logged_fault();
+    Some(gap)
 }

@@ -1,4 +1,4 @@
-//! Tells by its indexes that a log was cut between two batches, which the log itself doesn't show.
+//! Tells by its indexes that a log was cut. The log itself doesn't show a cut between two batches.
 //!
 //! An index may be damaged, or belong to another log. So it counts only if it fits the batches that are left.
 
@@ -22,30 +22,30 @@ impl Segment {
         self.lost_end_by_offset_index().or_else(|| self.lost_end_by_time_index())
     }
 
-    fn lost_end_by_offset_index(&self) -> Option<Offset> {
+    /// Like [`Self::indexed_lost_end`], without reading the time index.
+    pub(in crate::log) fn lost_end_by_offset_index(&self) -> Option<Offset> {
         let (file, index_len) = self.open_beside(FileType::OffsetIndex)?;
         let mut index = IndexReader::new(&file, index_len);
         let used = self.count_entries(&mut index, |_, _| true);
         let (last_offset, last_position) = index.entry(used.checked_sub(1)?)?;
         // A broker writes the log first, so the length is read last.
-        let len = self.written_len().filter(|len| *len <= last_position)?;
-        let kept = self.count_entries(&mut index, |_, position| position < len);
+        if self.written_len()? > last_position {
+            return None;
+        }
+        let end = self.end().ok()?;
+        let kept = self.count_entries(&mut index, |_, position| position < end.position.0);
         if let Some(last_kept) = kept.checked_sub(1) {
             self.step_behind(&mut self.scan(self.start()).ok()?, &index.hint(last_kept)?).ok()??;
         }
         let lost: Vec<_> =
             (kept..used).take(CHECKED_ENTRIES).map(|number| index.entry(number)).collect::<Option<_>>()?;
-        let continues_log = self.base.plus(lost.first()?.0) >= self.end().ok()?.next_offset;
+        let continues_log = self.base.plus(lost.first()?.0) >= end.next_offset;
         let is_in_order = lost.is_sorted_by(|one, next| one.0 < next.0 && one.1 < next.1);
         (continues_log && is_in_order).then(|| self.base.plus(last_offset).next())
     }
 
     /// A broker ends the time index with the newest record when it closes a segment. The offset index may end some batches before.
     fn lost_end_by_time_index(&self) -> Option<Offset> {
-        // In a bucket this index would cost a request for each sound log.
-        if self.is_read_by_range() && self.len > 0 {
-            return None;
-        }
         let (index, len) = self.open_beside(FileType::TimeIndex)?;
         let last = time_hint::entry(&index, (len / TIME_ENTRY_LEN as u64).checked_sub(1)?)?;
         let offset = self.base.plus(last.relative_offset().into());

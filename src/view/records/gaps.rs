@@ -48,9 +48,10 @@ impl PartitionView {
         if wanted.start >= segment.next_segment_offset().min(wanted.end) {
             return Ok(None);
         }
-        let hole = self.partition.hole_behind(segment)?.filter(|hole| hole.touches(wanted));
-        if let Some(hole) = &hole {
+        let mut hole = self.partition.hole_behind(segment)?.filter(|hole| hole.touches(wanted));
+        if let Some(hole) = &mut hole {
             self.shared.warnings.add(hole);
+            hole.is_logged = true;
             if hole.is_fault() {
                 self.problems.keep(&hole.problem);
             }
@@ -119,6 +120,7 @@ impl Snapshot {
             // A witness only tells how far the log has reached at least.
             let at_end = self.damaged_end()?.into_iter().chain(partition.lost_end()?);
             gaps.extend(at_end.filter(|gap| gap.problem.offset < Some(end)));
+            gaps.extend(partition.unreadable_witness().filter(|_| !self.scope.up_to_high_watermark));
         }
         Ok(gaps)
     }
