@@ -8,6 +8,8 @@ pub mod codecs;
 pub mod damage;
 pub mod memory;
 pub mod oracle;
+#[path = "../../tests/schemas/oracle.rs"]
+mod protobuf_oracle;
 pub mod seeds;
 pub mod targets;
 pub mod tree;

@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
-use crate::decode::avro::AvroJson;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::notes::Notes;
 use crate::decode::places::{Miss, Places, Question};
 use crate::decode::schema::Schema;
+use crate::decode::style::Style;
 
 /// After this many ids without a schema, no others are looked up: first the limit for improbable ids, then for probable ones. Binary
 /// data that only looks like ids would cost a request and memory for each.
@@ -29,7 +29,7 @@ pub(crate) struct TopicSchemas {
     pub(super) topic: String,
     /// For the key and the value: the name of the schema of payloads that name none.
     rules: [Option<String>; 2],
-    pub(super) avro_json: AvroJson,
+    pub(super) style: Style,
     is_registry_topic_closed: AtomicBool,
     answers: RwLock<Answers>,
     /// Locked during look-ups, so that a thousand partitions ask for an id once.
@@ -71,12 +71,12 @@ struct Answers {
 
 impl TopicSchemas {
     /// `rules` are the options `key_schema` and `value_schema`, which may be empty.
-    pub(crate) fn new(places: Arc<Places>, topic: &str, rules: [&str; 2], avro_json: AvroJson) -> Self {
+    pub(crate) fn new(places: Arc<Places>, topic: &str, rules: [&str; 2], style: Style) -> Self {
         let rules = Part::BOTH.map(|part| {
             let by_name = || places.file_of_subject(&subject(topic, part));
             Some(part.choose(rules)).filter(|rule| !rule.is_empty()).or_else(by_name).map(str::to_owned)
         });
-        Self { places, topic: topic.to_owned(), rules, avro_json, ..Self::default() }
+        Self { places, topic: topic.to_owned(), rules, style, ..Self::default() }
     }
 
     /// Says whether all readers of this topic may read the registry's topic. If not, its schemas must not be shown.

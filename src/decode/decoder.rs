@@ -47,9 +47,11 @@ impl RecordDecoder for SchemaDecoder {
     fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
         let (bytes, start) = (part.of(record)?, out.len());
         let (name, result) = match part.choose(self.ways) {
-            Way::As(plain) => (plain.of(bytes).name(), plain.of(bytes).decode(bytes, out)),
+            Way::As(plain) => {
+                (plain.of(bytes).name(), plain.of(bytes).decode(bytes, self.schemas.style.into(), out))
+            }
             _ if bytes.starts_with(container::MAGIC) => {
-                (container::NAME, container::decode(bytes, self.schemas.avro_json, out))
+                (container::NAME, container::decode(bytes, self.schemas.style.into(), out))
             }
             _ => return self.decode_frames(record, part, out),
         };
@@ -73,7 +75,11 @@ impl RecordDecoder for SchemaDecoder {
     }
 
     fn settings(&self) -> String {
-        format!("{} {:?}", self.schemas.avro_json.name(), Part::BOTH.map(|part| self.schemas.rule(part)))
+        format!(
+            "{} {:?}",
+            self.schemas.style.avro_json.name(),
+            Part::BOTH.map(|part| self.schemas.rule(part))
+        )
     }
 }
 
@@ -158,7 +164,7 @@ impl SchemaDecoder {
             other => return Err(Failure::Answer(other)),
         };
         let (message, fields) =
-            schema.decode(frame, self.schemas.avro_json, out).map_err(Failure::Fault)?.unzip();
+            schema.decode(frame, self.schemas.style.into(), out).map_err(Failure::Fault)?.unzip();
         Ok((Decoded { schema: Some(self.name(frame.id)), message }, fields.unwrap_or(Fields::All)))
     }
 

@@ -5,13 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::decode::answers::TopicSchemas;
-use crate::decode::avro::{AvroJson, container};
+use crate::decode::avro::container;
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::framing::{Frame, ID_HEADERS, Layout, id_bytes};
 use crate::decode::ids::{IdKind, Part, SchemaId, SchemaName};
 use crate::decode::places::Miss;
 use crate::decode::plain::PlainType;
 use crate::decode::schema::Schema;
+use crate::decode::style::{AvroJson, Context, Style};
 use crate::decode::tree::Json;
 use crate::format::record::Header;
 
@@ -98,7 +99,7 @@ impl Encoder {
         let schema = self
             .find(&schemas, part, name)
             .map_err(|miss| format!("{}_schema {name}: {miss}", part.name()))?;
-        let encoded = schema.encode(layout, message.as_deref(), json, schemas.avro_json);
+        let encoded = schema.encode(layout, message.as_deref(), json, schemas.style.avro_json);
         let [of_type, payload] = encoded.map_err(|misfit| described.at(&misfit))?;
         let front = [id.map(id_bytes).unwrap_or_default(), of_type].concat();
         Ok(match id {
@@ -137,7 +138,7 @@ impl Encoder {
         // The line may come from a mount with another option.
         for form in [AvroJson::Plain, AvroJson::Tagged] {
             let mut own = Vec::new();
-            match self.decode(name, frame, form, &mut own) {
+            match self.decode(name, frame, Style { avro_json: form, is_readable: false }.into(), &mut own) {
                 Ok(()) if own == described.json.as_bytes() => return Ok(Compared::Same),
                 Ok(()) => {}
                 Err(Miss::Failed(cause)) => {
@@ -158,16 +159,16 @@ impl Encoder {
         &mut self,
         name: SchemaName<'_>,
         frame: Frame<'_>,
-        form: AvroJson,
+        context: Context<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Miss> {
         let word = if let SchemaName::Word(word) = name { word } else { "" };
         let decoded: Result<(), Fault> = match PlainType::from_name(word) {
-            Some(plain) => plain.decode(frame.body, out),
-            None if word == container::NAME => container::decode(frame.body, form, out),
+            Some(plain) => plain.decode(frame.body, context, out),
+            None if word == container::NAME => container::decode(frame.body, context, out),
             None => {
                 let schemas = self.schemas().map_err(Miss::Failed)?;
-                self.find(&schemas, frame.id.part, name)?.decode(frame, form, out).map(drop)
+                self.find(&schemas, frame.id.part, name)?.decode(frame, context, out).map(drop)
             }
         };
         decoded.map_err(|fault| Miss::Unusable(fault.to_string()))

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-/// The deepest nesting of Avro's records, arrays and maps. The library for Protobuf allows 100 levels.
+/// The deepest nesting of Avro's records, arrays and maps. Protobuf has a limit of its own.
 pub(super) const MAX_DEPTH: usize = 500;
-/// The largest payload after decompression, and the largest Protobuf message. A message takes up to 50 times its size in memory.
+/// The largest payload after decompression, and the largest Protobuf message.
 pub(super) const MAX_PAYLOAD_BYTES: usize = 16 << 20;
 
 /// Returns the longest JSON for a payload of `len` bytes. A few bytes can claim billions of nulls.

@@ -50,7 +50,10 @@ pub(super) fn push_bool(flag: bool, out: &mut Vec<u8>) {
 
 pub(super) fn push_base64(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
-    out.extend_from_slice(STANDARD.encode(bytes).as_bytes());
+    let start = out.len();
+    out.resize(start + bytes.len().div_ceil(3) * 4, 0);
+    // This only fails if the slice is too short.
+    let _ = STANDARD.encode_slice(bytes, &mut out[start..]);
     out.push(b'"');
 }
 

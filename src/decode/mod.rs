@@ -13,6 +13,8 @@
 //! | `schema` | one schema in any language |
 //! | `framing`, `ids` | how a record names its schema |
 //! | `avro`, `protobuf`, `plain` | the encodings |
+//! | `style` | the settings of a decoding |
+//! | `decimal`, `time` | decimals, dates and times as text |
 //! | `fault`, `varint` | limits and errors; integers of variable length |
 //! | `json`, `json_string`, `tree` | writes JSON's tokens; escapes strings; reads JSON without losing digits |
 //! | `trial` | one schema for the fuzz targets |
@@ -20,6 +22,7 @@
 
 mod answers;
 mod avro;
+mod decimal;
 mod decoder;
 mod encoder;
 mod fault;
@@ -36,15 +39,17 @@ mod plain;
 mod protobuf;
 mod schema;
 mod stage;
+mod style;
+mod time;
 mod tree;
 #[doc(hidden)]
 pub mod trial;
 mod used;
 mod varint;
 
-pub use avro::AvroJson;
 pub use ids::{IdKind, Part, SchemaId};
 pub use stage::{Decoded, RecordDecoder, Schemas};
+pub use style::AvroJson;
 
 pub(crate) use answers::TopicSchemas;
 pub(crate) use decoder::{SchemaDecoder, Way};
@@ -52,4 +57,5 @@ pub(crate) use encoder::{Compared, Described, Encoder};
 pub(crate) use framing::{may_be_framed, may_have_id, may_have_prefix};
 pub(crate) use notes::Note;
 pub(crate) use plain::PlainType;
+pub(crate) use style::Style;
 pub(crate) use used::NamedIds;

@@ -4,6 +4,7 @@ use crate::decode::fault::{Fault, Misfit};
 use crate::decode::jackson::java_float;
 use crate::decode::json::{parse_uuid, push_integer, push_text, uuid_text};
 use crate::decode::protobuf;
+use crate::decode::style::Context;
 use crate::decode::tree::Json;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +43,7 @@ impl PlainType {
     }
 
     /// Appends the JSON. After an error, `out` may have a part of it.
-    pub(super) fn decode(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+    pub(super) fn decode(self, bytes: &[u8], context: Context<'_>, out: &mut Vec<u8>) -> Result<(), Fault> {
         match self {
             Self::Int => push_integer(i32::from_be_bytes(exactly(bytes)?), out),
             Self::Long => push_integer(i64::from_be_bytes(exactly(bytes)?), out),
@@ -52,7 +53,7 @@ impl PlainType {
                 push_text(text.ok_or(Fault::NotOfType)?, out);
             }
             Self::BinaryUuid => push_text(&uuid_text(u128::from_be_bytes(exactly(bytes)?)), out),
-            Self::ProtobufRaw => protobuf::raw::decode(bytes, out)?,
+            Self::ProtobufRaw => protobuf::raw::decode(bytes, context, out)?,
         }
         Ok(())
     }

@@ -11,12 +11,13 @@ use parking_lot::{Mutex, RwLock};
 use prost_reflect::MessageDescriptor;
 use serde::{Deserialize, Serialize};
 
+use crate::decode::avro;
 use crate::decode::avro::container::read_payload;
-use crate::decode::avro::{self, AvroJson};
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::framing::{Frame, Layout};
 use crate::decode::json::{as_json, push_minified};
 use crate::decode::protobuf::{Fields, Messages};
+use crate::decode::style::{AvroJson, Context};
 use crate::decode::varint;
 
 /// The most memory for the compiled forms of a process, as [`Definition::weight`] estimates it.
@@ -158,7 +159,7 @@ impl Schema {
     pub(super) fn decode(
         self: &Arc<Self>,
         Frame { layout, mut body, .. }: Frame<'_>,
-        form: AvroJson,
+        context: Context<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<(MessageDescriptor, Fields)>, Fault> {
         let unpacked;
@@ -170,10 +171,10 @@ impl Schema {
             Compiled::Avro(schema) if is_without_length(schema, layout) => {
                 let mut payload = Vec::new();
                 varint::push_bytes(body, &mut payload);
-                schema.decode(&payload, form, out)?;
+                schema.decode(&payload, context, out)?;
             }
-            Compiled::Avro(schema) => schema.decode(body, form, out)?,
-            Compiled::Protobuf(messages) => return messages.decode(layout, body, out).map(Some),
+            Compiled::Avro(schema) => schema.decode(body, context, out)?,
+            Compiled::Protobuf(messages) => return messages.decode(layout, body, context, out).map(Some),
             Compiled::Json => push_minified(as_json(body).ok_or(Fault::NotJson)?, out),
         }
         Ok(None)

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::decode::avro::{AvroJson, container};
+use crate::decode::avro::container;
 use crate::decode::framing::{Frame, Layout};
 use crate::decode::ids::Part;
 use crate::decode::plain::PlainType;
 use crate::decode::schema::{Definition, Language, Schema};
+use crate::decode::style::{AvroJson, Style};
 
 /// A schema for bare payloads. All methods return `None` for input that doesn't fit.
 #[derive(Debug)]
@@ -30,9 +31,10 @@ impl Trial {
     /// Decodes a payload, or an Avro container.
     pub fn decode(&self, bytes: &[u8], form: AvroJson) -> Option<String> {
         let mut json = Vec::new();
+        let context = Style { avro_json: form, is_readable: false }.into();
         match bytes.starts_with(container::MAGIC) {
-            true => container::decode(bytes, form, &mut json).ok()?,
-            false => drop(self.0.decode(Frame::bare(Part::Value, bytes), form, &mut json).ok()?),
+            true => container::decode(bytes, context, &mut json).ok()?,
+            false => drop(self.0.decode(Frame::bare(Part::Value, bytes), context, &mut json).ok()?),
         }
         String::from_utf8(json).ok()
     }
@@ -40,7 +42,7 @@ impl Trial {
     /// Decodes Protobuf without a schema.
     pub fn decode_raw(bytes: &[u8]) -> Option<String> {
         let mut json = Vec::new();
-        PlainType::ProtobufRaw.decode(bytes, &mut json).ok()?;
+        PlainType::ProtobufRaw.decode(bytes, Style::default().into(), &mut json).ok()?;
         String::from_utf8(json).ok()
     }
 

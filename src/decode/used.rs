@@ -80,7 +80,7 @@ impl TopicSchemas {
                 self.prepare([frame.id].into_iter(), Need::Required).map_err(|(_, miss)| miss.to_string());
             let cause = match prepared.map(|()| self.answer(frame.id, Need::Required)) {
                 Ok(Some(Answer::Found(schema)))
-                    if schema.decode(frame, self.avro_json, &mut Vec::new()).is_ok() =>
+                    if schema.decode(frame, self.style.into(), &mut Vec::new()).is_ok() =>
                 {
                     return Some(Ok(schema.language.name()));
                 }

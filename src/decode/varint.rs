@@ -4,6 +4,10 @@ use crate::decode::fault::Fault;
 
 #[inline]
 pub(super) fn take_unsigned(rest: &mut &[u8]) -> Result<u64, Fault> {
+    if let [byte @ ..0x80, behind @ ..] = *rest {
+        *rest = behind;
+        return Ok((*byte).into());
+    }
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         let byte = *rest.split_off_first().ok_or(Fault::Cut)?;
@@ -43,6 +47,7 @@ pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Fault> {
 }
 
 /// Takes bytes with an unsigned length, as Protobuf writes them.
+#[inline]
 pub(super) fn take_delimited<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Fault> {
     let len = usize::try_from(take_unsigned(rest)?).map_err(|_| Fault::Range)?;
     take(rest, len)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::decode::TopicSchemas;
 use crate::decode::places::Places;
+use crate::decode::{Style, TopicSchemas};
 use crate::fs::error::FsError;
 use crate::fs::names::node::PartitionKey;
 use crate::fs::options::topic_options::TopicOptions;
@@ -141,8 +141,8 @@ impl OfTopic {
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
-        let schemas =
-            TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], options.avro_json);
+        let style = Style { avro_json: options.avro_json, is_readable: false };
+        let schemas = TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], style);
         Self { options, formats_listed, formats, schemas: Arc::new(schemas) }
     }
 

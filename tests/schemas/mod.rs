@@ -3,7 +3,10 @@
 mod files;
 mod fixture;
 mod frames;
+mod generated;
+mod oracle;
 mod places;
+mod protobuf;
 mod random;
 mod real;
 mod registry;

@@ -2,10 +2,11 @@
 
 use std::sync::LazyLock;
 
+use prost_reflect::MessageDescriptor;
 use topicfs::decode::AvroJson;
 use topicfs::decode::trial::Trial;
 
-use crate::memory;
+use crate::{memory, protobuf_oracle};
 
 /// The JSON of a small value may have 256 KiB, and the check has it as a tree too.
 const MEMORY: usize = 24 << 20;
@@ -19,9 +20,11 @@ const AVRO: &str = r#"{"type":"record","name":"a.All","fields":[
         {"type":"long","logicalType":"timestamp-micros"},{"type":"fixed","name":"U","size":16,"logicalType":"uuid"}]}]}"#;
 
 const PROTOBUF: &str = r#"syntax = "proto3"; import "google/protobuf/any.proto"; import "google/protobuf/struct.proto";
+    import "google/protobuf/duration.proto"; import "google/protobuf/field_mask.proto";
     import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
     message All { string a = 1; repeated sint64 b = 2; map<int32, All> c = 3; oneof d { E e = 4; double f = 5; } repeated All g = 6;
       google.protobuf.Any h = 7; google.protobuf.Value i = 8; google.protobuf.Timestamp j = 9; google.protobuf.BytesValue k = 10;
+      google.protobuf.Duration l = 11; google.protobuf.FieldMask m = 12; map<string, fixed32> n = 13; repeated float o = 14;
       enum E { A = 0; B = 1; } }"#;
 
 /// Checks Avro in both forms. A value that begins like a container is decoded as one.
@@ -38,13 +41,22 @@ pub fn avro(data: &[u8]) {
     });
 }
 
-/// Checks Protobuf with and without the schema.
+/// Checks Protobuf with and without the schema. For the built-in schema, `prost-reflect` must read the same.
 pub fn protobuf(data: &[u8]) {
     static ALL: LazyLock<Option<Trial>> = LazyLock::new(|| Trial::protobuf(PROTOBUF));
+    static ORACLE: LazyLock<Option<MessageDescriptor>> =
+        LazyLock::new(|| protobuf_oracle::first_message(PROTOBUF));
     with_schema(data, &ALL, Trial::protobuf, |schema, value| {
         Trial::decode_raw(value).inspect(|json| check_json(json));
         // Some messages have no canonical JSON, such as a time beyond the year 9999. So only the first decoding is checked.
-        round_trip(schema, value, AvroJson::Plain);
+        let json = round_trip(schema, value, AvroJson::Plain).map(|(json, _)| json);
+        if data.starts_with(b"\0") && !value.starts_with(b"Obj\x01") {
+            protobuf_oracle::check(
+                ORACLE.as_ref().expect("the built-in schema is valid"),
+                value,
+                json.as_deref(),
+            );
+        }
     });
 }
 

@@ -9,10 +9,10 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::io::Read;
 
-use crate::decode::avro::read::AvroJson;
 use crate::decode::avro::schema::Schema;
 use crate::decode::fault::{Fault, MAX_PAYLOAD_BYTES, max_json_bytes};
 use crate::decode::json::close;
+use crate::decode::style::Context;
 use crate::decode::varint;
 
 pub(in crate::decode) const MAGIC: &[u8] = b"Obj\x01";
@@ -25,12 +25,12 @@ thread_local! {
 }
 
 /// Appends the JSON of a container. After an error, `out` may have a part of it.
-pub(in crate::decode) fn decode(bytes: &[u8], form: AvroJson, out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(in crate::decode) fn decode(bytes: &[u8], context: Context<'_>, out: &mut Vec<u8>) -> Result<(), Fault> {
     let mut rest = bytes.strip_prefix(MAGIC).ok_or(Fault::NotOfType)?;
     let (text, codec) = take_metadata(&mut rest)?;
     let parse = || Some((text.to_vec(), Schema::parse(std::str::from_utf8(text).ok()?, [], None).ok()?));
     let last = LAST.take().filter(|(known, _)| known == text).or_else(parse).ok_or(Fault::Schema)?;
-    let result = push_objects(&last.1, codec, rest, form, out);
+    let result = push_objects(&last.1, codec, rest, context, out);
     LAST.set(Some(last));
     result
 }
@@ -59,7 +59,7 @@ fn push_objects(
     schema: &Schema,
     codec: &[u8],
     mut rest: &[u8],
-    form: AvroJson,
+    context: Context<'_>,
     out: &mut Vec<u8>,
 ) -> Result<(), Fault> {
     let marker = varint::take(&mut rest, 16)?;
@@ -74,7 +74,7 @@ fn push_objects(
         }
         let mut data = &*block;
         for _ in 0..count {
-            schema.decode_next(&mut data, form, start + max_json_bytes(len), out)?;
+            schema.decode_next(&mut data, context, start + max_json_bytes(len), out)?;
             out.push(b',');
             objects += 1;
         }

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::decode::avro::decimal::{self, Decimal};
-use crate::decode::avro::time::{self, Digits};
+use crate::decode::decimal::{self, Decimal};
 use crate::decode::json::{parse_uuid, push_text, uuid_text};
+use crate::decode::time::{self, Digits};
 use crate::decode::varint;
 
 /// `uuid` on a string is missing, since it changes nothing.

@@ -4,16 +4,13 @@
 //! |---|---|
 //! | `schema` | parses schemas into a table of types |
 //! | `read`, `write` | bytes to JSON, and back |
-//! | `logical`, `decimal`, `time` | logical types as text |
+//! | `logical` | logical types as text |
 //! | `container` | a file with its own schema, as the value of a record |
 
 pub(super) mod container;
-mod decimal;
 mod logical;
 mod read;
 mod schema;
-mod time;
 mod write;
 
-pub use read::AvroJson;
 pub(super) use schema::{Schema, SchemaError};

@@ -7,45 +7,20 @@ use crate::decode::jackson::{java_float, push_json_string};
 use crate::decode::json::{
     close, push_base64, push_bool, push_float, push_if_plain, push_integer, push_text,
 };
+use crate::decode::style::{AvroJson, Context};
 use crate::decode::varint;
 use crate::units::printable::escape_controls;
-
-/// The form of the JSON for Avro.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum AvroJson {
-    /// Unions have no tag, logical types are text, and bytes are Base64.
-    #[default]
-    Plain,
-    /// The JSON encoding of Avro's specification, which `kafka-avro-console-consumer` prints.
-    Tagged,
-}
-
-impl AvroJson {
-    /// All names. The first one is the default.
-    pub(crate) const NAMES: &'static [&'static str] = &["plain", "tagged"];
-
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Plain => "plain",
-            Self::Tagged => "tagged",
-        }
-    }
-
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
-        [Self::Plain, Self::Tagged].into_iter().find(|form| form.name() == name)
-    }
-}
 
 impl Schema {
     /// Appends the JSON of a payload that is exactly one value. After an error, `out` may have a part of it.
     pub(in crate::decode) fn decode(
         &self,
         mut payload: &[u8],
-        form: AvroJson,
+        context: Context<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Fault> {
         let max_end = out.len() + max_json_bytes(payload.len());
-        self.decode_next(&mut payload, form, max_end, out)?;
+        self.decode_next(&mut payload, context, max_end, out)?;
         if payload.is_empty() { Ok(()) } else { Err(Fault::LeftOver) }
     }
 
@@ -53,16 +28,16 @@ impl Schema {
     pub(super) fn decode_next(
         &self,
         rest: &mut &[u8],
-        form: AvroJson,
+        context: Context<'_>,
         max_end: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), Fault> {
         let start = out.len();
-        let mut reader = Reader { schema: self, rest, form, max_end, out };
+        let mut reader = Reader { schema: self, rest, context, max_end, out };
         reader.value(self.root, 0)?;
         reader.check_limits(0)?;
         *rest = reader.rest;
-        if form == AvroJson::Tagged {
+        if context.style.avro_json == AvroJson::Tagged {
             let mut json = out.split_off(start);
             escape_controls(&mut json);
             out.append(&mut json);
@@ -74,7 +49,7 @@ impl Schema {
 struct Reader<'a, 'b> {
     schema: &'a Schema,
     rest: &'b [u8],
-    form: AvroJson,
+    context: Context<'a>,
     max_end: usize,
     out: &'a mut Vec<u8>,
 }
@@ -157,7 +132,7 @@ impl Reader<'_, '_> {
 
     fn branch(&mut self, branch: TypeIndex, depth: usize) -> Result<(), Fault> {
         let chosen = self.schema.get(branch);
-        if self.form == AvroJson::Plain || matches!(chosen, Type::Null) {
+        if self.context.style.avro_json == AvroJson::Plain || matches!(chosen, Type::Null) {
             return self.value(branch, depth);
         }
         self.out.push(b'{');
@@ -169,26 +144,29 @@ impl Reader<'_, '_> {
     }
 
     fn number(&mut self, number: i64, logical: Option<Logical>) {
-        let logical = logical.filter(|_| self.form == AvroJson::Plain);
+        let logical = logical.filter(|_| self.context.style.avro_json == AvroJson::Plain);
         if logical.and_then(|logical| logical.push_number(number, self.out)).is_none() {
             push_integer(number, self.out);
         }
     }
 
     fn float(&mut self, number: impl zmij::Float + Into<f64> + std::fmt::Debug + std::fmt::LowerExp) {
-        match self.form {
+        match self.context.style.avro_json {
             AvroJson::Plain => push_float(number, self.out),
             AvroJson::Tagged => self.out.extend_from_slice(java_float(number).as_bytes()),
         }
     }
 
     fn bytes(&mut self, bytes: &[u8], logical: Option<Logical>) {
-        if self.form == AvroJson::Tagged {
+        if self.context.style.avro_json == AvroJson::Tagged {
             let latin: String = bytes.iter().copied().map(char::from).collect();
             push_json_string(latin.as_bytes(), self.out);
-        } else if logical.and_then(|logical| logical.push_bytes(bytes, self.out)).is_none() {
+        } else if logical.and_then(|logical| logical.push_bytes(bytes, self.out)).is_some() {
+            return;
+        } else {
             push_base64(bytes, self.out);
         }
+        (self.context.on_bytes)(bytes);
     }
 
     fn string(&mut self) -> Result<(), Fault> {
@@ -197,7 +175,7 @@ impl Reader<'_, '_> {
             return Ok(());
         }
         let text = std::str::from_utf8(bytes).map_err(|_| Fault::NotUtf8)?;
-        match self.form {
+        match self.context.style.avro_json {
             AvroJson::Plain => push_text(text, self.out),
             AvroJson::Tagged => push_json_string(text.as_bytes(), self.out),
         }

@@ -3,11 +3,11 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::decode::avro::decimal::Decimal;
 use crate::decode::avro::logical::Logical;
-use crate::decode::avro::read::AvroJson;
 use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex};
+use crate::decode::decimal::Decimal;
 use crate::decode::fault::{Fault, MAX_DEPTH, Misfit};
+use crate::decode::style::AvroJson;
 use crate::decode::tree::{Json, by_name};
 use crate::decode::varint;
 

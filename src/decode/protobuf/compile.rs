@@ -3,6 +3,9 @@
 //! Custom options and services are dropped, since they don't change the bytes of a message. So their imports needn't exist:
 //! `confluent/meta.proto`, `validate/validate.proto` and the like.
 
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::DescriptorPool;
@@ -13,11 +16,12 @@ use prost_reflect::prost_types::{
 };
 
 use crate::decode::protobuf::built_in;
+use crate::decode::protobuf::text::{KEPT_OPTIONS, has_edition, without_options};
 
 /// The name of the file that has no name in a registry.
 pub(super) const MAIN: &str = "schema";
-/// The options that change how messages are read or written.
-const KEPT_OPTIONS: [&str; 3] = ["allow_alias", "map_entry", "packed"];
+/// `protox` and `prost-reflect` know only proto2 and proto3.
+const NO_EDITIONS: &str = "editions are not supported, only the syntax proto2 and proto3";
 /// The longest chain of imports.
 const MAX_IMPORT_DEPTH: usize = 100;
 /// Only definitions of options import this large file, with few exceptions.
@@ -28,6 +32,12 @@ pub(in crate::decode) fn parse(name: &str, text: &str) -> Result<FileDescriptorP
     let binary =
         STANDARD.decode(text.trim()).ok().and_then(|bytes| FileDescriptorProto::decode(&*bytes).ok());
     let mut file = binary.map_or_else(|| parse_text(name, text), Ok)?;
+    match file.syntax() {
+        "" | "proto2" => file.syntax = None,
+        "proto3" => {}
+        "editions" => return Err(format!("{name}: {NO_EDITIONS}")),
+        other => return Err(format!("{name}: the syntax {other:.40} is neither proto2 nor proto3")),
+    }
     (file.name, file.options, file.source_code_info) = (Some(name.to_owned()), None, None);
     file.service.clear();
     file.weak_dependency.clear();
@@ -36,11 +46,13 @@ pub(in crate::decode) fn parse(name: &str, text: &str) -> Result<FileDescriptorP
 }
 
 fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, String> {
-    protox_parse::parse(name, text).map_err(|error| {
+    if has_edition(text) {
+        return Err(format!("{name}: {NO_EDITIONS}"));
+    }
+    let text = without_options(text.trim_start_matches('\u{feff}'));
+    protox_parse::parse(name, &text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-        let is_edition = text.lines().any(|line| line.trim_start().starts_with("edition"));
-        let cause = if is_edition { "editions are not supported".to_owned() } else { error.to_string() };
-        format!("{name}, line {}: {cause}", before.matches('\n').count() + 1)
+        format!("{name}, line {}: {error}", before.matches('\n').count() + 1)
     })
 }
 
@@ -75,8 +87,42 @@ fn simplify(
         message.oneof_decl.iter_mut().for_each(|oneof| oneof.options = None);
         message.extension_range.iter_mut().for_each(|range| range.options = None);
         keep_of_fields(&mut message.field);
+        separate_names(&mut message.field);
         simplify(&mut message.nested_type, &mut message.enum_type, &mut message.extension);
     }
+}
+
+/// Renames the fields that `protoc` tells apart and the library doesn't. A field whose JSON name another has too is shown under its
+/// own name. Of `user_name` and `username`, one gets another name in the descriptor, and keeps that in JSON.
+fn separate_names(fields: &mut [FieldDescriptorProto]) {
+    let mut counts = BTreeMap::<_, usize>::new();
+    for field in fields.iter_mut() {
+        let default = lower_camel_case(field.name());
+        *counts.entry(field.json_name.get_or_insert(default).clone()).or_default() += 1;
+    }
+    let folded = |field: &FieldDescriptorProto| field.name().replace('_', "").to_ascii_lowercase();
+    let mut first_names = BTreeMap::new();
+    let mut in_order: Vec<_> = fields.iter_mut().collect();
+    // JSON may use both names of a field, so those that have two keep them if they can.
+    in_order.sort_by_key(|field| field.name() == field.json_name());
+    for field in in_order {
+        if counts[field.json_name()] > 1 {
+            field.json_name.clone_from(&field.name);
+        }
+        if first_names.entry(folded(field)).or_insert_with(|| field.name.clone()) != &field.name {
+            field.name = Some(format!("{}_field{}", field.name(), field.number()));
+        }
+    }
+}
+
+fn lower_camel_case(name: &str) -> String {
+    let mut words = name.split('_');
+    let mut camel = words.next().unwrap_or_default().to_owned();
+    for mut letters in words.map(str::chars) {
+        camel.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        camel.extend(letters);
+    }
+    camel
 }
 
 /// Compiles `text` as the file [`MAIN`]. `imports` are names of files and their texts.
@@ -120,7 +166,10 @@ impl Compiler<'_> {
             file.dependency.push(import);
         }
         let name = file.name().to_owned();
-        self.pool.add_file_descriptor_proto(file).map_err(|error| format!("{name}: {error}"))
+        // The library trusts that `protoc` has made a descriptor, and a registry stores any.
+        let added = catch_unwind(AssertUnwindSafe(|| self.pool.add_file_descriptor_proto(file)));
+        let added = added.map_err(|_| format!("{name}: the descriptor is malformed"))?;
+        added.map_err(|error| format!("{name}: {error}"))
     }
 
     fn find(&mut self, import: &str) -> Result<Option<FileDescriptorProto>, String> {

@@ -1,5 +1,7 @@
 //! The message types of a schema: finds the one that a record names, and decodes and encodes it.
 
+use std::sync::Arc;
+
 use prost_reflect::prost::Message;
 use prost_reflect::{DynamicMessage, FileDescriptor, MessageDescriptor};
 
@@ -7,11 +9,14 @@ use crate::decode::fault::{Fault, MAX_PAYLOAD_BYTES, Misfit};
 use crate::decode::framing::Layout;
 use crate::decode::protobuf::compile::{MAIN, compile};
 use crate::decode::protobuf::print::{self, Fields};
+use crate::decode::protobuf::types::Types;
+use crate::decode::style::Context;
 use crate::decode::varint;
 
 /// The message types of one file, with its imports.
 #[derive(Debug)]
 pub(in crate::decode) struct Messages {
+    pub(in crate::decode) types: Arc<Types>,
     file: FileDescriptor,
     /// All types of the file, nested ones too, sorted by their full names. Glue numbers them in this order.
     sorted: Vec<MessageDescriptor>,
@@ -35,7 +40,8 @@ impl Messages {
         sorted.sort_unstable_by(|a, b| a.full_name().cmp(b.full_name()));
         let find = |name| pool.get_message_by_name(name).ok_or_else(|| format!("there is no message {name}"));
         let counts_map_entries = text.contains("map_entry") || !text.contains('<');
-        Ok(Self { file, sorted, chosen: chosen.map(find).transpose()?, counts_map_entries })
+        let chosen = chosen.map(find).transpose()?;
+        Ok(Self { types: Arc::new(Types::new(pool)?), file, sorted, chosen, counts_map_entries })
     }
 
     /// Appends the JSON of a body. After an error, `out` may have a part of it.
@@ -43,18 +49,25 @@ impl Messages {
         &self,
         layout: Layout<'_>,
         mut body: &[u8],
+        context: Context<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(MessageDescriptor, Fields), Fault> {
         if body.len() > MAX_PAYLOAD_BYTES {
             return Err(Fault::TooLarge);
         }
         let descriptor = self.take_type(layout, &mut body).ok_or(Fault::NoMessage)?;
-        let message = DynamicMessage::decode(descriptor.clone(), body).map_err(|_| Fault::NotProtobuf)?;
+        let index = self.types.index_of(descriptor.full_name()).ok_or(Fault::NoMessage)?;
+        let start = out.len();
+        let fields = print::push(&self.types, index, body, context, out)?;
         // Most bytes can be read as unknown fields, and would look like a message of defaults.
-        if message.unknown_fields().next().is_some() && message.fields().next().is_none() {
-            return Err(Fault::ForeignFields);
+        if fields == Fields::OnlyKnown {
+            let mut defaults = Vec::new();
+            print::push(&self.types, index, &[], context, &mut defaults)?;
+            if out[start..] == defaults {
+                return Err(Fault::ForeignFields);
+            }
         }
-        Ok((descriptor, print::push(&message, body.len(), out)?))
+        Ok((descriptor, fields))
     }
 
     /// Takes the type from the beginning of `body`, or from the header.

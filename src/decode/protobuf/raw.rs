@@ -4,86 +4,92 @@
 //! if it has no control characters, else as a message if it parses as one, and else as `{"base64":".."}`. A field that repeats is an
 //! array.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::decode::fault::{Fault, MAX_PAYLOAD_BYTES};
 use crate::decode::json::{close, push_base64, push_integer, push_text};
-use crate::decode::varint;
+use crate::decode::protobuf::wire::{FieldIndex, Wire};
+use crate::decode::style::Context;
 
 /// Deeper messages are shown as bytes.
 const MAX_DEPTH: usize = 32;
-const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
 
-enum Field<'a> {
-    Varint(u64),
-    Fixed(&'a [u8]),
-    Delimited(&'a [u8]),
-}
-
-pub(in crate::decode) fn decode(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(in crate::decode) fn decode(bytes: &[u8], context: Context<'_>, out: &mut Vec<u8>) -> Result<(), Fault> {
     if bytes.len() > MAX_PAYLOAD_BYTES {
         return Err(Fault::TooLarge);
     }
-    push_message(&fields(bytes).map_err(|_| Fault::NotProtobuf)?, 0, out);
+    let mut printer = Printer { index: FieldIndex::new(bytes), context, out };
+    let fields = printer.fields(bytes).ok_or(Fault::NotProtobuf)?;
+    printer.message(fields, 0);
     Ok(())
 }
 
-fn fields(mut rest: &[u8]) -> Result<BTreeMap<u64, Vec<Field<'_>>>, Fault> {
-    let mut fields: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    while !rest.is_empty() {
-        let tag = varint::take_unsigned(&mut rest)?;
-        let field = match tag & 7 {
-            _ if !(1..=MAX_FIELD_NUMBER).contains(&(tag >> 3)) => return Err(Fault::Range),
-            0 => Field::Varint(varint::take_unsigned(&mut rest)?),
-            1 => Field::Fixed(varint::take(&mut rest, 8)?),
-            2 => Field::Delimited(varint::take_delimited(&mut rest)?),
-            5 => Field::Fixed(varint::take(&mut rest, 4)?),
-            _ => return Err(Fault::Range),
+struct Printer<'a, 'b> {
+    index: FieldIndex<'a>,
+    context: Context<'b>,
+    out: &'b mut Vec<u8>,
+}
+
+impl<'a> Printer<'a, '_> {
+    /// Adds the fields of a message to the index. Groups don't count, since they are rare and text often looks like one.
+    fn fields(&mut self, bytes: &'a [u8]) -> Option<Range<usize>> {
+        let start = self.index.len();
+        let is_message = self.index.push(bytes).is_ok()
+            && (start..self.index.len()).all(|at| !matches!(self.index.value(at), Wire::Group(_)));
+        if !is_message {
+            self.index.truncate(start);
+        }
+        is_message.then(|| self.index.sort_from(start))
+    }
+
+    fn message(&mut self, mut rest: Range<usize>, depth: usize) {
+        let start = rest.start;
+        self.out.push(b'{');
+        while !rest.is_empty() {
+            let number = self.index.number(rest.start);
+            let values = self.index.take(&mut rest, number);
+            let is_list = values.len() > 1;
+            push_text(itoa::Buffer::new().format(number), self.out);
+            self.out.extend_from_slice(if is_list { b":[" } else { b":" });
+            for at in values {
+                self.field(self.index.value(at), depth);
+                self.out.push(b',');
+            }
+            if is_list {
+                close(b']', self.out);
+                self.out.push(b',');
+            }
+        }
+        close(b'}', self.out);
+        self.index.truncate(start);
+    }
+
+    fn field(&mut self, value: Wire<'a>, depth: usize) {
+        let bytes = match value {
+            Wire::Varint(number) => return push_integer(number, self.out),
+            Wire::Fixed64(bytes) => {
+                return push_text(&format!("{:#018x}", u64::from_le_bytes(bytes)), self.out);
+            }
+            Wire::Fixed32(bytes) => {
+                return push_text(&format!("{:#010x}", u32::from_le_bytes(bytes)), self.out);
+            }
+            Wire::Delimited(bytes) | Wire::Group(bytes) => bytes,
         };
-        fields.entry(tag >> 3).or_default().push(field);
-    }
-    Ok(fields)
-}
-
-fn push_message(fields: &BTreeMap<u64, Vec<Field<'_>>>, depth: usize, out: &mut Vec<u8>) {
-    out.push(b'{');
-    for (number, values) in fields {
-        push_text(itoa::Buffer::new().format(*number), out);
-        out.extend_from_slice(if values.len() > 1 { b":[" } else { b":" });
-        for value in values {
-            push_field(value, depth, out);
-            out.push(b',');
+        let text = std::str::from_utf8(bytes).ok();
+        let is_plain = text.is_some_and(|text| !text.contains(char::is_control));
+        match (text, (!is_plain && depth < MAX_DEPTH).then(|| self.fields(bytes)).flatten()) {
+            (_, Some(fields)) => self.message(fields, depth + 1),
+            (Some(text), _)
+                if !text.contains(|letter: char| letter.is_control() && !letter.is_ascii_whitespace()) =>
+            {
+                return push_text(text, self.out);
+            }
+            _ => {
+                self.out.extend_from_slice(b"{\"base64\":");
+                push_base64(bytes, self.out);
+                self.out.push(b'}');
+            }
         }
-        if values.len() > 1 {
-            close(b']', out);
-            out.push(b',');
-        }
-    }
-    close(b'}', out);
-}
-
-fn push_field(field: &Field<'_>, depth: usize, out: &mut Vec<u8>) {
-    let bytes = match field {
-        Field::Varint(number) => return push_integer(*number, out),
-        Field::Fixed(bytes) => {
-            let digits = bytes.iter().rev().map(|byte| format!("{byte:02x}"));
-            return push_text(&format!("0x{}", digits.collect::<String>()), out);
-        }
-        Field::Delimited(bytes) => *bytes,
-    };
-    let text = std::str::from_utf8(bytes).ok();
-    let is_plain = text.is_some_and(|text| !text.contains(char::is_control));
-    match (text, (!is_plain && depth < MAX_DEPTH).then(|| fields(bytes))) {
-        (_, Some(Ok(fields))) => push_message(&fields, depth + 1, out),
-        (Some(text), _)
-            if !text.contains(|letter: char| letter.is_control() && !letter.is_ascii_whitespace()) =>
-        {
-            push_text(text, out);
-        }
-        _ => {
-            out.extend_from_slice(b"{\"base64\":");
-            push_base64(bytes, out);
-            out.push(b'}');
-        }
+        (self.context.on_bytes)(bytes);
     }
 }

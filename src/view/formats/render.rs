@@ -50,7 +50,12 @@ impl Renderer {
     fn reserve(&self, format: Format, record: &Record<'_>, out: &mut Vec<u8>) -> io::Result<()> {
         /// Escaping JSON writes whole vectors, and so a little beyond its output.
         const SLACK: usize = 64;
-        let len = usize::try_from(self.measure(format, record, &mut Vec::new())).unwrap_or(usize::MAX);
+        let (renderer, _) = self.of_format(format);
+        // Measuring decoded text would render it, and take the memory that is to be reserved.
+        let len = match renderer.decodes_text && renderer.may_decode(record) {
+            true => record.value.map_or(0, <[u8]>::len),
+            false => usize::try_from(self.measure(format, record, &mut Vec::new())).unwrap_or(usize::MAX),
+        };
         memory::reserve(out, len.saturating_add(SLACK).max(LARGE_RECORD_BYTES))
     }
 

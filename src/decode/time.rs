@@ -61,6 +61,21 @@ pub(super) fn push_timestamp(count: i64, digits: Digits, zone: &[u8], out: &mut 
     Some(())
 }
 
+/// Appends a time as Protobuf's JSON has it: with no, three, six or nine digits after the point.
+pub(super) fn push_instant(seconds: i64, nanos: u32, out: &mut Vec<u8>) -> Option<()> {
+    let day = day_of(seconds.div_euclid(DAY_S))?;
+    out.push(b'"');
+    push_day(day, out);
+    out.push(b'T');
+    push_clock(seconds.rem_euclid(DAY_S) * Digits::Nanos.per_second() + i64::from(nanos), Digits::Nanos, out);
+    while out.ends_with(b"000") {
+        out.truncate(out.len() - 3);
+    }
+    out.pop_if(|last| *last == b'.');
+    out.extend_from_slice(b"Z\"");
+    Some(())
+}
+
 fn day_of(days: i64) -> Option<Date> {
     let day = EPOCH.checked_add(SignedDuration::from_secs(days.checked_mul(DAY_S)?));
     day.ok().filter(|day| day.year() >= 0)
