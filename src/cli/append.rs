@@ -1,9 +1,9 @@
 //! `topicfs append`: appends lines from standard input to a topic or a partition.
 
-use std::cell::OnceCell;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, bail};
@@ -12,8 +12,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::args::AppendArgs;
 use super::destination::{Destination, NewTopic, check_topic};
 use super::messages::counted;
-use super::{mount, own, progress};
-use crate::config::Config;
+use super::mount::LazySource;
+use super::{own, progress};
 use crate::decode::Encoder;
 use crate::format::names::PartitionDir;
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
@@ -21,6 +21,7 @@ use crate::fs::names::grammar::append_format;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::append::now;
 use crate::log::append::sink::Sink;
+use crate::units::printable::Printable;
 use crate::units::{PartitionId, TopicPartition};
 use crate::view::find::newest::newest_keys;
 use crate::view::lines::LineFormat;
@@ -59,25 +60,33 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
             key: args.key.clone().map(String::into_bytes),
             headers: args.headers.clone(),
             ignores_times: args.timestamp.is_some(),
-            ..line_options(&config.options.of_topic(target.topic), &configs)
+            ..line_options(&config.options, target.topic, &configs)
         };
-        let writer = LineWriter::new(target.format, open(destination, &target, args, &configs)?);
-        let mut writer = writer.with_options(options).with_encoder(encoder(&source, &config, target.topic));
-        append_all(&mut writer, if target.partition.is_some() { PIECE } else { TOPIC_PIECE })
+        let reading = LazySource::new(&source, &config);
+        let format = if args.tombstone { LineFormat::Jsonl } else { target.format };
+        let writer = LineWriter::new(format, open(destination, &reading, &target, args, &configs)?);
+        let mut writer = writer.with_options(options).with_encoder(encoder(reading, target.topic));
+        match args.tombstone {
+            true => append_tombstone(&mut writer),
+            false => append_all(&mut writer, if target.partition.is_some() { PIECE } else { TOPIC_PIECE }),
+        }
     })?;
     eprintln!("{summary}");
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns an encoder that opens the source for reading when a line names a schema.
-fn encoder(source: &str, config: &Config, topic: &str) -> Encoder {
-    let (source, config, topic, opened) =
-        (source.to_owned(), config.clone(), topic.to_owned(), OnceCell::new());
-    Encoder::new(move || {
-        // The source must stay open as long as its schemas are read.
-        let fs = opened.get_or_init(|| mount::open(&source, &config).map_err(|error| error.to_string()));
-        Ok(fs.clone()?.schemas_of(&topic))
-    })
+fn encoder(reading: Arc<LazySource>, topic: &str) -> Encoder {
+    let sample = {
+        let (reading, topic) = (reading.clone(), topic.to_owned());
+        move || {
+            let Ok(fs) = reading.get() else { return Arc::default() };
+            fs.of_topic(&topic)
+                .last_sample
+                .renew(fs.schemas_of(&topic), fs.views_of(&topic).unwrap_or_default())
+        }
+    };
+    let topic = topic.to_owned();
+    Encoder::new(move || Ok(reading.get()?.schemas_of(&topic)), sample)
 }
 
 impl<'a> Target<'a> {
@@ -176,6 +185,7 @@ fn missing_topic(&Target { topic, partition, .. }: &Target<'_>, is_live: bool) -
 
 fn open(
     destination: &Destination<'_>,
+    reading: &Arc<LazySource>,
     target: &Target<'_>,
     args: &AppendArgs,
     configs: &TopicConfigs,
@@ -189,13 +199,24 @@ fn open(
     options.partitions = args.layout.partitions.map_or(options.partitions, i64::from);
     let (path, log) =
         (Path::new(destination.spec).join(&topic), destination.log(&topic, configs.log_config())?);
-    let (source, config) = (destination.spec.to_owned(), destination.config.clone());
+    let reading = reading.clone();
     let sample = move || {
-        let fs = mount::open(&source, &config)?;
-        anyhow::Ok(newest_keys(&fs.views_of(&topic)?)?)
+        let views = reading.get()?.views_of(&topic).map_err(|error| error.to_string())?;
+        newest_keys(&views).map_err(|error| error.to_string())
     };
-    let sample = move || sample().map_err(|error| error.to_string());
     Ok(topic_sink(path, log, &options, destination.metadata().as_deref(), sample))
+}
+
+/// Appends one record without a value. The writer has its key.
+fn append_tombstone(writer: &mut LineWriter) -> anyhow::Result<String> {
+    let refused = writer.write(b"{}\n", now()).refused;
+    warn(writer);
+    match refused {
+        Some(WriteError::Line { error, .. }) => bail!("{error}. Nothing was appended"),
+        Some(error) => bail!("{error}"),
+        None => writer.sink().flush()?,
+    }
+    Ok("appended 1 tombstone".to_owned())
 }
 
 /// Appends all lines of standard input. Returns a summary for the user.
@@ -253,6 +274,9 @@ fn collect(piece: &mut [u8]) -> (usize, io::Result<bool>) {
 fn warn(writer: &mut LineWriter) {
     for warning in writer.take_warnings() {
         eprintln!("topicfs: {warning}");
+    }
+    for remark in writer.take_remarks() {
+        eprintln!("topicfs: {}", Printable(&remark));
     }
 }
 

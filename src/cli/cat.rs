@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
-use super::mount::open_named;
+use super::mount::open_for;
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::Look;
 use crate::fs::names::walk::ReadError;
@@ -16,7 +16,7 @@ use crate::units::printable::Printable;
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
-    let fs = open_named(&args.source, &args.options)?;
+    let fs = open_for(Look::of(args.look), &args.source, &args.options)?;
     let (look, mut code, mut hint) = (Look::of(args.look), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();
     for pattern in &args.paths {

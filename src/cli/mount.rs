@@ -11,6 +11,7 @@ use anyhow::{Context, anyhow};
 use super::args::{HelperArgs, MountArgs, OptionArgs, UmountArgs};
 use super::logging::{self, Level, LogDestination, Syslog, open_file};
 use super::messages::with_causes;
+use super::pretty::Look;
 use super::readers;
 use super::status::COULD_NOT_RUN;
 use super::{closed, own};
@@ -125,6 +126,33 @@ pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
 pub(super) fn open_named(source: &str, options: &OptionArgs) -> anyhow::Result<Arc<Fs>> {
     let (source, config) = options.load_for(source)?;
     open(&source, &config)
+}
+
+/// Like [`open_named`], for a command that prints records in this look.
+pub(super) fn open_for(look: Look, source: &str, options: &OptionArgs) -> anyhow::Result<Arc<Fs>> {
+    let (source, mut config) = options.load_for(source)?;
+    if look == Look::Pretty {
+        config.options.topic.readable.get_or_insert(true);
+    }
+    open(&source, &config)
+}
+
+/// The destination of a writing command, which is opened for reading when that is first needed.
+pub(super) struct LazySource {
+    spec: String,
+    config: Config,
+    /// It must stay open as long as its schemas are read.
+    opened: OnceLock<Result<Arc<Fs>, String>>,
+}
+
+impl LazySource {
+    pub(super) fn new(spec: &str, config: &Config) -> Arc<Self> {
+        Arc::new(Self { spec: spec.to_owned(), config: config.clone(), opened: OnceLock::new() })
+    }
+
+    pub(super) fn get(&self) -> Result<Arc<Fs>, String> {
+        self.opened.get_or_init(|| open(&self.spec, &self.config).map_err(|error| error.to_string())).clone()
+    }
 }
 
 fn log_file(named: Option<&Path>, config: &Config) -> anyhow::Result<Option<std::fs::File>> {

@@ -99,8 +99,16 @@ struct Record<'a> {
 #[serde(untagged)]
 enum Payload {
     Text(String),
-    Base64 { base64: String },
-    Hex { hex: String },
+    Base64 {
+        base64: String,
+    },
+    Hex {
+        hex: String,
+    },
+    Number {
+        #[serde(alias = "int", alias = "long", alias = "bigint")]
+        number: i64,
+    },
 }
 
 impl Write for PrettyOutput {
@@ -136,13 +144,31 @@ impl PrettyOutput {
             push_escaped(&name.bytes(), out);
             if let Some(value) = value {
                 out.push(b'=');
-                push_escaped(&value.bytes(), out);
+                self.push_header(&name.bytes(), value, out);
             }
         }
         let is_tombstone = record.value.is_none() && record.value_json.is_none();
         self.push_label(if is_tombstone { "tombstone" } else { "value" }, out);
         self.push_part(record.value.as_ref(), record.value_json, out);
         out.extend_from_slice(b"\n\n");
+    }
+
+    /// Dead letters have a time in milliseconds, and a stack trace of many lines.
+    fn push_header(&self, name: &[u8], value: &Payload, out: &mut Vec<u8>) {
+        match value {
+            Payload::Number { number } if name.ends_with(b"timestamp") => {
+                out.extend(format!("{number} ({})", self.time(Some(*number))).bytes());
+            }
+            Payload::Text(text) if name.ends_with(b"stacktrace") => {
+                for (index, line) in text.lines().enumerate() {
+                    if index > 0 {
+                        push_new_line(1, out);
+                    }
+                    push_escaped(line.replace('\t', "  ").as_bytes(), out);
+                }
+            }
+            _ => push_escaped(&value.bytes(), out),
+        }
     }
 
     fn time(&self, ms: Option<i64>) -> String {
@@ -213,6 +239,7 @@ impl Payload {
     fn bytes(&self) -> Vec<u8> {
         match self {
             Self::Text(text) | Self::Hex { hex: text } => text.clone().into_bytes(),
+            Self::Number { number } => number.to_string().into_bytes(),
             Self::Base64 { base64 } => {
                 STANDARD.decode(base64).unwrap_or_else(|_| base64.clone().into_bytes())
             }

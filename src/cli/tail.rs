@@ -8,7 +8,7 @@ use anyhow::bail;
 
 use super::args::{Lines, TailArgs};
 use super::messages::counted;
-use super::mount::open_named;
+use super::mount::open_for;
 use super::output::Stdout;
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::Look;
@@ -39,7 +39,7 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// If the command can't run. The text says what would work.
 pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let TailRequest { source, paths, lines } = TailRequest::of(args)?;
-    let fs = open_named(source, &args.options)?;
+    let fs = open_for(Look::of(args.look), source, &args.options)?;
     let (look, mut code, mut found) = (Look::of(args.look), ExitCode::SUCCESS, Vec::new());
     for pattern in paths {
         found.extend(existing_paths(&fs, pattern, &mut code));

@@ -96,6 +96,6 @@ pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
 pub(crate) use produce::Produced;
 pub(crate) use properties::is_client_file;
-pub(crate) use registry::{Api, Registry};
+pub(crate) use registry::{Api, ApicurioId, Registry};
 pub(crate) use session::FetchSession;
 pub(crate) use targets::{FetchPosition, Target};

@@ -20,8 +20,17 @@ pub(crate) struct Registry {
     pub(super) login: Option<Login>,
     /// The headers with which Confluent Cloud chooses a registry and an identity pool.
     pub(super) headers: Vec<(&'static str, Secret)>,
+    /// The id that Apicurio's serializers put before a payload, if the settings tell it.
+    pub(crate) id_in_prefix: Option<ApicurioId>,
     /// The index of the server that has answered last.
     pub(super) preferred: AtomicUsize,
+}
+
+/// Apicurio numbers each version, and each distinct text. Its API for Confluent's clients takes only the second kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ApicurioId {
+    Global,
+    Content,
 }
 
 /// The roots of a server's APIs.

@@ -86,11 +86,20 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("value", "how values are written; json: inline in .jsonl, as value_json", choice!(Encoding, value)),
     key(
         "key_schema",
-        "the schema of keys that name none: a file, a full name or an id",
+        "of new and bare keys: latest, subject:NAME, an id, a file, a type",
         Kind::Texts(schemas::OF_KEYS),
     ),
-    key("value_schema", "the schema of values that name none", Kind::Texts(schemas::OF_VALUES)),
+    key(
+        "value_schema",
+        "the schema of new and bare values, like key_schema",
+        Kind::Texts(schemas::OF_VALUES),
+    ),
     key("avro_json", "tagged: as kafka-avro-console-consumer prints it", choice!(AvroJson, avro_json)),
+    key(
+        "readable",
+        "decode Debezium's types, windowed keys and dead-letter headers",
+        of_topic!(Flag, readable),
+    ),
     key("timezone", "of by-time/, --from, .json and .csv; local: your own", of_topic!(Zone, timezone)),
     key(
         "csv_formulas_as_text",
@@ -419,7 +428,15 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Avro and Protobuf",
-        &["schema_registry", "schemas", "schemas_topic", "key_schema", "value_schema", "avro_json"],
+        &[
+            "schema_registry",
+            "schemas",
+            "schemas_topic",
+            "key_schema",
+            "value_schema",
+            "avro_json",
+            "readable",
+        ],
     ),
     (
         "What is shown",

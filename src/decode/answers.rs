@@ -11,10 +11,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, RwLock};
 
 use crate::decode::ids::{IdKind, Part, SchemaId};
-use crate::decode::notes::Notes;
+use crate::decode::notes::{Note, Notes};
 use crate::decode::places::{Miss, Places, Question};
+use crate::decode::rule::{Rule, Target, subject};
 use crate::decode::schema::Schema;
 use crate::decode::style::Style;
+use crate::units::PartitionId;
 
 /// After this many ids without a schema, no others are looked up: first the limit for improbable ids, then for probable ones. Binary
 /// data that only looks like ids would cost a request and memory for each.
@@ -27,9 +29,13 @@ const AT_ONCE: usize = 8;
 pub(crate) struct TopicSchemas {
     pub(super) places: Arc<Places>,
     pub(super) topic: String,
-    /// For the key and the value: the name of the schema of payloads that name none.
-    rules: [Option<String>; 2],
-    pub(super) style: Style,
+    /// For the key and the value: the schema of payloads that name none.
+    rules: [Option<Rule>; 2],
+    pub(crate) style: Style,
+    /// Whether a schema of keys, and one of values, has an `Any`.
+    has_any: [AtomicBool; 2],
+    /// Whether the option `readable` changes the JSON of some schema.
+    has_connect_types: AtomicBool,
     is_registry_topic_closed: AtomicBool,
     answers: RwLock<Answers>,
     /// Locked during look-ups, so that a thousand partitions ask for an id once.
@@ -37,7 +43,12 @@ pub(crate) struct TopicSchemas {
     pub(super) notes: Notes,
     /// The ids that records are known to name, by the stems of their files.
     pub(super) used: Mutex<BTreeMap<String, SchemaId>>,
+    /// The last name of a key, the number of schemas at that time, and the result. A search asks again for each batch.
+    pub(super) last_key_texts: Mutex<Option<(Vec<u8>, usize, KeyTexts)>>,
 }
+
+/// The texts of decoded keys, sorted.
+pub(crate) type KeyTexts = Arc<[Box<[u8]>]>;
 
 /// Says what happens if the place of a schema doesn't answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,8 +84,14 @@ impl TopicSchemas {
     /// `rules` are the options `key_schema` and `value_schema`, which may be empty.
     pub(crate) fn new(places: Arc<Places>, topic: &str, rules: [&str; 2], style: Style) -> Self {
         let rules = Part::BOTH.map(|part| {
-            let by_name = || places.file_of_subject(&subject(topic, part));
-            Some(part.choose(rules)).filter(|rule| !rule.is_empty()).or_else(by_name).map(str::to_owned)
+            let name = part.choose(rules);
+            let of_topic = || {
+                Some(Rule {
+                    name: places.file_of_subject(&subject(topic, part))?.to_owned(),
+                    target: Target::OfTopic,
+                })
+            };
+            if name.is_empty() { of_topic() } else { Some(Rule::parse(topic, part, name)) }
         });
         Self { places, topic: topic.to_owned(), rules, style, ..Self::default() }
     }
@@ -84,8 +101,46 @@ impl TopicSchemas {
         self.is_registry_topic_closed.store(!is_allowed, Ordering::Relaxed);
     }
 
-    pub(super) fn rule(&self, part: Part) -> Option<&str> {
-        part.choose(self.rules.each_ref()).as_deref()
+    pub(super) fn rule(&self, part: Part) -> Option<&Rule> {
+        part.choose(self.rules.each_ref()).as_ref()
+    }
+
+    pub(crate) fn has_rule(&self, part: Part) -> bool {
+        self.rule(part).is_some()
+    }
+
+    /// Whether a folder, a registry or its topic may have schemas.
+    pub(crate) fn has_places(&self) -> bool {
+        !self.places.is_empty()
+    }
+
+    pub(super) fn has_any(&self, part: Part) -> bool {
+        part.choose(self.has_any.each_ref()).load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has_connect_types(&self) -> bool {
+        self.has_connect_types.load(Ordering::Relaxed)
+    }
+
+    /// Returns why keys or values of a partition were not decoded.
+    pub(crate) fn notes_of(&self, partition: PartitionId, parts: &[Part]) -> Vec<Note> {
+        self.notes.of(partition, parts)
+    }
+
+    /// Returns a prepared schema.
+    pub(super) fn found(&self, id: SchemaId, need: Need) -> Option<Arc<Schema>> {
+        if let Answer::Found(schema) = self.answer(id, need)? { Some(schema) } else { None }
+    }
+
+    /// Returns the prepared schemas that keys or values have named.
+    pub(super) fn found_for(&self, part: Part) -> Vec<Arc<Schema>> {
+        let answers = self.answers.read();
+        let of_part = answers.known.iter().filter(|(id, _)| id.part == part && id.kind != IdKind::TypeName);
+        of_part
+            .filter_map(
+                |(_, answer)| if let Answer::Found(schema) = answer { Some(schema.clone()) } else { None },
+            )
+            .collect()
     }
 
     /// Returns `None` until the id is prepared.
@@ -141,24 +196,53 @@ impl TopicSchemas {
 
     /// Asks the places. If only a folder has schemas, the topic's own file stands in for all ids that have none.
     pub(super) fn find(&self, id: SchemaId) -> Result<Arc<Schema>, Miss> {
-        let of_rule = self.rule(id.part).map(|rule| move || self.find_named(id.part, rule));
-        match (id.kind, of_rule) {
-            (IdKind::Rule, Some(of_rule)) => of_rule(),
-            (IdKind::Rule | IdKind::Skipped, _) => Err(Miss::Unknown(String::new())),
-            (_, Some(of_rule))
-                if id.is_probable() && (id.kind == IdKind::Glue || !self.places.know_ids()) =>
-            {
-                self.ask(id, |question| self.places.find(question)).or_else(|miss| match miss {
-                    Miss::Unknown(_) => of_rule(),
-                    other => Err(other),
+        let rule = self.rule(id.part);
+        match id.kind {
+            IdKind::Rule | IdKind::Skipped => rule
+                .filter(|_| id.kind == IdKind::Rule)
+                .map_or(Err(Miss::Unknown(String::new())), |rule| self.find_rule(id.part, rule)),
+            // The envelope can be shown without it.
+            IdKind::TypeName => {
+                self.ask(id, |question| self.places.find(question)).map_err(|miss| match miss {
+                    Miss::Failed(cause) => Miss::Unknown(cause),
+                    other => other,
                 })
             }
-            _ => self.ask(id, |question| self.places.find(question)),
+            _ => {
+                let may_stand_in = id.is_probable()
+                    && id.kind != IdKind::Fingerprint
+                    && (id.kind == IdKind::Glue || !self.places.know_ids());
+                let stand_in = rule.filter(|rule| may_stand_in && !rule.is_subject());
+                match (self.ask(id, |question| self.places.find(question)), stand_in) {
+                    (Err(Miss::Unknown(_)), Some(rule)) => self.find_rule(id.part, rule),
+                    (found, _) => found,
+                }
+            }
         }
     }
 
-    pub(super) fn find_named(&self, part: Part, name: &str) -> Result<Arc<Schema>, Miss> {
-        self.ask(SchemaId::rule(part), |question| self.places.find_named(name, question))
+    /// Asks only a registry and its topic, as the topic's consumers do.
+    pub(super) fn find_registered(&self, id: SchemaId) -> Result<Arc<Schema>, Miss> {
+        self.ask(id, |question| self.places.find_registered(question))
+    }
+
+    pub(super) fn find_rule(&self, part: Part, rule: &Rule) -> Result<Arc<Schema>, Miss> {
+        let id = match &rule.target {
+            Target::Id(id) => *id,
+            Target::Subject(subject) => self.latest(part, subject, IdKind::Registry)?,
+            Target::InFolder => return self.places.find_in_folder(|folder| folder.named(&rule.name)),
+            Target::OfTopic => {
+                return self.places.find_in_folder(|folder| folder.with_stem(&subject(&self.topic, part)));
+            }
+        };
+        self.ask(id, |question| self.places.find(question))
+    }
+
+    /// Returns the id of the newest version of a subject: of this kind if the registry has such ids, or else as Confluent's.
+    pub(super) fn latest(&self, part: Part, subject: &str, kind: IdKind) -> Result<SchemaId, Miss> {
+        self.ask(SchemaId { part, kind, number: 0 }, |question| {
+            self.places.latest(Question { subject, ..question })
+        })
     }
 
     fn ask<T>(&self, id: SchemaId, ask: impl FnOnce(Question<'_>) -> T) -> T {
@@ -172,8 +256,10 @@ impl TopicSchemas {
         found: Result<Arc<Schema>, Miss>,
         need: Need,
     ) -> Result<(), (SchemaId, Miss)> {
-        if found.is_ok() {
+        if let Ok(schema) = &found {
             self.note_used(id);
+            id.part.choose(self.has_any.each_ref()).fetch_or(schema.has_any, Ordering::Relaxed);
+            self.has_connect_types.fetch_or(schema.has_connect_types, Ordering::Relaxed);
         }
         let answers = &mut *self.answers.write();
         if id.kind == IdKind::Skipped {
@@ -230,9 +316,4 @@ impl Answers {
         let answer = outage.filter(|_| need == Need::Optional).or_else(|| self.known.get(&id));
         answer.cloned().or_else(|| is_skipped().then_some(Answer::Skipped))
     }
-}
-
-/// The subject that serializers use by default.
-fn subject(topic: &str, part: Part) -> String {
-    format!("{topic}-{}", part.name())
 }

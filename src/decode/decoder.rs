@@ -1,19 +1,22 @@
-//! The decoder of ordinary topics. It tries the schema that a header names, then that of the topic's rule, then that of a prefix.
+//! The decoder of ordinary topics. It reads with the schemas that were prepared, and notes why a key or value is not decoded.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
 use crate::decode::answers::{Answer, Need, TopicSchemas};
-use crate::decode::avro::container;
-use crate::decode::fault::Fault;
-use crate::decode::framing::Frame;
+use crate::decode::connect;
+use crate::decode::framing::SINGLE_OBJECT_MARK;
 use crate::decode::ids::{IdKind, Part, SchemaId, SchemaName};
-use crate::decode::notes::{Event, Note, Volume};
+use crate::decode::notes::{Event, Volume};
 use crate::decode::places::Miss;
 use crate::decode::plain::PlainType;
 use crate::decode::protobuf::Fields;
+use crate::decode::reading::{Failure, Reader, Reading, frames};
 use crate::decode::stage::{Decoded, RecordDecoder, Schemas};
+use crate::decode::style::Style;
+use crate::decode::window::Window;
 use crate::format::record::Record;
 use crate::units::{Offset, PartitionId};
 
@@ -28,40 +31,51 @@ pub(crate) enum Way {
 }
 
 /// Decodes the records of one partition.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct SchemaDecoder {
     pub(crate) schemas: Arc<TopicSchemas>,
     pub(crate) partition: PartitionId,
     /// For the key and the value.
     pub(crate) ways: [Way; 2],
+    pub(crate) style: Style,
 }
 
-/// The reason why a frame isn't decoded.
-enum Failure {
-    /// `None` if the id is not prepared.
-    Answer(Option<Answer>),
-    Fault(Fault),
+/// Whether the option `readable` may decode a record that names no schema.
+#[inline]
+pub(crate) fn may_have_convention(record: &Record<'_>) -> bool {
+    let has_mark = |bytes: &[u8]| bytes.starts_with(SINGLE_OBJECT_MARK) || connect::may_be_envelope(bytes);
+    // A time has two zeros at its beginning, and so has a sequence number at the same distance from the end, or the time before it.
+    let may_have_window = |key: &[u8]| {
+        matches!(key, [_, .., 0, 0, _, _, _, _, _, _] | [_, .., 0, 0, _, _, _, _, _, _, _, _, _, _])
+    };
+    record.value.is_some_and(has_mark) || record.key.is_some_and(|key| has_mark(key) || may_have_window(key))
 }
 
 impl RecordDecoder for SchemaDecoder {
     fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
-        let (bytes, start) = (part.of(record)?, out.len());
-        let (name, result) = match part.choose(self.ways) {
-            Way::As(plain) => {
-                (plain.of(bytes).name(), plain.of(bytes).decode(bytes, self.schemas.style.into(), out))
+        let on_type = |id, name: &str| self.note_type(record.offset, id, name);
+        match self.read(record, part, &on_type, &|_| {}, out)? {
+            Ok(Reading::Word(word)) => Some(Decoded { schema: Some(SchemaName::Word(word)), message: None }),
+            Ok(Reading::Schema { id, schema, message, fields }) => {
+                let (own, name) = (part.name(), self.name(id));
+                if fields == Fields::OnlyKnown {
+                    let text = || {
+                        format!("a {own} has fields that the schema {name} lacks; its JSON leaves them out")
+                    };
+                    self.note(record.offset, Event::UnknownFields(id), text);
+                }
+                if let Some(doubt) = &schema.doubt {
+                    self.note(record.offset, Event::Doubt(id), || {
+                        format!("{own}s with the schema {name}: {doubt}")
+                    });
+                }
+                Some(Decoded { schema: Some(name), message })
             }
-            _ if bytes.starts_with(container::MAGIC) => {
-                (container::NAME, container::decode(bytes, self.schemas.style.into(), out))
+            Err(failure) => {
+                self.note_failure(record, part, failure);
+                None
             }
-            _ => return self.decode_frames(record, part, out),
-        };
-        let Err(fault) = result else {
-            return Some(Decoded { schema: Some(SchemaName::Word(name)), message: None });
-        };
-        out.truncate(start);
-        let text = || format!("a {} is shown as stored, not as {name}: {fault}", part.name());
-        self.note(Some(record.offset), Event::Fault(SchemaId::rule(part), fault), part, text);
-        None
+        }
     }
 
     fn schemas(&self) -> Option<&dyn Schemas> {
@@ -69,34 +83,38 @@ impl RecordDecoder for SchemaDecoder {
     }
 
     fn needs_frames(&self) -> bool {
-        Part::BOTH
-            .iter()
-            .all(|part| self.schemas.rule(*part).is_none() && !matches!(part.choose(self.ways), Way::As(_)))
+        let has_no_option = |part: &Part| self.schemas.rule(*part).is_none() && self.plain(*part).is_none();
+        !self.style.is_readable && Part::BOTH.iter().all(has_no_option)
     }
 
     fn settings(&self) -> String {
         format!(
-            "{} {:?}",
-            self.schemas.style.avro_json.name(),
-            Part::BOTH.map(|part| self.schemas.rule(part))
+            "{:?} {:?}",
+            self.style,
+            Part::BOTH.map(|part| self.schemas.rule(part).map(|rule| &rule.name))
         )
     }
 }
 
 impl Schemas for SchemaDecoder {
     fn add_needed(&self, record: &Record<'_>, part: Part, ids: &mut BTreeSet<SchemaId>) {
-        if matches!(part.choose(self.ways), Way::As(_)) {
-            return;
-        }
-        let mut frames = self.schemas.frames(record, part).peekable();
+        let Some(bytes) = part.of(record).filter(|_| self.plain(part).is_none()) else { return };
+        let need = self.need(part);
+        let find = |id| self.schemas.found(id, need);
+        let mut frames =
+            frames(part, self.schemas.rule(part), self.style, bytes, record.headers.iter()).peekable();
         while let Some(frame) = frames.next() {
-            self.schemas.add_needed(frame.id, self.need(part), ids);
-            // Bare Avro often begins with a zero. It must not cost a look-up, so the prefix counts only if the rule fails.
-            if frames.peek().is_some()
-                && matches!(self.decode_frame(frame, &mut Vec::new()), Ok(_) | Err(Failure::Answer(None)))
-            {
-                return;
+            self.schemas.add_needed(frame.id, need, ids);
+            // Bare Avro often begins with a zero. It must not cost a look-up, so the second frame counts only if the first fails.
+            let fits = || Reader::new(part, self.style, &find).read_frame(frame, &mut Vec::new()).is_ok();
+            if frames.peek().is_some() && (self.schemas.answer(frame.id, need).is_none() || fits()) {
+                break;
             }
+        }
+        if self.schemas.has_any(part) {
+            let ids = RefCell::new(ids);
+            let on_type = |id, _: &str| self.schemas.add_needed(id, need, &mut ids.borrow_mut());
+            self.read(record, part, &on_type, &|_| {}, &mut Vec::new());
         }
     }
 
@@ -121,115 +139,119 @@ impl Schemas for SchemaDecoder {
 }
 
 impl SchemaDecoder {
+    /// Prepares the schemas of one key or value, for a caller that has no batch reader. This may wait for a registry.
+    pub(crate) fn prepare_for(&self, record: &Record<'_>, part: Part) -> io::Result<()> {
+        loop {
+            let mut ids = BTreeSet::new();
+            self.add_needed(record, part, &mut ids);
+            ids.retain(|id| self.fingerprint(*id).is_none());
+            if ids.is_empty() {
+                return Ok(());
+            }
+            self.prepare(&ids)?;
+        }
+    }
+
+    /// Calls `visit` with the bytes within a key or value that its JSON doesn't have as text.
+    pub(crate) fn for_each_bytes(&self, record: &Record<'_>, part: Part, visit: &dyn Fn(&[u8])) {
+        self.read(record, part, &|_, _| {}, visit, &mut Vec::new());
+    }
+
+    /// Returns the decoder that shows records as `--pretty` does; `None` if this one does.
+    pub(crate) fn readable(&self) -> Option<Self> {
+        let style = Style { is_readable: true, ..self.style };
+        (style != self.style).then(|| Self { style, ..self.clone() })
+    }
+
+    /// Returns `None` for null.
+    fn read(
+        &self,
+        record: &Record<'_>,
+        part: Part,
+        on_type: &dyn Fn(SchemaId, &str),
+        on_bytes: &dyn Fn(&[u8]),
+        out: &mut Vec<u8>,
+    ) -> Option<Result<Reading, Failure>> {
+        let find = &|id| self.schemas.found(id, self.need(part));
+        let (plain, rule) = (self.plain(part), self.schemas.rule(part));
+        let reader = Reader { part, plain, rule, style: self.style, find, on_type, on_bytes };
+        Some(reader.read(part.of(record)?, &record.headers.iter(), out))
+    }
+
+    const fn plain(&self, part: Part) -> Option<PlainType> {
+        if let Way::As(plain) = part.choose(self.ways) { Some(plain) } else { None }
+    }
+
     const fn need(&self, part: Part) -> Need {
         if matches!(part.choose(self.ways), Way::IfPossible) { Need::Optional } else { Need::Required }
     }
 
-    fn decode_frames(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
-        let (start, mut last) = (out.len(), None);
-        for frame in self.schemas.frames(record, part) {
-            match self.decode_frame(frame, out) {
-                Ok((decoded, Fields::All)) => return Some(decoded),
-                Ok((decoded, Fields::OnlyKnown)) => {
-                    let text = || {
-                        format!(
-                            "a {} has fields that the schema {} lacks; its JSON leaves them out",
-                            part.name(),
-                            self.name(frame.id)
-                        )
-                    };
-                    self.note(Some(record.offset), Event::UnknownFields(frame.id), part, text);
-                    return Some(decoded);
-                }
-                Err(failure) => last = Some((frame.id, failure)),
-            }
-            out.truncate(start);
-        }
-        let (id, failure) = last?;
-        // A big-endian number or random bytes are no cause for a note, unless the user expects a schema.
-        let is_doubtful =
-            !id.is_probable() || id.kind == IdKind::Registry && part.of(record)?.len() == size_of::<i64>();
-        if self.need(part) == Need::Required
-            || !is_doubtful
-            || matches!(failure, Failure::Answer(Some(Answer::Outage(_))))
-        {
-            self.note_failure(record.offset, id, &failure);
-        }
-        None
-    }
-
-    fn decode_frame(&self, frame: Frame<'_>, out: &mut Vec<u8>) -> Result<(Decoded<'_>, Fields), Failure> {
-        let schema = match self.schemas.answer(frame.id, self.need(frame.id.part)) {
-            Some(Answer::Found(schema)) => schema,
-            other => return Err(Failure::Answer(other)),
-        };
-        let (message, fields) =
-            schema.decode(frame, self.schemas.style.into(), out).map_err(Failure::Fault)?.unzip();
-        Ok((Decoded { schema: Some(self.name(frame.id)), message }, fields.unwrap_or(Fields::All)))
-    }
-
     fn name(&self, id: SchemaId) -> SchemaName<'_> {
-        self.schemas
-            .rule(id.part)
-            .filter(|_| id.kind == IdKind::Rule)
-            .map_or(SchemaName::Id(id), SchemaName::Word)
+        let rule = self.schemas.rule(id.part).filter(|_| id.kind == IdKind::Rule);
+        rule.map_or(SchemaName::Id(id), |rule| SchemaName::Word(&rule.name))
     }
 
-    fn note_failure(&self, offset: Offset, id: SchemaId, failure: &Failure) {
-        let (part, name) = (id.part.name(), self.name(id));
-        let note = |event, text: &dyn Fn() -> String| self.note(Some(offset), event, id.part, text);
-        match failure {
-            Failure::Fault(fault) => {
-                note(Event::Fault(id, *fault), &|| {
-                    format!("a {part} is shown as stored, since it doesn't fit the schema {name}: {fault}")
-                });
+    fn note_type(&self, offset: Offset, id: SchemaId, name: &str) {
+        let cause = match self.schemas.answer(id, self.need(id.part)) {
+            Some(Answer::Missing(cause)) => cause,
+            Some(Answer::Skipped) => "too many types have no schema".into(),
+            _ => return,
+        };
+        self.note(offset, Event::UnknownType(id), || {
+            format!("an Any of the type {name:.200} is shown as bytes: {cause}")
+        });
+    }
+
+    fn note_failure(&self, record: &Record<'_>, part: Part, failure: Failure) {
+        let (offset, own) = (record.offset, part.name());
+        let id = match failure {
+            Failure::Unframed => return,
+            Failure::Misfit(..) | Failure::NotOfType(..) if part == Part::Key && self.has_window(record) => {
+                let text = || {
+                    "keys end in a window of Kafka Streams, and are shown as stored; -o readable decodes them"
+                        .to_owned()
+                };
+                return self.note(offset, Event::Window(SchemaId::rule(part)), text);
             }
-            Failure::Answer(Some(Answer::Missing(cause))) => {
-                note(Event::NoSchema(id), &|| {
-                    format!("{part}s with the schema {name} are shown as stored: {cause}")
-                });
+            Failure::NotOfType(name, fault) => {
+                let text = || format!("a {own} is shown as stored, not as {name}: {fault}");
+                return self.note(offset, Event::Fault(SchemaId::rule(part), fault), text);
             }
+            Failure::NoSchema(id) | Failure::Misfit(id, _) => id,
+        };
+        // A big-endian number or random bytes are no cause for a note, unless the user expects a schema.
+        let is_doubtful = !id.is_probable()
+            || id.kind == IdKind::Registry && part.of(record).map(<[u8]>::len) == Some(size_of::<i64>());
+        let name = self.name(id);
+        match (self.schemas.answer(id, self.need(part)), failure) {
             // Without the schema's name, all schemas of an outage share one note.
-            Failure::Answer(Some(Answer::Outage(cause))) => note(Event::Outage(id), &|| {
-                format!(
-                    "some {part}s are shown as stored and lack {part}_json, but @decoded asks again: {cause}"
-                )
+            (Some(Answer::Outage(cause)), _) => self.note(offset, Event::Outage(id), || {
+                format!("some {own}s are shown as stored and lack {own}_json, but @decoded asks again: {cause}")
             }),
-            Failure::Answer(Some(Answer::Skipped)) => note(Event::NoSchema(id.skipped()), &|| {
-                format!(
-                    "many {part}s begin like ids that have no schema, so new ids of that kind are not looked up"
-                )
+            _ if is_doubtful && self.need(part) == Need::Optional => {}
+            (_, Failure::Misfit(_, fault)) => self.note(offset, Event::Fault(id, fault), || {
+                format!("a {own} is shown as stored, since it doesn't fit the schema {name}: {fault}")
             }),
-            Failure::Answer(_) => {}
+            (Some(Answer::Missing(cause)), _) => self.note(offset, Event::NoSchema(id), || {
+                format!("{own}s with the schema {name} are shown as stored: {cause}")
+            }),
+            (Some(Answer::Skipped), _) => self.note(offset, Event::NoSchema(id.skipped()), || {
+                format!("many {own}s begin like ids that have no schema, so new ids of that kind are not looked up")
+            }),
+            _ => {}
         }
+    }
+
+    fn has_window(&self, record: &Record<'_>) -> bool {
+        let may_have = record.key.is_some_and(|key| Window::splits(key).next().is_some());
+        let read = |readable: Self| readable.read(record, Part::Key, &|_, _| {}, &|_| {}, &mut Vec::new());
+        may_have && matches!(self.readable().and_then(read), Some(Ok(_)))
     }
 
     /// A user who has asked for no decoding and has no schemas gets no warning.
-    fn note(&self, offset: Option<Offset>, event: Event, part: Part, text: impl FnOnce() -> String) {
-        let is_expected = self.need(part) == Need::Required || !self.schemas.places.is_empty();
+    fn note(&self, offset: Offset, event: Event, text: impl FnOnce() -> String) {
+        let is_expected = self.need(event.id().part) == Need::Required || !self.schemas.places.is_empty();
         let volume = if is_expected { Volume::Warning } else { Volume::Quiet };
-        self.schemas.notes.add((&self.schemas.topic, self.partition, offset), event, volume, text);
-    }
-}
-
-impl TopicSchemas {
-    /// Returns the ways in which a part of a record may be read, in the order in which they are tried.
-    pub(super) fn frames<'a>(
-        &self,
-        record: &Record<'a>,
-        part: Part,
-    ) -> impl Iterator<Item = Frame<'a>> + use<'a> {
-        let frames = part.of(record).filter(|bytes| !bytes.starts_with(container::MAGIC)).map(|bytes| {
-            match Frame::of_headers(part, bytes, record.headers.iter()) {
-                None => [self.rule(part).map(|_| Frame::bare(part, bytes)), Frame::of_prefix(part, bytes)],
-                header => [header, None],
-            }
-        });
-        frames.unwrap_or_default().into_iter().flatten()
-    }
-
-    /// Returns why keys or values of a partition were not decoded.
-    pub(crate) fn notes_of(&self, partition: PartitionId, parts: &[Part]) -> Vec<Note> {
-        self.notes.of(partition, parts)
+        self.schemas.notes.add((&self.schemas.topic, self.partition, Some(offset)), event, volume, text);
     }
 }

@@ -1,32 +1,47 @@
 //! Encodes `value_json` with the schema in `value_schema`, and the same for keys. It registers no schema.
 
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use crate::decode::answers::TopicSchemas;
 use crate::decode::avro::container;
-use crate::decode::fault::{Fault, Misfit};
-use crate::decode::framing::{Frame, ID_HEADERS, Layout, id_bytes};
+use crate::decode::connect;
+use crate::decode::fault::Misfit;
+use crate::decode::framing::{Encoded, Frame, Layout, frame};
 use crate::decode::ids::{IdKind, Part, SchemaId, SchemaName};
 use crate::decode::places::Miss;
 use crate::decode::plain::PlainType;
+use crate::decode::reading::Reader;
+use crate::decode::rule::{Rule, Target};
 use crate::decode::schema::Schema;
-use crate::decode::style::{AvroJson, Context, Style};
+use crate::decode::style::{AvroJson, Provenance, Style, Writing};
 use crate::decode::tree::Json;
+use crate::decode::usage::{Choice, Usage};
+use crate::decode::warnings::{Concern, Warnings};
+use crate::decode::window::Window;
 use crate::format::record::Header;
 
 /// A writer forgets its schemas when it has this many.
 const MAX_KNOWN: usize = 1000;
 
 type Open = Box<dyn Fn() -> Result<Arc<TopicSchemas>, String> + Send>;
+type Sample = Box<dyn Fn() -> Arc<Usage> + Send>;
+type Found = Result<Arc<Schema>, Miss>;
 
 /// Encodes the lines of one writer. It has its own answers, so that a wrong id in a line doesn't hide a schema from readers.
 pub(crate) struct Encoder {
-    /// Called for the first line with a schema, since it may connect to a cluster.
+    /// Called for the first line that needs it, like `sample`, since both may connect to a cluster.
     open: Open,
-    schemas: Option<Arc<TopicSchemas>>,
-    known: BTreeMap<(Part, String), Result<Arc<Schema>, Miss>>,
+    sample: Sample,
+    schemas: OnceCell<Arc<TopicSchemas>>,
+    usage: OnceCell<Arc<Usage>>,
+    /// By id, or by the name of a rule.
+    known: RefCell<BTreeMap<(SchemaId, Option<String>), Found>>,
+    /// By the name of a rule. So `latest` means one version for the whole input.
+    chosen: RefCell<BTreeMap<(Part, String), Result<Choice, Miss>>>,
+    pub(crate) warnings: Warnings,
 }
 
 /// The members of a line that describe a key or value, each as JSON text.
@@ -38,10 +53,11 @@ pub(crate) struct Described<'a> {
     pub(crate) message: Option<&'a str>,
 }
 
-/// The bytes of a key or value, and a header that the record must get.
-pub(crate) struct Encoded {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) header: Option<(&'static [u8], Vec<u8>)>,
+/// The record around a key or value.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Line<'a> {
+    pub(crate) provenance: Provenance,
+    pub(crate) headers: &'a [Header<'a>],
 }
 
 /// The result of comparing stored bytes with their JSON.
@@ -53,159 +69,280 @@ pub(crate) enum Compared {
 }
 
 impl Encoder {
-    pub(crate) fn new(open: impl Fn() -> Result<Arc<TopicSchemas>, String> + Send + 'static) -> Self {
-        Self { open: Box::new(open), schemas: None, known: BTreeMap::new() }
+    pub(crate) fn new(
+        open: impl Fn() -> Result<Arc<TopicSchemas>, String> + Send + 'static,
+        sample: impl Fn() -> Arc<Usage> + Send + 'static,
+    ) -> Self {
+        let (schemas, usage, known, chosen, warnings) = Default::default();
+        Self { open: Box::new(open), sample: Box::new(sample), schemas, usage, known, chosen, warnings }
     }
 
-    /// Encodes the JSON. If one of the line's `headers` names the schema, the bytes get no prefix.
-    pub(crate) fn encode(
-        &mut self,
-        described: Described<'_>,
-        headers: &[Header<'_>],
-    ) -> Result<Encoded, String> {
+    /// Encodes the JSON. If one of the line's headers names the schema, the bytes get no prefix.
+    pub(crate) fn encode(&self, described: Described<'_>, line: Line<'_>) -> Result<Encoded, String> {
         let (Described { part, json, .. }, text) = (described, described.schema_text());
         let name = described.name(text.as_deref())?;
-        let in_header = Frame::of_headers(part, &[], headers.iter().copied());
-        let (layout, id) = match (name, in_header) {
-            (SchemaName::Word(word), _) if word == container::NAME => {
-                return Err(format!("an Avro container can't be encoded; keep `{}`", part.name()));
+        let in_header = Frame::of_headers(part, &[], line.headers.iter().copied()).map(|frame| frame.id);
+        let own = part.name();
+        let unknown = |miss: Miss| format!("{own}_schema {name}: {miss}");
+        let by_id = |id| Ok(Choice { id, schema: self.find(id)?, message: None });
+        let choice = match (name, in_header) {
+            (SchemaName::Word(word @ (container::NAME | connect::NAME)), _) => {
+                return Err(format!("{word} can't be encoded; keep `{own}`"));
             }
-            (SchemaName::Id(id), Some(frame)) if id == frame.id => (frame.layout, None),
-            (_, Some(frame)) => {
-                return Err(format!("a header names the schema {}, not {name}; remove it", frame.id));
+            (SchemaName::Id(id), Some(named)) if id.to_string() == named.to_string() => {
+                by_id(named).map_err(unknown)?
             }
-            (SchemaName::Word(word), None) => match PlainType::from_name(word) {
-                Some(plain) => {
-                    let bytes = plain.encode(json).map_err(|misfit| described.at(&misfit))?;
-                    return Ok(Encoded { bytes, header: None });
+            (_, Some(named)) => {
+                return Err(format!("a header names the schema {named}, not {name}; remove it"));
+            }
+            (SchemaName::Id(id), None) => by_id(id).map_err(unknown)?,
+            (SchemaName::Word(word), None) => {
+                if let Some(plain) = PlainType::from_name(word) {
+                    let encoded = with_window(part, json, |json| plain.encode(json).map(Encoded::from));
+                    return encoded.map_err(|misfit| described.at(&misfit));
                 }
-                None => (Layout::Bare, None),
-            },
-            (SchemaName::Id(id), None) => {
-                (if id.kind == IdKind::Glue { Layout::Glue } else { Layout::Prefix }, Some(id))
+                self.choose_named(part, &self.rule_in_line(part, word)?).map_err(unknown)?
             }
         };
-        let (schemas, message) = (self.schemas()?, described.message_text()?);
-        if let SchemaName::Word(word) = name
-            && word.parse::<u32>().is_ok()
-            && schemas.rule(part) != Some(word)
-        {
+        let choice = Choice { message: described.message_text()?.or(choice.message), ..choice };
+        self.encode_with(&choice, json, line).map_err(|misfit| described.at(&misfit))
+    }
+
+    fn rule_in_line(&self, part: Part, word: &str) -> Result<Rule, String> {
+        let schemas = self.schemas()?;
+        let rule = Rule::parse(&schemas.topic, part, word);
+        if matches!(rule.target, Target::Id(_)) && schemas.rule(part) != Some(&rule) {
             // Consumers couldn't read the record if the quotes were a slip.
             let own = part.name();
             return Err(format!(
                 "{own}_schema: write {word} without quotes. In quotes it means bytes without a prefix, which needs -o {own}_schema={word}"
             ));
         }
-        let schema = self
-            .find(&schemas, part, name)
-            .map_err(|miss| format!("{}_schema {name}: {miss}", part.name()))?;
-        let encoded = schema.encode(layout, message.as_deref(), json, schemas.style.avro_json);
-        let [of_type, payload] = encoded.map_err(|misfit| described.at(&misfit))?;
-        let front = [id.map(id_bytes).unwrap_or_default(), of_type].concat();
-        Ok(match id {
-            Some(SchemaId { kind: IdKind::Guid, .. }) => {
-                Encoded { bytes: payload, header: Some((part.choose(ID_HEADERS), front)) }
+        Ok(rule)
+    }
+
+    /// A line names a rule for bytes that had no prefix. Only a subject is as likely to come from a person.
+    fn choose_named(&self, part: Part, rule: &Rule) -> Result<Choice, Miss> {
+        match rule.is_subject() {
+            true => self.choose(part, rule),
+            false => {
+                Ok(Choice { id: SchemaId::rule(part), schema: self.find_rule(part, rule)?, message: None })
             }
-            _ => Encoded { bytes: [front, payload].concat(), header: None },
+        }
+    }
+
+    /// Returns the schema of an option. Records name it as the topic's newest ones do, or else by its id if it has one.
+    pub(super) fn choose(&self, part: Part, rule: &Rule) -> Result<Choice, Miss> {
+        let key = (part, rule.name.clone());
+        if let Some(chosen) = self.chosen.borrow().get(&key) {
+            return chosen.clone();
+        }
+        let usage = self.usage().of(part);
+        let id = match &rule.target {
+            Target::Id(id) => Ok(Some(*id)),
+            Target::Subject(subject) => {
+                self.schemas().map_err(Miss::Failed)?.latest(part, subject, usage.kind()).map(Some)
+            }
+            Target::InFolder | Target::OfTopic => Ok(None),
+        };
+        let chosen = id.and_then(|id| {
+            let schema = id.map_or_else(|| self.find_rule(part, rule), |id| self.find(id))?;
+            Ok(match usage.like(&schema, id) {
+                Some(like) => Choice { schema, ..like },
+                None => Choice { id: id.unwrap_or(SchemaId::rule(part)), schema, message: None },
+            })
+        });
+        if !matches!(chosen, Err(Miss::Failed(_))) {
+            self.chosen.borrow_mut().insert(key, chosen.clone());
+        }
+        chosen
+    }
+
+    pub(super) fn encode_with(&self, choice: &Choice, json: &str, line: Line<'_>) -> Result<Encoded, Misfit> {
+        let Choice { id, schema, message } = choice;
+        let part = id.part;
+        let in_header = Frame::of_headers(part, &[], line.headers.iter().copied());
+        if let Some(named) = in_header.filter(|named| named.id != *id) {
+            return Err(Misfit::ambiguous(format!(
+                "a header names the schema {}, not {id}; remove it",
+                named.id
+            )));
+        }
+        let find_type = &|name: &str| self.find(SchemaId::of_type(part, name)).ok()?.types();
+        let writing = Writing {
+            style: self.schemas().map_err(Misfit::new)?.style,
+            provenance: line.provenance,
+            find_type,
+        };
+        let layout = in_header.map_or(Layout::of_kind(id.kind), |frame| frame.layout);
+        with_window(part, json, |json| {
+            let written = schema.encode(layout, message.as_deref(), json, writing)?;
+            for (concern, text) in [(Concern::Choice, &written.choice), (Concern::Schema, &schema.doubt)] {
+                text.iter()
+                    .for_each(|text| self.warnings.add(part, concern, || format!("{}: {text}", part.name())));
+            }
+            Ok(frame(
+                if in_header.is_some() { SchemaId::rule(part) } else { *id },
+                &written.of_type,
+                &written.payload,
+            ))
         })
     }
 
     /// Compares the JSON with the `bytes` that the line has too. It fails if the JSON or the schema was edited.
     pub(crate) fn compare(
-        &mut self,
+        &self,
         described: Described<'_>,
         bytes: &[u8],
-        headers: &[Header<'_>],
+        line: Line<'_>,
     ) -> Result<Compared, String> {
         let (part, text) = (described.part, described.schema_text());
         let name = described.name(text.as_deref())?;
+        let own = part.name();
         let refused = |place: String| {
-            let own = part.name();
             format!(
                 "{place} from `{own}`. Remove `{own}` to encode the JSON, or the other `{own}_` members to keep the bytes"
             )
         };
-        let frame = match name {
-            SchemaName::Word(_) => Frame::bare(part, bytes),
+        let (mut plain, mut rule) = (None, None);
+        let schema = match name {
+            SchemaName::Word(container::NAME | connect::NAME) => None,
+            SchemaName::Word(word) if PlainType::from_name(word).is_some() => {
+                plain = PlainType::from_name(word);
+                None
+            }
+            SchemaName::Word(word) => {
+                let topic = self.schemas().map_or("", |schemas| &schemas.topic);
+                Some(self.find_rule(part, rule.insert(Rule::parse(topic, part, word))))
+            }
             SchemaName::Id(id) => {
-                let frame = Frame::of_headers(part, bytes, headers.iter().copied())
+                let frame = Frame::of_headers(part, bytes, line.headers.iter().copied())
                     .or_else(|| Frame::of_prefix(part, bytes));
                 let frame = frame.filter(|frame| frame.id.to_string() == id.to_string());
-                frame.ok_or_else(|| refused(format!("{}_schema differs", part.name())))?
+                Some(self.find(frame.ok_or_else(|| refused(format!("{own}_schema differs")))?.id))
             }
         };
-        let mut first = None;
-        // The line may come from a mount with another option.
-        for form in [AvroJson::Plain, AvroJson::Tagged] {
-            let mut own = Vec::new();
-            match self.decode(name, frame, Style { avro_json: form, is_readable: false }.into(), &mut own) {
-                Ok(()) if own == described.json.as_bytes() => return Ok(Compared::Same),
-                Ok(()) => {}
-                Err(Miss::Failed(cause)) => {
-                    return Err(format!("{}_json can't be compared with its bytes: {cause}", part.name()));
-                }
-                Err(_) => return Ok(Compared::Undecodable),
-            }
-            let own = String::from_utf8_lossy(&own);
-            match Json::parse(&own).and_then(|own| own.check_same(&Json::parse(described.json)?)) {
-                Ok(()) => return Ok(Compared::Same),
-                Err(misfit) => first = first.or(Some(misfit.path)),
-            }
+        if let Some(Err(Miss::Failed(cause))) = &schema {
+            return Err(format!("{own}_json can't be compared with its bytes: {cause}"));
         }
-        Err(refused(format!("{}_json{} differs", part.name(), first.unwrap_or_default())))
-    }
-
-    fn decode(
-        &mut self,
-        name: SchemaName<'_>,
-        frame: Frame<'_>,
-        context: Context<'_>,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Miss> {
-        let word = if let SchemaName::Word(word) = name { word } else { "" };
-        let decoded: Result<(), Fault> = match PlainType::from_name(word) {
-            Some(plain) => plain.decode(frame.body, context, out),
-            None if word == container::NAME => container::decode(frame.body, context, out),
-            None => {
-                let schemas = self.schemas().map_err(Miss::Failed)?;
-                self.find(&schemas, frame.id.part, name)?.decode(frame, context, out).map(drop)
-            }
+        let find = |id: SchemaId| match id.kind {
+            IdKind::TypeName => self.find(id).ok(),
+            _ => schema.clone()?.ok().filter(|_| (id.kind == IdKind::Rule) == rule.is_some()),
         };
-        decoded.map_err(|fault| Miss::Unusable(fault.to_string()))
-    }
-
-    fn schemas(&mut self) -> Result<Arc<TopicSchemas>, String> {
-        let schemas = self.schemas.take().map_or_else(&self.open, Ok)?;
-        Ok(self.schemas.insert(schemas).clone())
-    }
-
-    fn find(
-        &mut self,
-        schemas: &TopicSchemas,
-        part: Part,
-        name: SchemaName<'_>,
-    ) -> Result<Arc<Schema>, Miss> {
-        let key = (part, format!("{name:?}"));
-        if let Some(known) = self.known.get(&key) {
-            return known.clone();
+        let reader = Reader { plain, rule: rule.as_ref(), ..Reader::new(part, Style::default(), &find) };
+        match first_difference(reader, bytes, line, described.json) {
+            Ok(compared) => Ok(compared),
+            // The source may have known a type that this place doesn't know, or the other way round.
+            Err(_) if self.has_other_types(reader, bytes, line, described.json) => Ok(Compared::Undecodable),
+            Err(misfit) => Err(refused(format!("{own}_json{} differs", misfit.path))),
         }
-        let found = match name {
-            SchemaName::Id(id) => schemas.find(id),
-            SchemaName::Word(word) => schemas.find_named(part, word),
-        };
-        if self.known.len() >= MAX_KNOWN {
-            self.known.clear();
+    }
+
+    /// Whether the bytes have an `Any` that only one of them and the JSON has decoded.
+    fn has_other_types(&self, reader: Reader<'_>, bytes: &[u8], line: Line<'_>, json: &str) -> bool {
+        let is_unknown = Cell::new(false);
+        let on_type = &|id, _: &str| is_unknown.set(is_unknown.get() || self.find(id).is_err());
+        let _ = Reader { on_type, ..reader }.read(bytes, &line.headers.iter().copied(), &mut Vec::new());
+        let find = &|id: SchemaId| (reader.find)(id).filter(|_| id.kind != IdKind::TypeName);
+        is_unknown.get()
+            || first_difference(Reader { find, ..reader }, bytes, line, json) == Ok(Compared::Same)
+    }
+
+    pub(super) fn schemas(&self) -> Result<&Arc<TopicSchemas>, String> {
+        match self.schemas.get() {
+            Some(schemas) => Ok(schemas),
+            None => (self.open)().map(|opened| self.schemas.get_or_init(|| opened)),
+        }
+    }
+
+    pub(super) fn usage(&self) -> &Usage {
+        self.usage.get_or_init(&self.sample)
+    }
+
+    /// Returns the sample if it was taken.
+    pub(super) fn known_usage(&self) -> Option<&Usage> {
+        self.usage.get().map(|usage| &**usage)
+    }
+
+    pub(super) fn find(&self, id: SchemaId) -> Found {
+        self.remember((id, None), |schemas| schemas.find(id))
+    }
+
+    fn find_rule(&self, part: Part, rule: &Rule) -> Found {
+        self.remember((SchemaId::rule(part), Some(rule.name.clone())), |schemas| {
+            schemas.find_rule(part, rule)
+        })
+    }
+
+    fn remember(&self, key: (SchemaId, Option<String>), find: impl FnOnce(&TopicSchemas) -> Found) -> Found {
+        let known = &mut *self.known.borrow_mut();
+        if let Some(found) = known.get(&key) {
+            return found.clone();
+        }
+        let found = find(self.schemas().map_err(Miss::Failed)?);
+        if known.len() >= MAX_KNOWN {
+            known.clear();
         }
         if !matches!(found, Err(Miss::Failed(_))) {
-            self.known.insert(key, found.clone());
+            known.insert(key, found.clone());
         }
         found
     }
 }
 
+/// Encodes JSON as it is, or else as a key with a window.
+pub(super) fn with_window(
+    part: Part,
+    json: &str,
+    encode: impl Fn(&str) -> Result<Encoded, Misfit>,
+) -> Result<Encoded, Misfit> {
+    encode(json).or_else(|misfit| {
+        let (inner, window) = Window::split_json(json).filter(|_| part == Part::Key).ok_or(misfit)?;
+        let mut encoded = encode(&inner).map_err(|misfit| misfit.in_member("key"))?;
+        encoded.bytes.append(&mut window.to_bytes());
+        Ok(encoded)
+    })
+}
+
+/// Fails at the first place where the JSON is not that of the bytes. It may come from a mount with other options, so each style is tried.
+fn first_difference(
+    reader: Reader<'_>,
+    bytes: &[u8],
+    line: Line<'_>,
+    json: &str,
+) -> Result<Compared, Misfit> {
+    let mut first = None;
+    for (avro_json, is_readable) in [
+        (AvroJson::Plain, false),
+        (AvroJson::Tagged, false),
+        (AvroJson::Plain, true),
+        (AvroJson::Tagged, true),
+    ] {
+        let mut own = Vec::new();
+        let reader = Reader { style: Style { avro_json, is_readable }, ..reader };
+        if reader.read(bytes, &line.headers.iter().copied(), &mut own).is_err() {
+            continue;
+        }
+        let own = String::from_utf8_lossy(&own);
+        let check = || Json::parse(&own)?.check_same(&Json::parse(json)?);
+        match if own == json { Ok(()) } else { check() } {
+            Ok(()) => return Ok(Compared::Same),
+            Err(misfit) => first = first.or(Some(misfit)),
+        }
+    }
+    first.map_or(Ok(Compared::Undecodable), Err)
+}
+
 impl fmt::Debug for Encoder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Encoder").finish_non_exhaustive()
+    }
+}
+
+/// Knows only the plain types, such as `long`.
+impl Default for Encoder {
+    fn default() -> Self {
+        Self::new(|| Ok(Arc::default()), Arc::default)
     }
 }
 
@@ -234,7 +371,7 @@ impl Described<'_> {
         id.or(text.map(|text| SchemaName::of_text(self.part, text))).ok_or_else(expected)
     }
 
-    fn at(&self, Misfit { path, cause }: &Misfit) -> String {
+    fn at(&self, Misfit { path, cause, .. }: &Misfit) -> String {
         format!("{}_json{path}: {cause}", self.part.name())
     }
 }

@@ -51,11 +51,17 @@ pub(crate) struct Misfit {
     /// As `jq` writes it: `.items[2].price`.
     pub(super) path: String,
     pub(super) cause: String,
+    /// Whether the JSON fits in several ways. Otherwise it doesn't fit at all.
+    pub(super) is_ambiguous: bool,
 }
 
 impl Misfit {
     pub(super) fn new(cause: impl fmt::Display) -> Self {
-        Self { path: String::new(), cause: cause.to_string() }
+        Self { path: String::new(), cause: cause.to_string(), is_ambiguous: false }
+    }
+
+    pub(super) fn ambiguous(cause: impl fmt::Display) -> Self {
+        Self { is_ambiguous: true, ..Self::new(cause) }
     }
 
     /// Makes the path begin at the enclosing object.

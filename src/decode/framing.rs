@@ -7,6 +7,7 @@
 //! | Apicurio 2 | `00`, global id (8 bytes), payload | its name in a small message before the payload |
 //! | Apicurio 2 | the header `apicurio.value.globalId` or `.contentId` (8 bytes) | the header `apicurio.protobuf.type` or `.value.msgType` |
 //! | AWS Glue | `03`, `00` or `05` for zlib, version id (16 bytes), payload | its position among the sorted names |
+//! | Avro's single object | `c3 01`, fingerprint (8 bytes, little-endian), payload | |
 //!
 //! A header wins over a prefix. Much other binary data begins like this too, so a frame proves nothing.
 
@@ -14,8 +15,9 @@ use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::format::record::{Header, Record};
 
 /// Confluent's headers for the key and the value.
-pub(super) const ID_HEADERS: [&[u8]; 2] = [b"__key_schema_id", b"__value_schema_id"];
+const ID_HEADERS: [&[u8]; 2] = [b"__key_schema_id", b"__value_schema_id"];
 const APICURIO_HEADERS: [&[u8]; 2] = [b"apicurio.key.", b"apicurio.value."];
+pub(super) const SINGLE_OBJECT_MARK: &[u8] = &[0xc3, 1];
 
 /// A key or value, and the id of its schema.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +31,7 @@ pub(super) struct Frame<'a> {
 /// Says what a body has beside the payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout<'a> {
-    /// Nothing: a rule has named the schema.
+    /// Nothing: a rule or a fingerprint has named the schema.
     Bare,
     /// The type of a Protobuf message comes first.
     Prefix,
@@ -58,6 +60,19 @@ pub(crate) fn may_have_prefix(record: &Record<'_>) -> bool {
         _ => false,
     };
     has_mark(record.value) || has_mark(record.key)
+}
+
+/// Like [`may_be_framed`], for the key alone.
+pub(crate) fn may_have_framed_key(record: &Record<'_>) -> bool {
+    let names_key = |name: &[u8]| name == ID_HEADERS[0] || name.starts_with(APICURIO_HEADERS[0]);
+    may_have_prefix(&Record { value: None, ..*record })
+        || record.headers.iter().any(|header| names_key(header.name))
+}
+
+/// Whether a key or value may be an Avro container, or compressed by Glue.
+#[inline]
+pub(crate) const fn may_be_compressed(bytes: &[u8]) -> bool {
+    matches!(bytes, [b'O', b'b', b'j', 1, ..] | [3, 5, ..])
 }
 
 /// Whether a header of this name may name a schema.
@@ -98,7 +113,7 @@ impl<'a> Frame<'a> {
             return Some(Self { id, layout: Layout::ConfluentHeader(path), body });
         }
         let (kind, bytes) =
-            global.map(|id| (IdKind::Global, id)).or(content.map(|id| (IdKind::Registry, id)))?;
+            global.map(|id| (IdKind::GlobalHeader, id)).or(content.map(|id| (IdKind::ContentHeader, id)))?;
         // Apicurio 3 can write four bytes.
         let number = [4, 8].contains(&bytes.len()).then(|| big_endian(bytes))?;
         Some(Self {
@@ -116,6 +131,20 @@ impl<'a> Frame<'a> {
         let (layout, (id, body)) = match bytes {
             // No registry gives the id 0, so these are the high bytes of a long id.
             [0, 0, 0, 0, 0, rest @ ..] => (Layout::Prefix, id(IdKind::Global, 4, rest)?),
+            [0xc3, 1, rest @ ..] => {
+                let (number, body) = rest.split_first_chunk()?;
+                (
+                    Layout::Bare,
+                    (
+                        SchemaId {
+                            part,
+                            kind: IdKind::Fingerprint,
+                            number: u64::from_le_bytes(*number).into(),
+                        },
+                        body,
+                    ),
+                )
+            }
             [3, 0, rest @ ..] => (Layout::Glue, id(IdKind::Glue, 16, rest)?),
             [3, 5, rest @ ..] => (Layout::GlueZlib, id(IdKind::Glue, 16, rest)?),
             _ => (Layout::Prefix, confluent_id(part, bytes)?),
@@ -137,14 +166,49 @@ fn big_endian(bytes: &[u8]) -> u128 {
     bytes.iter().fold(0, |number, byte| number << 8 | u128::from(*byte))
 }
 
-/// Returns the bytes that name a schema, as a prefix or in Confluent's header.
-pub(super) fn id_bytes(id: SchemaId) -> Vec<u8> {
-    let (mark, len): (&[u8], usize) = match id.kind {
-        IdKind::Registry => (&[0], 4),
-        IdKind::Global => (&[0], 8),
-        IdKind::Guid | IdKind::GuidPrefix => (&[1], 16),
-        IdKind::Glue => (&[3, 0], 16),
-        IdKind::Rule | IdKind::Skipped => (&[], 0),
+/// The bytes of a key or value, and a header that the record must get.
+#[derive(Debug, Clone)]
+pub(crate) struct Encoded {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) header: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+impl From<Vec<u8>> for Encoded {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self { bytes, header: None }
+    }
+}
+
+impl Layout<'_> {
+    /// Returns the layout that the serializers of this kind of id write.
+    pub(super) const fn of_kind(kind: IdKind) -> Self {
+        match kind {
+            IdKind::Registry | IdKind::Guid | IdKind::GuidPrefix => Self::Prefix,
+            IdKind::Global | IdKind::ContentHeader | IdKind::GlobalHeader => Self::ApicurioHeader(None),
+            IdKind::Glue => Self::Glue,
+            IdKind::Rule | IdKind::Skipped | IdKind::Fingerprint | IdKind::TypeName => Self::Bare,
+        }
+    }
+}
+
+/// The reverse of reading a frame. `of_type` names the type of a Protobuf message.
+pub(super) fn frame(id: SchemaId, of_type: &[u8], payload: &[u8]) -> Encoded {
+    let number = id.number.to_be_bytes();
+    let apicurio =
+        |name: &[u8]| Some(([id.part.choose(APICURIO_HEADERS), name].concat(), number[8..].to_vec()));
+    let (prefix, header) = match id.kind {
+        IdKind::Registry => ([&[0], &number[12..]].concat(), None),
+        IdKind::Global => ([&[0], &number[8..]].concat(), None),
+        IdKind::GuidPrefix => ([&[1], &number[..]].concat(), None),
+        IdKind::Glue => ([&[3, 0], &number[..]].concat(), None),
+        IdKind::Fingerprint => ([SINGLE_OBJECT_MARK, &(id.number as u64).to_le_bytes()].concat(), None),
+        IdKind::Rule | IdKind::Skipped | IdKind::TypeName => (Vec::new(), None),
+        IdKind::ContentHeader => (Vec::new(), apicurio(b"contentId")),
+        IdKind::GlobalHeader => (Vec::new(), apicurio(b"globalId")),
+        IdKind::Guid => {
+            let header = (id.part.choose(ID_HEADERS).to_vec(), [&[1], &number[..], of_type].concat());
+            return Encoded { bytes: payload.to_vec(), header: Some(header) };
+        }
     };
-    [mark, &id.number.to_be_bytes()[16 - len..]].concat()
+    Encoded { bytes: [&prefix, of_type, payload].concat(), header }
 }

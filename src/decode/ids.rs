@@ -6,9 +6,12 @@
 //! | `"1b4e28ba-2fa1-11d2-883f-0016d3cca427"` | Confluent's GUID |
 //! | `"apicurio:17"` | Apicurio's global id |
 //! | `"glue:1b4e28ba-2fa1-11d2-883f-0016d3cca427"` | the id of a version in AWS Glue |
-//! | any other string | a rule's schema, `avro-container`, or a plain type such as `long` |
+//! | `"fingerprint:8f5c393f1ad57572"` | the fingerprint of Avro's single-object encoding |
+//! | any other string | a rule's schema, `avro-container`, `connect-json`, or a plain type such as `long` |
 
 use std::fmt;
+
+use md5::{Digest, Md5};
 
 use crate::decode::json::{parse_uuid, push_integer, push_text, uuid_text};
 use crate::format::record::Record;
@@ -44,6 +47,10 @@ impl Part {
             Self::Value => value,
         }
     }
+
+    pub(crate) const fn choose_mut<T>(self, both: &mut [T; 2]) -> &mut T {
+        &mut both[self as usize]
+    }
 }
 
 /// Identifies a schema among those of one topic.
@@ -60,20 +67,28 @@ pub struct SchemaId {
 /// The kinds of ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IdKind {
-    /// The id of Confluent's API. Apicurio calls it the content id.
+    /// The four bytes of Confluent's prefix. For Apicurio that is the content id, unless the client's settings say otherwise.
     Registry,
     /// Confluent's GUID, in a header.
     Guid,
     /// Confluent's GUID, before the payload.
     GuidPrefix,
-    /// Apicurio's global id.
+    /// The eight bytes of Apicurio's prefix: the global id, unless the client's settings say otherwise.
     Global,
     /// The id of a version in AWS Glue.
     Glue,
     /// The schema that the topic's options name. The number is 0.
     Rule,
-    /// Stands for all ids that are not looked up any more. The number is 1 for probable ids, and 0 for the others.
+    /// Stands for all ids that are not looked up any more. The number is 0 for improbable ids, 2 for types, and 1 for the others.
     Skipped,
+    /// Apicurio's content id, in a header.
+    ContentHeader,
+    /// Apicurio's global id, in a header.
+    GlobalHeader,
+    /// The fingerprint of Avro's single-object encoding.
+    Fingerprint,
+    /// A hash of the type that a Protobuf `Any` names.
+    TypeName,
 }
 
 impl SchemaId {
@@ -84,24 +99,35 @@ impl SchemaId {
         Self { part, kind: IdKind::Rule, number: 0 }
     }
 
+    pub(super) fn of_type(part: Part, name: &str) -> Self {
+        Self { part, kind: IdKind::TypeName, number: Self::number_of_type(name) }
+    }
+
+    pub(super) fn number_of_type(name: &str) -> u128 {
+        u128::from_be_bytes(Md5::digest(name).into())
+    }
+
     /// Whether the id is unlikely to come from other binary data. One in 128 random values looks as if it had an improbable id.
     pub(super) const fn is_probable(self) -> bool {
         match self.kind {
-            IdKind::Registry | IdKind::Global => self.number < USUAL_IDS,
-            IdKind::Guid | IdKind::Glue | IdKind::Rule => true,
+            IdKind::Registry | IdKind::Global | IdKind::ContentHeader | IdKind::GlobalHeader => {
+                self.number < USUAL_IDS
+            }
+            IdKind::Guid | IdKind::Glue | IdKind::Rule | IdKind::Fingerprint | IdKind::TypeName => true,
             IdKind::GuidPrefix => false,
-            IdKind::Skipped => self.number == 1,
+            IdKind::Skipped => self.number > 0,
         }
     }
 
     /// Returns the id that stands for this one if it is not looked up.
     pub(super) fn skipped(self) -> Self {
-        Self { part: self.part, kind: IdKind::Skipped, number: self.is_probable().into() }
+        let number = if self.kind == IdKind::TypeName { 2 } else { self.is_probable().into() };
+        Self { part: self.part, kind: IdKind::Skipped, number }
     }
 
     /// The name of the schema's file, without an extension.
     pub(super) fn stem(self) -> String {
-        self.to_string().replace("apicurio:", "apicurio-").replace("glue:", "")
+        self.to_string().replace("glue:", "").replace(':', "-")
     }
 
     /// Returns the form in which the cache saves the id.
@@ -110,8 +136,21 @@ impl SchemaId {
     }
 
     pub(crate) fn from_bytes(&[part, kind, number @ ..]: &[u8; Self::LEN]) -> Option<Self> {
-        use IdKind::{Global, Glue, Guid, GuidPrefix, Registry, Rule, Skipped};
-        let mut kinds = [Registry, Guid, GuidPrefix, Global, Glue, Rule, Skipped].into_iter();
+        use IdKind::*;
+        let mut kinds = [
+            Registry,
+            Guid,
+            GuidPrefix,
+            Global,
+            Glue,
+            Rule,
+            Skipped,
+            ContentHeader,
+            GlobalHeader,
+            Fingerprint,
+            TypeName,
+        ]
+        .into_iter();
         let (part, kind) = (*Part::BOTH.get(usize::from(part))?, kinds.find(|own| *own as u8 == kind)?);
         Some(Self { part, kind, number: u128::from_be_bytes(number) })
     }
@@ -120,10 +159,12 @@ impl SchemaId {
 impl fmt::Display for SchemaId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.kind {
-            IdKind::Registry => self.number.fmt(f),
+            IdKind::Registry | IdKind::ContentHeader => self.number.fmt(f),
             IdKind::Guid | IdKind::GuidPrefix => f.write_str(&uuid_text(self.number)),
-            IdKind::Global => write!(f, "apicurio:{}", self.number),
+            IdKind::Global | IdKind::GlobalHeader => write!(f, "apicurio:{}", self.number),
             IdKind::Glue => write!(f, "glue:{}", uuid_text(self.number)),
+            IdKind::Fingerprint => write!(f, "fingerprint:{:016x}", self.number),
+            IdKind::TypeName => write!(f, "type:{:016x}", self.number as u64),
             IdKind::Rule => write!(f, "{}_schema", self.part.name()),
             IdKind::Skipped => f.write_str("other"),
         }
@@ -142,6 +183,9 @@ impl<'a> SchemaName<'a> {
     pub(super) fn of_text(part: Part, text: &'a str) -> Self {
         let (kind, number) = match text.split_once(':') {
             Some(("apicurio", number)) => (IdKind::Global, number.parse::<u64>().ok().map(u128::from)),
+            Some(("fingerprint", digits)) => {
+                (IdKind::Fingerprint, u64::from_str_radix(digits, 16).ok().map(u128::from))
+            }
             Some(("glue", uuid)) => (IdKind::Glue, parse_uuid(uuid)),
             _ => (IdKind::Guid, parse_uuid(text)),
         };
@@ -151,7 +195,9 @@ impl<'a> SchemaName<'a> {
     /// Appends the member's value.
     pub(crate) fn push_json(self, out: &mut Vec<u8>) {
         match self {
-            Self::Id(SchemaId { kind: IdKind::Registry, number, .. }) => push_integer(number, out),
+            Self::Id(SchemaId { kind: IdKind::Registry | IdKind::ContentHeader, number, .. }) => {
+                push_integer(number, out);
+            }
             Self::Id(id) => push_text(&id.to_string(), out),
             Self::Word(word) => push_text(word, out),
         }

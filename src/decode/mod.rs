@@ -7,14 +7,19 @@
 //! |---|---|
 //! | `stage` | the traits of a decoder |
 //! | `internal` | the decoder of Kafka's internal topics |
-//! | `decoder`, `encoder` | the decoder of all other topics; the reverse, for append files |
+//! | `reading` | finds the type or schema that the bytes of a key or value fit |
+//! | `decoder` | the decoder of all other topics |
+//! | `encoder`, `typed` | the reverse, for append files: by the schema that a line names; by the topic's options |
+//! | `usage`, `warnings` | how a topic's newest records are encoded; the warnings of a writer |
+//! | `spelling`, `meanings` | a key in all versions of its schema; an id in two registries |
 //! | `answers`, `notes`, `used` | the schemas of one topic; why records are not decoded; the files of `schemas/` |
 //! | `places` | where schemas come from |
-//! | `schema` | one schema in any language |
+//! | `schema`, `shapes`, `rule` | one schema in any language; its types for comparing; the options that name one |
 //! | `framing`, `ids` | how a record names its schema |
 //! | `avro`, `protobuf`, `plain` | the encodings |
-//! | `style` | the settings of a decoding |
-//! | `decimal`, `time` | decimals, dates and times as text |
+//! | `connect`, `window`, `headers` | the conventions of Connect, Streams and Spring, for the option `readable` |
+//! | `style` | the settings of decoding and encoding |
+//! | `logical`, `decimal`, `time` | decimals, dates and times as text |
 //! | `fault`, `varint` | limits and errors; integers of variable length |
 //! | `json`, `json_string`, `tree` | writes JSON's tokens; escapes strings; reads JSON without losing digits |
 //! | `trial` | one schema for the fuzz targets |
@@ -22,40 +27,58 @@
 
 mod answers;
 mod avro;
+mod connect;
 mod decimal;
 mod decoder;
 mod encoder;
 mod fault;
 mod framing;
+pub(crate) mod headers;
 mod ids;
 pub(crate) mod internal;
 pub mod jackson;
 pub mod java;
 pub(crate) mod json;
 pub(crate) mod json_string;
+mod logical;
+mod meanings;
 mod notes;
 pub(crate) mod places;
 mod plain;
 mod protobuf;
+mod reading;
+mod rule;
 mod schema;
+mod shapes;
+mod spelling;
 mod stage;
 mod style;
 mod time;
 mod tree;
 #[doc(hidden)]
 pub mod trial;
+mod typed;
+mod usage;
 mod used;
 mod varint;
+mod warnings;
+mod window;
 
 pub use ids::{IdKind, Part, SchemaId};
 pub use stage::{Decoded, RecordDecoder, Schemas};
 pub use style::AvroJson;
 
-pub(crate) use answers::TopicSchemas;
-pub(crate) use decoder::{SchemaDecoder, Way};
-pub(crate) use encoder::{Compared, Described, Encoder};
-pub(crate) use framing::{may_be_framed, may_have_id, may_have_prefix};
-pub(crate) use notes::Note;
+pub(crate) use answers::{KeyTexts, TopicSchemas};
+pub(crate) use decoder::{SchemaDecoder, Way, may_have_convention};
+pub(crate) use encoder::{Compared, Described, Encoder, Line};
+pub(crate) use framing::{
+    Encoded, may_be_compressed, may_be_framed, may_have_framed_key, may_have_id, may_have_prefix,
+};
+pub(crate) use meanings::Meanings;
+pub(crate) use notes::{Effect, Note};
 pub(crate) use plain::PlainType;
-pub(crate) use style::Style;
+pub(crate) use style::{Provenance, Style};
+pub(crate) use typed::{Input, Notation, Outcome};
+pub(crate) use usage::{Sampler, Usage};
 pub(crate) use used::NamedIds;
+pub(crate) use warnings::{Concern, Warnings};

@@ -22,6 +22,47 @@ pub(super) enum Event {
     FailedRead(SchemaId),
     Fault(SchemaId, Fault),
     UnknownFields(SchemaId),
+    UnknownType(SchemaId),
+    Window(SchemaId),
+    /// The schema is used, but may be the wrong one.
+    Doubt(SchemaId),
+}
+
+impl Event {
+    pub(super) const fn id(self) -> SchemaId {
+        let (Self::NoSchema(id)
+        | Self::Outage(id)
+        | Self::FailedRead(id)
+        | Self::Fault(id, _)
+        | Self::UnknownFields(id)
+        | Self::UnknownType(id)
+        | Self::Window(id)
+        | Self::Doubt(id)) = self;
+        id
+    }
+
+    const fn effect(self) -> Effect {
+        match self {
+            Self::Window(_) => Effect::Hint,
+            Self::UnknownType(_) | Self::Doubt(_) => Effect::Doubt,
+            Self::NoSchema(_) | Self::Fault(..) | Self::UnknownFields(_) => Effect::Undecoded,
+            Self::Outage(_) | Self::FailedRead(_) => Effect::Outage,
+        }
+    }
+}
+
+/// What a note means for a search, from the least to the most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) enum Effect {
+    /// Nothing, since a search reads these records anyway.
+    #[default]
+    Hint,
+    /// All text is searched, but the user should know the cause.
+    Doubt,
+    /// The records may have no schema at all.
+    Undecoded,
+    /// The place of the schemas has not answered.
+    Outage,
 }
 
 /// Whether a cause goes to the log too.
@@ -37,8 +78,7 @@ pub(crate) struct Note {
     /// The first such record.
     pub(crate) offset: Option<Offset>,
     pub(crate) cause: String,
-    /// Whether the place of the schemas has not answered. Otherwise the records may have no schema at all.
-    pub(crate) is_outage: bool,
+    pub(crate) effect: Effect,
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +96,7 @@ struct Cause {
     records: BTreeMap<PartitionId, Option<Offset>>,
     /// Whether it concerns keys, values or both.
     parts: BTreeSet<Part>,
-    is_outage: bool,
+    effect: Effect,
     is_logged: bool,
 }
 
@@ -79,13 +119,8 @@ impl Notes {
         let text =
             if causes.len() < MAX_CAUSES || causes.contains_key(&text) { text } else { MORE.to_owned() };
         let cause = causes.entry(text.clone()).or_default();
-        let (Event::NoSchema(id)
-        | Event::Outage(id)
-        | Event::FailedRead(id)
-        | Event::Fault(id, _)
-        | Event::UnknownFields(id)) = event;
-        cause.parts.insert(id.part);
-        cause.is_outage |= matches!(event, Event::Outage(_) | Event::FailedRead(_));
+        cause.parts.insert(event.id().part);
+        cause.effect = cause.effect.max(event.effect());
         cause.records.entry(partition).or_insert(offset);
         if volume == Volume::Warning && !std::mem::replace(&mut cause.is_logged, true) {
             let at = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
@@ -102,7 +137,7 @@ impl Notes {
                 Some(Note {
                     offset: *cause.records.get(&partition)?,
                     cause: text.clone(),
-                    is_outage: cause.is_outage,
+                    effect: cause.effect,
                 })
             })
             .collect()

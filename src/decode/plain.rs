@@ -1,8 +1,10 @@
 //! Keys and values of Kafka's plain serializers, and Protobuf without a schema. Only an option can tell their type.
 
+use std::borrow::Cow;
+
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::jackson::java_float;
-use crate::decode::json::{parse_uuid, push_integer, push_text, uuid_text};
+use crate::decode::json::{as_json, parse_uuid, push_integer, push_text, uuid_text};
 use crate::decode::protobuf;
 use crate::decode::style::Context;
 use crate::decode::tree::Json;
@@ -17,6 +19,8 @@ pub(crate) enum PlainType {
     /// Many others write the 16 bytes.
     BinaryUuid,
     ProtobufRaw,
+    /// The text before a window.
+    Text,
 }
 
 impl PlainType {
@@ -29,11 +33,20 @@ impl PlainType {
             Self::Uuid => "uuid",
             Self::BinaryUuid => "uuid-binary",
             Self::ProtobufRaw => "protobuf-raw",
+            Self::Text => "string",
         }
     }
 
     pub(super) fn from_name(name: &str) -> Option<Self> {
-        let all = [Self::Int, Self::Long, Self::Double, Self::Uuid, Self::BinaryUuid, Self::ProtobufRaw];
+        let all = [
+            Self::Int,
+            Self::Long,
+            Self::Double,
+            Self::Uuid,
+            Self::BinaryUuid,
+            Self::ProtobufRaw,
+            Self::Text,
+        ];
         all.into_iter().find(|own| own.name() == name)
     }
 
@@ -54,8 +67,20 @@ impl PlainType {
             }
             Self::BinaryUuid => push_text(&uuid_text(u128::from_be_bytes(exactly(bytes)?)), out),
             Self::ProtobufRaw => protobuf::raw::decode(bytes, context, out)?,
+            Self::Text => {
+                let text = std::str::from_utf8(bytes).ok().filter(|text| !text.contains(char::is_control));
+                push_text(text.ok_or(Fault::NotOfType)?, out);
+            }
         }
         Ok(())
+    }
+
+    /// Encodes a value as tables and lines show it: as JSON, but without quotes around a UUID or NaN.
+    pub(crate) fn encode_text(self, text: &str) -> Result<Vec<u8>, Misfit> {
+        self.encode(
+            &as_json(text.as_bytes())
+                .map_or_else(|| Json::Text(text.to_owned()).to_text().into(), Cow::Borrowed),
+        )
     }
 
     pub(super) fn encode(self, json: &str) -> Result<Vec<u8>, Misfit> {
@@ -80,6 +105,7 @@ impl PlainType {
             (Self::BinaryUuid, Json::Text(text)) => {
                 parse_uuid(text).map(|number| number.to_be_bytes().into())
             }
+            (Self::Text, Json::Text(text)) => Some(text.as_bytes().into()),
             _ => None,
         };
         bytes.ok_or_else(|| Misfit::new(format!("expected {}, not {json}", self.name())))

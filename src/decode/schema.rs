@@ -15,9 +15,12 @@ use crate::decode::avro;
 use crate::decode::avro::container::read_payload;
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::framing::{Frame, Layout};
+use crate::decode::ids::Part;
 use crate::decode::json::{as_json, push_minified};
-use crate::decode::protobuf::{Fields, Messages};
-use crate::decode::style::{AvroJson, Context};
+use crate::decode::protobuf::types::Types;
+use crate::decode::protobuf::{self, Fields, Messages};
+use crate::decode::shapes::{ROOT, Shape, Shapes};
+use crate::decode::style::{Context, Style, Writing, Written};
 use crate::decode::varint;
 
 /// The most memory for the compiled forms of a process, as [`Definition::weight`] estimates it.
@@ -59,6 +62,18 @@ impl Language {
             Self::Json => ".json",
         }
     }
+
+    /// Returns the shapes of one text, without its references. One that is not valid has few or none.
+    pub(super) fn shapes(self, text: &str) -> Shapes {
+        match self {
+            Self::Avro => avro::Schema::parse_part(text).shapes(),
+            Self::Protobuf => protobuf::shapes(&protobuf::parse("", text).unwrap_or_default()),
+            Self::Json => {
+                let json = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default();
+                Shapes([(ROOT.to_owned(), Shape { text: json.to_string(), uses: Vec::new() })].into())
+            }
+        }
+    }
 }
 
 /// The text of a schema, and of all that it refers to.
@@ -70,6 +85,9 @@ pub(super) struct Definition {
     pub(super) references: Vec<(String, String)>,
     /// The full name of a record or message, if a rule chooses one.
     pub(super) chosen: Option<String>,
+    /// The reasons why this may be the wrong schema.
+    #[serde(skip)]
+    pub(super) doubts: Vec<String>,
 }
 
 impl Definition {
@@ -79,6 +97,14 @@ impl Definition {
             self.references.iter().map(|(_, text)| &**text),
             self.chosen.as_deref(),
         )
+    }
+
+    pub(super) fn shapes(&self) -> Shapes {
+        if let Some(Ok(schema)) = (self.language == Language::Avro).then(|| self.parse_avro()) {
+            return schema.shapes();
+        }
+        let texts = self.references.iter().map(|(_, text)| text).chain([&self.text]);
+        Shapes(texts.flat_map(|text| self.language.shapes(text).0).collect())
     }
 
     fn compile(&self) -> Result<Compiled, String> {
@@ -102,6 +128,12 @@ impl Definition {
 pub(super) struct Schema {
     pub(super) language: Language,
     pub(super) fingerprint: u64,
+    /// A reason why this may be the wrong schema.
+    pub(super) doubt: Option<String>,
+    /// Whether a message may hold others whose types need schemas of their own.
+    pub(super) has_any: bool,
+    /// Whether the option `readable` changes the JSON of some value.
+    pub(super) has_connect_types: bool,
     /// The [`Definition`] as JSON, compressed.
     packed: Box<[u8]>,
     compiled: RwLock<Option<Arc<Compiled>>>,
@@ -120,7 +152,15 @@ impl Schema {
     pub(super) fn new(definition: &Definition) -> Result<Arc<Self>, String> {
         let compiled = definition.compile().map_err(|cause| format!("the schema is not valid: {cause}"))?;
         let json = serde_json::to_vec(definition).map_err(|error| error.to_string())?;
+        let (has_any, has_connect_types) = match &compiled {
+            Compiled::Avro(schema) => (false, schema.has_connect_types()),
+            Compiled::Protobuf(messages) => (messages.types.has_any(), messages.types.has_decimal()),
+            Compiled::Json => (false, false),
+        };
         let schema = Arc::new(Self {
+            doubt: definition.doubts.first().cloned(),
+            has_any,
+            has_connect_types,
             language: definition.language,
             fingerprint: u128::from_be_bytes(Md5::digest(&json).into()) as u64,
             packed: zstd::bulk::compress(&json, 1).map_err(|error| error.to_string())?.as_slice().into(),
@@ -132,6 +172,48 @@ impl Schema {
 
     pub(super) fn definition(&self) -> Option<Definition> {
         serde_json::from_slice(&zstd::decode_all(&*self.packed).ok()?).ok()
+    }
+
+    /// Whether both schemas read all bytes alike.
+    pub(super) fn means_same(&self, other: &Self) -> bool {
+        let have_same_shapes = || {
+            let both = self.definition().zip(other.definition());
+            both.is_some_and(|(own, other)| {
+                own.language == other.language && !own.shapes().differ(&other.shapes(), ROOT)
+            })
+        };
+        self.fingerprint == other.fingerprint || have_same_shapes()
+    }
+
+    /// Returns the types of a Protobuf schema.
+    pub(super) fn types(self: &Arc<Self>) -> Option<Arc<Types>> {
+        if let Compiled::Protobuf(messages) = &*self.compiled().ok()? {
+            Some(messages.types.clone())
+        } else {
+            None
+        }
+    }
+
+    /// Returns the texts that records of this schema show if they are encoded from `json`: one for each type that it fits.
+    pub(super) fn spellings(self: &Arc<Self>, json: &str, style: Style) -> Vec<String> {
+        let messages = match self.compiled().as_deref() {
+            Ok(Compiled::Protobuf(messages)) => messages.names().into_iter().map(Some).collect(),
+            _ => vec![None],
+        };
+        let spell = |message: Option<String>| {
+            let Written { of_type, payload, .. } =
+                self.encode(Layout::Glue, message.as_deref(), json, style.into()).ok()?;
+            let body = &[of_type, payload].concat();
+            let mut text = Vec::new();
+            self.decode(
+                Frame { layout: Layout::Glue, ..Frame::bare(Part::Key, body) },
+                style.into(),
+                &mut text,
+            )
+            .ok()?;
+            String::from_utf8(text).ok()
+        };
+        messages.into_iter().filter_map(spell).collect()
     }
 
     fn compiled(self: &Arc<Self>) -> Result<Arc<Compiled>, Fault> {
@@ -180,26 +262,26 @@ impl Schema {
         Ok(None)
     }
 
-    /// The reverse of [`Self::decode`]. Returns the bytes that name the type of a Protobuf `message`, and the payload.
+    /// The reverse of [`Self::decode`]. `message` names the type of a Protobuf message.
     pub(super) fn encode(
         self: &Arc<Self>,
         layout: Layout<'_>,
         message: Option<&str>,
         json: &str,
-        form: AvroJson,
-    ) -> Result<[Vec<u8>; 2], Misfit> {
-        let mut payload = Vec::new();
+        writing: Writing<'_>,
+    ) -> Result<Written, Misfit> {
         match &*self.compiled().map_err(Misfit::new)? {
             Compiled::Avro(schema) => {
-                schema.encode(json, form, &mut payload)?;
+                let mut written = schema.encode(json, writing)?;
                 if is_without_length(schema, layout) {
-                    payload = varint::take_bytes(&mut &*payload).map_err(Misfit::new)?.to_vec();
+                    written.payload =
+                        varint::take_bytes(&mut &*written.payload).map_err(Misfit::new)?.to_vec();
                 }
+                Ok(written)
             }
-            Compiled::Protobuf(messages) => return messages.encode(layout, message, json),
-            Compiled::Json => payload.extend_from_slice(json.as_bytes()),
+            Compiled::Protobuf(messages) => messages.encode(layout, message, json, writing),
+            Compiled::Json => Ok(Written { payload: json.into(), ..Written::default() }),
         }
-        Ok([Vec::new(), payload])
     }
 }
 

@@ -1,4 +1,4 @@
-//! The settings of one decoding, which all languages share.
+//! The settings of decoding and encoding, which all languages share.
 
 use std::sync::Arc;
 
@@ -44,12 +44,47 @@ pub(super) struct Context<'a> {
     pub(super) style: Style,
     /// Gets the bytes that the JSON shows in another form or leaves out, so that a search can find text in them.
     pub(super) on_bytes: &'a dyn Fn(&[u8]),
-    /// Finds the schema of a type that an `Any` names and its envelope doesn't import.
-    pub(super) find_type: &'a dyn Fn(&str) -> Option<Arc<Types>>,
+    pub(super) find_type: FindType<'a>,
 }
+
+/// Finds the schema of a type that an `Any` names and its envelope doesn't import.
+pub(super) type FindType<'a> = &'a dyn Fn(&str) -> Option<Arc<Types>>;
 
 impl From<Style> for Context<'_> {
     fn from(style: Style) -> Self {
         Self { style, on_bytes: &|_| {}, find_type: &|_| None }
+    }
+}
+
+/// Where a line of an append file comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Provenance {
+    /// It has an offset, as a file of records shows it. So its key and value stand for bytes that exist.
+    Export,
+    #[default]
+    New,
+}
+
+/// The settings of one encoding.
+#[derive(Clone, Copy)]
+pub(super) struct Writing<'a> {
+    pub(super) style: Style,
+    pub(super) provenance: Provenance,
+    pub(super) find_type: FindType<'a>,
+}
+
+/// The result of an encoding.
+#[derive(Debug, Default)]
+pub(super) struct Written {
+    /// The bytes that name the type of a Protobuf message.
+    pub(super) of_type: Vec<u8>,
+    pub(super) payload: Vec<u8>,
+    /// Describes a choice between types that all fit.
+    pub(super) choice: Option<String>,
+}
+
+impl From<Style> for Writing<'_> {
+    fn from(style: Style) -> Self {
+        Self { style, provenance: Provenance::New, find_type: &|_| None }
     }
 }

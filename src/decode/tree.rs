@@ -7,11 +7,12 @@ use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::decode::fault::{Fault, MAX_DEPTH, Misfit};
+use crate::decode::json::{close, push_bool, push_text};
 
 /// Tagged unions add a level to each level of the data.
 const MAX_LEVELS: usize = 2 * MAX_DEPTH + 4;
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Json<'a> {
     Null,
     Bool(bool),
@@ -44,6 +45,50 @@ impl<'a> Json<'a> {
             }
             _ => Self::Number(text),
         })
+    }
+
+    /// Returns a member of an object.
+    pub(super) fn get(&self, name: &str) -> Option<&Self> {
+        let Self::Object(members) = self else { return None };
+        members.iter().rfind(|(own, _)| own == name).map(|(_, value)| value)
+    }
+
+    pub(super) fn as_text(&self) -> Option<&str> {
+        if let Self::Text(text) = self { Some(text) } else { None }
+    }
+
+    /// Appends the JSON on one line.
+    pub(super) fn push(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Null => out.extend_from_slice(b"null"),
+            Self::Bool(flag) => push_bool(*flag, out),
+            Self::Number(text) => out.extend_from_slice(text.as_bytes()),
+            Self::Text(text) => push_text(text, out),
+            Self::List(items) => {
+                out.push(b'[');
+                for item in items {
+                    item.push(out);
+                    out.push(b',');
+                }
+                close(b']', out);
+            }
+            Self::Object(members) => {
+                out.push(b'{');
+                for (name, value) in members {
+                    push_text(name, out);
+                    out.push(b':');
+                    value.push(out);
+                    out.push(b',');
+                }
+                close(b'}', out);
+            }
+        }
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        let mut out = Vec::new();
+        self.push(&mut out);
+        String::from_utf8(out).unwrap_or_default()
     }
 
     /// Fails at the first place where `given` is another value. Changes that `jq` makes to all JSON don't count: the order of

@@ -48,6 +48,7 @@ impl Trial {
 
     /// Encodes a payload.
     pub fn encode(&self, json: &str, form: AvroJson) -> Option<Vec<u8>> {
-        self.0.encode(Layout::Bare, None, json, form).ok().map(|[_, payload]| payload)
+        let style = Style { avro_json: form, is_readable: false };
+        self.0.encode(Layout::Bare, None, json, style.into()).ok().map(|written| written.payload)
     }
 }

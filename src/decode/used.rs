@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use crate::decode::answers::{Answer, Need, TopicSchemas};
 use crate::decode::avro::container;
+use crate::decode::framing::Frame;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::places::{EXTENSIONS, reference_file, without_waiting};
+use crate::decode::reading::frames;
 use crate::decode::schema::Schema;
 use crate::format::record::Record;
 
@@ -95,13 +97,14 @@ impl TopicSchemas {
         unknown
     }
 
+    fn frames<'a>(&self, record: &Record<'a>, part: Part) -> impl Iterator<Item = Frame<'a>> {
+        let of_bytes = |bytes| frames(part, self.rule(part), self.style, bytes, record.headers.iter());
+        part.of(record).map(of_bytes).into_iter().flatten()
+    }
+
     fn schema(&self, id: SchemaId) -> io::Result<Option<Arc<Schema>>> {
         self.prepare([id].into_iter(), Need::Required).map_err(|(_, miss)| io::Error::other(miss))?;
-        Ok(if let Some(Answer::Found(schema)) = self.answer(id, Need::Required) {
-            Some(schema)
-        } else {
-            None
-        })
+        Ok(self.found(id, Need::Required))
     }
 }
 

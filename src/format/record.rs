@@ -73,7 +73,7 @@ impl<'a> Headers<'a> {
     }
 
     /// The headers, in order.
-    pub fn iter(&self) -> impl Iterator<Item = Header<'a>> + use<'a> {
+    pub fn iter(&self) -> impl Iterator<Item = Header<'a>> + Clone + use<'a> {
         let mut cursor = Cursor::new(self.bytes);
         (0..self.count).map_while(move |_| Header::read(&mut cursor).ok())
     }

@@ -245,7 +245,7 @@ fn shares(call: &Call<'_>, node: &Node) -> Vec<Share> {
                 let offsets = *records.starts.get(index)?..end.unwrap_or(NO_END);
                 match records.kind {
                     AllKind::Period(period) => (offsets, Selects::Period(period)),
-                    AllKind::Key(_) => (ALL_OFFSETS, Selects::Key),
+                    AllKind::Key(_) | AllKind::ShownKey(_) => (ALL_OFFSETS, Selects::Key),
                     AllKind::Log | AllKind::Tail | AllKind::Range => (offsets, Selects::All),
                 }
             }

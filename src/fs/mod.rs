@@ -21,7 +21,7 @@
 //!    which data directories do not answer.
 //! 5. `call` keeps the topics and partitions that one call has listed, `metadata` reads their configs, and `schemas` finds their schemas.
 //!    `gaps` finds the records that a file or a topic lacks.
-//! 6. `views` keeps the state of topics and partitions between calls.
+//! 6. `views` keeps the state of topics and partitions between calls. `remarks` keeps warnings, and `sampling` how a topic is encoded.
 //! 7. Nodes, the grammar of names, options and errors.
 //!
 //! [`request`] only has wrappers for programs that were written against an earlier release.
@@ -41,7 +41,9 @@ pub mod names;
 pub mod open_files;
 mod operations;
 pub mod options;
+mod remarks;
 pub mod request;
+mod sampling;
 mod schemas;
 mod silence;
 mod views;

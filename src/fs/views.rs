@@ -11,6 +11,8 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::PartitionKey;
 use crate::fs::options::topic_options::TopicOptions;
 use crate::fs::options::{ByTime, From, OnDamage, Options, UpTo};
+use crate::fs::remarks::Remarks;
+use crate::fs::sampling::LastSample;
 use crate::log::catalog::Tree;
 use crate::log::partition::Partition;
 use crate::view::caches::shared::Shared;
@@ -32,6 +34,7 @@ pub(crate) struct Views {
     /// The pools and caches that all views use.
     pub(super) shared: Arc<Shared>,
     pub(super) schema_places: Arc<Places>,
+    pub(super) remarks: Remarks,
 }
 
 impl Views {
@@ -41,6 +44,7 @@ impl Views {
             partitions: Mutex::default(),
             shared,
             schema_places: Arc::new(schema_places),
+            remarks: Remarks::default(),
         }
     }
 
@@ -129,6 +133,7 @@ pub struct OfTopic {
     pub formats_listed: Vec<Format>,
     formats: Arc<Formats>,
     pub(crate) schemas: Arc<TopicSchemas>,
+    pub(crate) last_sample: LastSample,
 }
 
 impl OfTopic {
@@ -141,9 +146,15 @@ impl OfTopic {
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
-        let style = Style { avro_json: options.avro_json, is_readable: false };
+        let style = Style { avro_json: options.avro_json, is_readable: options.readable };
         let schemas = TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], style);
-        Self { options, formats_listed, formats, schemas: Arc::new(schemas) }
+        Self {
+            options,
+            formats_listed,
+            formats,
+            schemas: Arc::new(schemas),
+            last_sample: LastSample::default(),
+        }
     }
 
     /// Returns which records of a partition are shown.

@@ -93,6 +93,7 @@ kinds! {
     Cluster = "cluster", Note, "Data directories of different clusters.";
     Foreign = "foreign", Note, "A file or directory that doesn't belong in a data directory. It is not read.";
     Unfinished = "unfinished", Problem, "The output of a salvage that has not finished.";
+    Remark = "remark", Note, "A warning about input that was appended, or about a key that was looked up.";
     NotText = "not-text", Note, "A record that makes a `.csv` or `.tsv` file unreadable for databases.";
     NotDecoded = "not-decoded", Note, "Keys or values that name a schema, but are not shown as JSON.";
 }

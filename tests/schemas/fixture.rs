@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kafka_protocol::records::RecordBatchDecoder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -60,6 +61,22 @@ impl Data {
     /// Writes the partition `t-0` with these values in hexadecimal digits.
     pub fn values(&self, values: &[&str]) {
         self.partition("t-0", values.iter().map(|digits| value(hex(digits))));
+    }
+
+    /// Returns the keys and values of a partition such as `t-0`, as another library reads its segment.
+    pub fn stored(&self, name: &str) -> Vec<[Option<Vec<u8>>; 2]> {
+        let segment = fs::read(self.path(&format!("data/{name}/00000000000000000000.log"))).unwrap();
+        let batches = RecordBatchDecoder::decode_all(&mut &segment[..]).unwrap();
+        let records = batches.into_iter().flat_map(|batch| batch.records);
+        records.map(|record| [record.key, record.value].map(|part| part.map(Vec::from))).collect()
+    }
+
+    /// Appends lines with `topicfs append ARGUMENTS`. Returns the exit code, and the messages without the summary.
+    pub fn append(&self, arguments: &str, lines: impl AsRef<[u8]>) -> (i32, String) {
+        self.write("input", lines);
+        let (code, _, said) =
+            self.run(&format!("topicfs append -o cache_dir=$PWD/cache {arguments} < input"));
+        (code, said.lines().filter(|line| !line.starts_with("appended ")).collect::<Vec<_>>().join("\n"))
     }
 
     pub fn register(&self, versions: &[Value]) {
@@ -122,6 +139,21 @@ pub fn value(bytes: impl Into<Vec<u8>>) -> ShownRecord {
         key: None,
         value: Some(bytes.into()),
         headers: Vec::new(),
+    }
+}
+
+/// An Avro record with fields of these names and types.
+pub fn record_schema(name: &str, fields: &[(&str, Value)]) -> Value {
+    let fields: Vec<_> = fields.iter().map(|(name, of)| json!({"name": name, "type": of})).collect();
+    json!({"type": "record", "name": name, "fields": fields})
+}
+
+/// A record with a key, both in hexadecimal digits. An empty value stands for null.
+pub fn keyed(key: &str, digits: &str) -> ShownRecord {
+    ShownRecord {
+        key: Some(hex(key)),
+        value: Some(hex(digits)).filter(|bytes| !bytes.is_empty()),
+        ..value("")
     }
 }
 

@@ -2,6 +2,7 @@
 
 use prost_reflect::prost::encoding::encode_varint;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde_json::{Value, json};
 
 use super::oracle::first_message;
 use crate::common::model::Numbers;
@@ -36,15 +37,30 @@ pub struct Generator {
     pub numbers: Numbers,
     /// The texts that were put into strings and bytes. Each is unique.
     pub texts: Vec<String>,
+    /// Whether unions may have branches with the same JSON.
+    pub has_similar_branches: bool,
+    names: usize,
 }
 
 pub enum Schema {
+    Avro(Value),
     Protobuf(String, MessageDescriptor),
+}
+
+impl Schema {
+    /// The record of `_schemas` for this schema.
+    pub fn version(&self, subject: &str, version: u32, id: u32) -> Value {
+        let (text, language) = match self {
+            Self::Avro(json) => (json.to_string(), "AVRO"),
+            Self::Protobuf(text, _) => (text.clone(), "PROTOBUF"),
+        };
+        super::fixture::version(subject, version, id, &text, &json!({"schemaType": language}))
+    }
 }
 
 impl Generator {
     pub fn new(seed: u64) -> Self {
-        Self { numbers: Numbers::new(seed), texts: Vec::new() }
+        Self { numbers: Numbers::new(seed), texts: Vec::new(), has_similar_branches: false, names: 0 }
     }
 
     pub fn pick<T: Clone>(&mut self, all: &[T]) -> T {
@@ -77,6 +93,106 @@ impl Generator {
     pub fn double(&mut self) -> f64 {
         let random = self.integer() as f64 / 7.0;
         self.pick(&[0.0, 1.0, -2.5e-7, 1e21, f64::INFINITY, f64::NAN, random, random])
+    }
+
+    pub fn schema(&mut self) -> Schema {
+        if self.numbers.below(2) == 0 { Schema::Avro(self.avro_record(0)) } else { self.protobuf() }
+    }
+
+    /// Returns a payload with Confluent's prefix.
+    pub fn framed(&mut self, schema: &Schema, id: u32) -> Vec<u8> {
+        let mut out = [&[0][..], &id.to_be_bytes()].concat();
+        match schema {
+            Schema::Avro(json) => self.push_avro(json, &mut out),
+            Schema::Protobuf(_, of) => out.extend([vec![0], self.message(of, Manner::Orderly, 0)].concat()),
+        }
+        out
+    }
+
+    pub fn avro_record(&mut self, depth: usize) -> Value {
+        let count = 1 + self.numbers.below(4);
+        let fields: Vec<_> =
+            (0..count).map(|n| json!({"name": format!("f{n}"), "type": self.avro_type(depth + 1)})).collect();
+        json!({"type": "record", "name": self.name(), "fields": fields})
+    }
+
+    fn name(&mut self) -> String {
+        self.names += 1;
+        format!("a.T{}", self.names)
+    }
+
+    fn avro_type(&mut self, depth: usize) -> Value {
+        if depth > 3 || self.numbers.below(4) > 0 {
+            return self.avro_branch(depth);
+        }
+        let mut branches = vec![json!("null"), self.avro_branch(depth)];
+        for _ in 0..if self.has_similar_branches { 3 } else { 0 } {
+            let mut other =
+                if self.numbers.below(3) == 0 { branches[1].clone() } else { self.avro_branch(9) };
+            let kind = |of: &Value| of.get("name").or(of.get("type")).unwrap_or(of).clone();
+            if other.get("name").is_some() {
+                other["name"] = self.name().into();
+            }
+            if branches.iter().all(|known| kind(known) != kind(&other)) {
+                branches.push(other);
+            }
+        }
+        branches.into()
+    }
+
+    fn avro_branch(&mut self, depth: usize) -> Value {
+        match self.numbers.below(if depth > 3 { 11 } else { 14 }) {
+            0..5 => {
+                self.pick(&["boolean", "int", "long", "float", "double", "bytes", "string", "string"]).into()
+            }
+            5 => json!({"type": "int", "logicalType": self.pick(&["date", "time-millis"])}),
+            6 => {
+                json!({"type": "long", "logicalType": self.pick(&["timestamp-millis", "local-timestamp-micros"])})
+            }
+            7 => json!({"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}),
+            8 => json!({"type": "long", "connect.name": "io.debezium.time.MicroTimestamp"}),
+            9 => json!({"type": "enum", "name": self.name(), "symbols": ["A", "B"]}),
+            10 => json!({"type": "fixed", "name": self.name(), "size": 3}),
+            11 => json!({"type": "array", "items": self.avro_type(depth + 1)}),
+            12 => json!({"type": "map", "values": self.avro_type(depth + 1)}),
+            _ => self.avro_record(depth),
+        }
+    }
+
+    fn push_avro(&mut self, of: &Value, out: &mut Vec<u8>) {
+        if let Some(branches) = of.as_array() {
+            let index = self.numbers.below(branches.len());
+            out.extend(zigzag(index as i64));
+            return self.push_avro(&branches[index], out);
+        }
+        match of.get("type").unwrap_or(of).as_str().unwrap() {
+            "null" => {}
+            "boolean" => out.push(self.pick(&[0, 1])),
+            "enum" => out.push(self.pick(&[0, 2])),
+            "int" => out.extend(zigzag((self.integer() as i32).into())),
+            "long" => out.extend(zigzag(self.integer())),
+            "float" => out.extend((self.double() as f32).to_le_bytes()),
+            "double" => out.extend(self.double().to_le_bytes()),
+            "fixed" => out.extend(self.numbers.bytes(3)),
+            "bytes" if of.is_object() => {
+                out.extend(avro_bytes(&[self.pick(&[1, 0xfe]), self.pick(&[0, 200])]));
+            }
+            "bytes" | "string" => out.extend(avro_bytes(self.text().as_bytes())),
+            "record" => {
+                of["fields"].as_array().unwrap().iter().for_each(|field| self.push_avro(&field["type"], out));
+            }
+            container => {
+                let count = self.numbers.below(3);
+                out.extend(zigzag(count as i64).into_iter().filter(|_| count > 0));
+                for _ in 0..count {
+                    if container == "map" {
+                        out.extend(avro_bytes(self.text().as_bytes()));
+                    }
+                    self.push_avro(of.get("items").unwrap_or(&of["values"]), out);
+                }
+                out.push(0);
+            }
+        }
     }
 
     pub fn protobuf(&mut self) -> Schema {
@@ -201,6 +317,15 @@ pub fn varint(number: u64) -> Vec<u8> {
     let mut out = Vec::new();
     encode_varint(number, &mut out);
     out
+}
+
+/// Avro's `int` and `long`.
+pub fn zigzag(number: i64) -> Vec<u8> {
+    varint((number << 1 ^ number >> 63) as u64)
+}
+
+pub fn avro_bytes(bytes: &[u8]) -> Vec<u8> {
+    [&zigzag(bytes.len() as i64), bytes].concat()
 }
 
 /// A field of Protobuf that has a length.

@@ -1,6 +1,8 @@
 //! Avro, Protobuf and JSON Schema in keys and values.
 
+mod conventions;
 mod files;
+mod finding;
 mod fixture;
 mod frames;
 mod generated;
@@ -10,4 +12,7 @@ mod protobuf;
 mod random;
 mod real;
 mod registry;
+mod round_trip;
+mod typed;
 mod writing;
+mod wrong_schema;

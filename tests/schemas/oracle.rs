@@ -69,9 +69,9 @@ fn has_mistyped_map(of: &MessageDescriptor, mut rest: &[u8]) -> Option<bool> {
         let field = of.get_field(number);
         match wire {
             WireType::LengthDelimited => drop(decode_varint(&mut value).ok()?),
-            _ if field.as_ref().is_some_and(|field| field.is_map()) => return Some(true),
+            _ if field.as_ref().is_some_and(prost_reflect::FieldDescriptor::is_map) => return Some(true),
             WireType::StartGroup => {
-                value = &value[..value.len() - prost_reflect::prost::encoding::key_len(number)]
+                value = &value[..value.len() - prost_reflect::prost::encoding::key_len(number)];
             }
             _ => continue,
         }

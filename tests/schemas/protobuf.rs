@@ -19,7 +19,7 @@ fn random_messages_read_as_the_library_reads_them() {
     let mut compared = 0;
     for seed in 0..scaled(300) {
         let mut generator = Generator::new(seed);
-        let Schema::Protobuf(text, of) = generator.protobuf();
+        let Schema::Protobuf(text, of) = generator.protobuf() else { unreachable!() };
         let trial = Trial::protobuf(&text).unwrap_or_else(|| panic!("{text}"));
         for round in 0..60 {
             let mut payload =
@@ -55,7 +55,7 @@ fn no_descriptor_ends_a_command() {
     let mut descriptors = vec![edition.to_vec()];
     for seed in 0..scaled(800) {
         let mut generator = Generator::new(seed);
-        let Schema::Protobuf(_, of) = generator.protobuf();
+        let Schema::Protobuf(_, of) = generator.protobuf() else { unreachable!() };
         let mut bytes = of.parent_file_descriptor_proto().clone();
         bytes.source_code_info = None;
         let mut bytes = bytes.encode_to_vec();

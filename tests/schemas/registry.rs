@@ -17,8 +17,8 @@ use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
 
 /// Its thread ends with the tests.
-struct Registry {
-    port: u16,
+pub(super) struct Registry {
+    pub(super) port: u16,
     state: Arc<Mutex<State>>,
 }
 
@@ -37,7 +37,7 @@ struct State {
 
 impl Registry {
     /// Starts a registry that has [`ORDER`] as the schema 1.
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let registry = Self { port: listener.local_addr().unwrap().port(), state: Arc::default() };
         registry.answer("/schemas/ids/1", &json!({"schema": ORDER}).to_string());
@@ -46,7 +46,7 @@ impl Registry {
         registry
     }
 
-    fn answer(&self, path: &str, body: &str) {
+    pub(super) fn answer(&self, path: &str, body: &str) {
         self.state().answers.insert(path.to_owned(), body.to_owned());
     }
 
@@ -58,7 +58,7 @@ impl Registry {
         std::mem::take(&mut self.state().requests)
     }
 
-    fn option(&self) -> String {
+    pub(super) fn option(&self) -> String {
         format!("schema_registry=http://127.0.0.1:{}", self.port)
     }
 }

@@ -39,6 +39,8 @@ Examples:
   topicfs append --create --partitions 6 data notes < notes.txt
   topicfs append data notes/0 < notes.txt                one partition
   topicfs append data customers/append.csv < sheet.csv
+  topicfs append -o value_schema=latest data orders < orders.json    JSON becomes Avro or Protobuf
+  topicfs append --tombstone -o key=long --key 42 data customers
   topicfs cat data orders-dlt/all/log.jsonl | topicfs append data orders/append.jsonl
 
 A record goes where Java's producer would put its key; -o partitioner=crc32, fnv1a or keep choose another rule.

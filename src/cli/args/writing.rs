@@ -23,9 +23,12 @@ pub struct AppendArgs {
     /// The arguments `--partitions` and `--replicas`.
     #[command(flatten)]
     pub(crate) layout: LayoutArgs,
-    /// The key of all records
+    /// The key of all records, as `-o key=` or `-o key_schema=` shows it
     #[arg(long, short = 'k', allow_hyphen_values = true)]
     pub(crate) key: Option<String>,
+    /// Delete the key: append one record without a value, and read no input
+    #[arg(long, requires = "key")]
+    pub(crate) tombstone: bool,
     /// Add this header to all records; may be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = header)]
     pub(crate) headers: Vec<(String, String)>,

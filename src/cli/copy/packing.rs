@@ -5,6 +5,7 @@
 use std::io;
 
 use super::state::LastBatch;
+use crate::decode::Meanings;
 use crate::format::batch::{Batch, Codec};
 use crate::format::new_batch::NewBatch;
 use crate::log::LogError;
@@ -26,6 +27,8 @@ pub(super) struct Packing {
     /// Whether the destination leaves the codec to its producers.
     pub(super) keeps_codec: bool,
     pub(super) cost: BatchCost,
+    /// `None` if the source has no schemas.
+    pub(super) meanings: Option<Meanings>,
 }
 
 /// The price of each batch in the destination.
@@ -71,10 +74,19 @@ impl Work for Packing {
     fn add(&self, input: InBatch<'_>, packed: &mut Packed) -> Result<Option<BatchDamage>, LogError> {
         let InBatch { reader, batch, .. } = input;
         let mut result = Ok(());
+        let mut new_ids = Vec::new();
         let damage = input.visit(|records| {
+            new_ids = self
+                .meanings
+                .as_ref()
+                .map(|meanings| meanings.first_uses(records.clone()))
+                .unwrap_or_default();
             result = self.pack(reader.view.partition.name.partition, batch, records, packed);
         })?;
         result.map_err(|error| LogError::io(&reader.segment.path, "copy", error))?;
+        for warning in new_ids.iter().filter_map(|first| self.meanings.as_ref()?.check(first)) {
+            tracing::warn!("{warning}");
+        }
         packed.read_bytes += batch.bytes.len();
         // A message set doesn't tell its count.
         packed.stored_records += u64::from(batch.header.record_count.unwrap_or(u32::MAX));

@@ -13,8 +13,10 @@ use super::{continuity, resume, topic};
 use crate::cli::args::CopyArgs;
 use crate::cli::destination::Destination;
 use crate::cli::messages::with_causes;
+use crate::cli::mount::LazySource;
 use crate::cli::progress;
 use crate::client::Pauses;
+use crate::decode::Meanings;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicChoices;
 use crate::log::append::appender::AppendError;
@@ -44,6 +46,14 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
+    fn meanings(&self) -> Option<Meanings> {
+        let source =
+            Some(self.source.fs.schemas_of(&self.source.topic)).filter(|schemas| schemas.has_places())?;
+        let (destination, topic) =
+            (LazySource::new(self.destination.spec, self.destination.config), self.topic.to_owned());
+        Some(Meanings::new(source, move || Ok(destination.get()?.schemas_of(&topic))))
+    }
+
     pub(super) fn run(self) -> anyhow::Result<State> {
         let plain = self.destination.log(self.topic, self.log_config())?;
         let mut state = self.first_state(&plain)?;
@@ -138,6 +148,7 @@ impl Transfer<'_> {
         state.keep_passed_gaps();
         self.file.write(state)?;
         let packing = Packing {
+            meanings: self.meanings(),
             config: log.config,
             keeps_codec: self.configs.source("compression.type") == ConfigSource::Default
                 || self.configs.rows().get("compression.type").is_some_and(|row| row.value == "producer"),

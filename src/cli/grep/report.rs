@@ -13,10 +13,11 @@ use indicatif::ProgressBar;
 use crate::cli::messages::counted;
 use crate::cli::progress;
 use crate::cli::status::{self, Reading};
-use crate::decode::{Note, Part};
+use crate::decode::{Effect, Note, Part};
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::units::Offset;
+use crate::units::printable::Printable;
 use crate::view::records::partition_view::PartitionView;
 
 /// How long a signal waits for the report.
@@ -144,15 +145,22 @@ impl Report {
         // Hexadecimal digits and base64 are searched without a schema.
         let needs_schema = |part: &Part| !part.choose([encodings.key, encodings.value]).is_plain();
         let parts = Vec::from_iter(self.parts.iter().copied().filter(needs_schema));
-        let mut undecoded: Vec<_> =
+        let notes: Vec<_> =
             schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &parts)).collect();
-        undecoded.retain(|note| note.is_outage || !self.ignores_missing_schemas);
-        for Note { offset, cause, is_outage } in undecoded {
-            self.may_have_binary_data |= !is_outage;
-            self.miss(
-                lane,
-                offset.map_or_else(|| cause.clone(), |offset| format!("offset {offset}: {cause}")),
-            );
+        let topic = view.partition.name.topic.clone();
+        for Note { offset, cause, effect } in notes {
+            match effect {
+                Effect::Hint => {}
+                Effect::Doubt => self.say("warnings".to_owned(), format!("{topic}: {}", Printable(&cause))),
+                Effect::Undecoded if self.ignores_missing_schemas => {}
+                Effect::Undecoded | Effect::Outage => {
+                    self.may_have_binary_data |= effect == Effect::Undecoded;
+                    self.miss(
+                        lane,
+                        offset.map_or_else(|| cause.clone(), |offset| format!("offset {offset}: {cause}")),
+                    );
+                }
+            }
         }
     }
 

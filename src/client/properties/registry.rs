@@ -13,7 +13,7 @@ use super::{file, oauth, tls};
 use crate::client::login::token::Token;
 use crate::client::login::token_provider::Provider;
 use crate::client::options::ClientOptions;
-use crate::client::registry::{Login, Registry, Server};
+use crate::client::registry::{ApicurioId, Login, Registry, Server};
 use crate::client::settings::SettingsError;
 use crate::net::http::Endpoint;
 use crate::net::secret::Secret;
@@ -21,9 +21,13 @@ use crate::net::tls::store::Passwords;
 use crate::net::tls::{Check, TlsSettings};
 
 const URL: &str = "schema.registry.url";
+const APICURIO_URL: &str = "apicurio.registry.url";
+const USE_ID: &str = "apicurio.registry.use-id";
+const ID_HANDLER: &str = "apicurio.registry.id-handler";
+const AS_CONFLUENT: &str = "apicurio.registry.as-confluent";
 /// The beginnings of all keys that are read here.
-pub(super) const PREFIXES: [&str; 4] =
-    ["schema.registry.", "basic.auth.", "bearer.auth.", "apicurio.registry.url"];
+pub(super) const PREFIXES: [&str; 7] =
+    ["schema.registry.", "basic.auth.", "bearer.auth.", APICURIO_URL, USE_ID, ID_HANDLER, AS_CONFLUENT];
 
 /// Returns the value of a key that may also begin with `schema.registry.`.
 macro_rules! either {
@@ -47,10 +51,7 @@ impl Registry {
         options: &ClientOptions,
     ) -> Result<Option<Self>, SettingsError> {
         let keys = &Keys::new(file::parse(text)?, directory, options)?;
-        let urls = options
-            .schema_registry
-            .as_deref()
-            .or_else(|| keys.first_of(&[], &[URL, "apicurio.registry.url"]));
+        let urls = options.schema_registry.as_deref().or_else(|| keys.first_of(&[], &[URL, APICURIO_URL]));
         let Some(urls) = urls else { return Ok(None) };
         let (mut servers, mut in_url) = (Vec::new(), None);
         for url in urls.split(',') {
@@ -68,7 +69,31 @@ impl Registry {
         ];
         let headers =
             headers.into_iter().filter_map(|(name, value)| Some((name, Secret::new(value?)))).collect();
-        Ok(Some(Self { servers, login: login(keys, in_url.as_deref())?, headers, preferred: 0.into() }))
+        let login = login(keys, in_url.as_deref())?;
+        let registry =
+            Self { servers, login, headers, id_in_prefix: id_in_prefix(keys)?, preferred: 0.into() };
+        if registry.id_in_prefix == Some(ApicurioId::Global) && !registry.is_apicurio() {
+            return Err(value(
+                USE_ID,
+                "global ids need Apicurio's own API, whose URL ends in /apis/registry/v2 or v3",
+            ));
+        }
+        Ok(Some(registry))
+    }
+}
+
+/// Without `use-id`, Apicurio 2 writes global ids and Apicurio 3 content ids, also in a prefix of the other one's length.
+fn id_in_prefix(keys: &Keys<'_>) -> Result<Option<ApicurioId>, SettingsError> {
+    let handler = keys.get(ID_HANDLER).unwrap_or_default();
+    let is_short = keys.flag(AS_CONFLUENT)? == Some(true) || handler.contains("4Byte");
+    let has_api = |api| keys.get(APICURIO_URL).is_some_and(|url| url.trim_end_matches('/').ends_with(api));
+    match keys.get(USE_ID).map(str::to_ascii_lowercase).as_deref() {
+        Some("globalid") => Ok(Some(ApicurioId::Global)),
+        Some("contentid") => Ok(Some(ApicurioId::Content)),
+        Some(_) => Err(value(USE_ID, "expected globalId or contentId")),
+        None if has_api("registry/v2") && is_short => Ok(Some(ApicurioId::Global)),
+        None if has_api("registry/v3") && handler.contains("8Byte") => Ok(Some(ApicurioId::Content)),
+        None => Ok(None),
     }
 }
 

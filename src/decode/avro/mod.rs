@@ -4,11 +4,11 @@
 //! |---|---|
 //! | `schema` | parses schemas into a table of types |
 //! | `read`, `write` | bytes to JSON, and back |
-//! | `logical` | logical types as text |
+//! | `canonical` | the fingerprint and the shapes of a schema |
 //! | `container` | a file with its own schema, as the value of a record |
 
+mod canonical;
 pub(super) mod container;
-mod logical;
 mod read;
 mod schema;
 mod write;

@@ -1,12 +1,13 @@
 //! Turns Avro's bytes into JSON text in one pass, without a tree.
 
-use crate::decode::avro::logical::Logical;
 use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex};
+use crate::decode::decimal;
 use crate::decode::fault::{Fault, MAX_DEPTH, max_json_bytes};
 use crate::decode::jackson::{java_float, push_json_string};
 use crate::decode::json::{
     close, push_base64, push_bool, push_float, push_if_plain, push_integer, push_text,
 };
+use crate::decode::logical::Annotation;
 use crate::decode::style::{AvroJson, Context};
 use crate::decode::varint;
 use crate::units::printable::escape_controls;
@@ -78,6 +79,10 @@ impl Reader<'_, '_> {
             Type::Enum { symbols, .. } => {
                 push_text(symbols.get(varint::take_index(rest)?).ok_or(Fault::Range)?, self.out);
             }
+            Type::Record { fields, is_decimal: true, .. } => {
+                self.decimal().map_or_else(|| self.record(fields, depth + 1), Ok)?;
+            }
+            Type::Undefined(_) => return Err(Fault::Schema),
             Type::Record { fields, .. } => self.record(fields, depth + 1)?,
             Type::Array(items) => self.blocks(*b"[]", depth + 1, |reader| reader.value(*items, depth + 1))?,
             Type::Map(values) => self.blocks(*b"{}", depth + 1, |reader| {
@@ -103,6 +108,16 @@ impl Reader<'_, '_> {
         }
         close(b'}', self.out);
         Ok(())
+    }
+
+    /// Reads Debezium's record of a scale and digits as one number. `None` if it is to be shown as a record.
+    fn decimal(&mut self) -> Option<()> {
+        let style = self.context.style;
+        let mut rest = Some(self.rest).filter(|_| style.is_readable && style.avro_json == AvroJson::Plain)?;
+        let scale = varint::take_signed(&mut rest).ok()?;
+        decimal::push(varint::take_bytes(&mut rest).ok()?, scale, self.out)?;
+        self.rest = rest;
+        Some(())
     }
 
     /// Reads the items of an array or map. A negative count is followed by the size of its block.
@@ -143,8 +158,8 @@ impl Reader<'_, '_> {
         Ok(())
     }
 
-    fn number(&mut self, number: i64, logical: Option<Logical>) {
-        let logical = logical.filter(|_| self.context.style.avro_json == AvroJson::Plain);
+    fn number(&mut self, number: i64, annotation: Option<Annotation>) {
+        let logical = annotation.and_then(|annotation| annotation.in_style(self.context.style));
         if logical.and_then(|logical| logical.push_number(number, self.out)).is_none() {
             push_integer(number, self.out);
         }
@@ -157,7 +172,8 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn bytes(&mut self, bytes: &[u8], logical: Option<Logical>) {
+    fn bytes(&mut self, bytes: &[u8], annotation: Option<Annotation>) {
+        let logical = annotation.and_then(|annotation| annotation.in_style(self.context.style));
         if self.context.style.avro_json == AvroJson::Tagged {
             let latin: String = bytes.iter().copied().map(char::from).collect();
             push_json_string(latin.as_bytes(), self.out);

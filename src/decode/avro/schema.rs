@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::decode::avro::logical::Logical;
 use crate::decode::json::push_text;
+use crate::decode::logical::{Annotation, Logical, VARIABLE_SCALE_DECIMAL};
 
 /// A type and all types that it uses.
 #[derive(Debug)]
 pub(in crate::decode) struct Schema {
-    types: Vec<Type>,
+    pub(super) types: Vec<Type>,
     pub(super) root: TypeIndex,
 }
 
@@ -22,15 +22,28 @@ pub(super) struct TypeIndex(usize);
 pub(super) enum Type {
     Null,
     Boolean,
-    Int(Option<Logical>),
-    Long(Option<Logical>),
+    Int(Option<Annotation>),
+    Long(Option<Annotation>),
     Float,
     Double,
-    Bytes(Option<Logical>),
+    Bytes(Option<Annotation>),
     String,
-    Fixed { name: Box<str>, len: usize, logical: Option<Logical> },
-    Enum { name: Box<str>, symbols: Box<[Box<str>]> },
-    Record { name: Box<str>, fields: Box<[Field]> },
+    Fixed {
+        name: Box<str>,
+        len: usize,
+        logical: Option<Annotation>,
+    },
+    Enum {
+        name: Box<str>,
+        symbols: Box<[Box<str>]>,
+    },
+    Record {
+        name: Box<str>,
+        fields: Box<[Field]>,
+        is_decimal: bool,
+    },
+    /// A name that the text uses and doesn't define. Only [`Schema::parse_part`] leaves one.
+    Undefined(Box<str>),
     Array(TypeIndex),
     Map(TypeIndex),
     Union(Box<[TypeIndex]>),
@@ -71,17 +84,30 @@ impl Schema {
         }
     }
 
-    /// Returns the full names of the types that `text` defines.
-    pub(in crate::decode) fn names_in(text: &str) -> Vec<String> {
+    /// Parses `text` as far as that is possible without its references. The result can't decode.
+    pub(in crate::decode) fn parse_part(text: &str) -> Self {
         let mut parser = Parser::default();
         // A file with a fault is found by its names too, so that the fault gets reported.
-        let _ = parser.parse(text);
-        parser.names.into_iter().filter(|(_, named)| named.is_defined).map(|(name, _)| name).collect()
+        let root = parser.parse(text).unwrap_or_else(|_| parser.push(Type::Null));
+        let begun = parser.names.iter().filter(|(_, named)| named.is_defined);
+        for (name, Named { index, .. }) in begun {
+            if let Type::Undefined(_) = parser.types[index.0] {
+                parser.types[index.0] =
+                    Type::Record { name: name.as_str().into(), fields: Box::default(), is_decimal: false };
+            }
+        }
+        Self { types: parser.types, root }
+    }
+
+    /// Whether the option `readable` changes the JSON of some value.
+    pub(in crate::decode) fn has_connect_types(&self) -> bool {
+        let is_of_connect = |of: &Type| of.annotation().is_some_and(|annotation| annotation.is_of_connect);
+        self.types.iter().any(|of| is_of_connect(of) || matches!(of, Type::Record { is_decimal: true, .. }))
     }
 
     /// Whether the schema is just `bytes`. Confluent's serializers then write no length.
     pub(in crate::decode) fn is_bytes(&self) -> bool {
-        matches!(self.get(self.root), Type::Bytes(None))
+        matches!(self.get(self.root), Type::Bytes(None | Some(Annotation { is_of_connect: true, .. })))
     }
 
     #[inline]
@@ -102,14 +128,21 @@ impl Type {
             Self::Double => "double",
             Self::Bytes(_) => "bytes",
             Self::String => "string",
-            Self::Fixed { name, .. } | Self::Enum { name, .. } | Self::Record { name, .. } => name,
+            Self::Fixed { name, .. }
+            | Self::Enum { name, .. }
+            | Self::Record { name, .. }
+            | Self::Undefined(name) => name,
             Self::Array(_) => "array",
             Self::Map(_) => "map",
             Self::Union(_) => "union",
         }
     }
 
-    pub(super) const fn logical(&self) -> Option<Logical> {
+    pub(super) const fn is_named(&self) -> bool {
+        matches!(self, Self::Fixed { .. } | Self::Enum { .. } | Self::Record { .. } | Self::Undefined(_))
+    }
+
+    pub(super) const fn annotation(&self) -> Option<Annotation> {
         match self {
             Self::Int(logical) | Self::Long(logical) | Self::Bytes(logical) | Self::Fixed { logical, .. } => {
                 *logical
@@ -155,11 +188,11 @@ impl Parser {
         let parsed = match word.as_str() {
             "null" => Type::Null,
             "boolean" => Type::Boolean,
-            "int" => Type::Int(Logical::of_int(json)),
-            "long" => Type::Long(Logical::of_long(json)),
+            "int" => Type::Int(Annotation::new(Logical::of_int(json), json)),
+            "long" => Type::Long(Annotation::new(Logical::of_long(json), json)),
             "float" => Type::Float,
             "double" => Type::Double,
-            "bytes" => Type::Bytes(Logical::of_bytes(json, None)),
+            "bytes" => Type::Bytes(Annotation::new(Logical::of_bytes(json, None), json)),
             "string" => Type::String,
             "array" => Type::Array(self.add(&json["items"], namespace)?),
             "map" => Type::Map(self.add(&json["values"], namespace)?),
@@ -175,7 +208,7 @@ impl Parser {
         let own = json["name"].as_str().ok_or_else(|| invalid("a name", json))?;
         let full = full_name(own, json["namespace"].as_str().unwrap_or(namespace));
         let awaited = self.names.get(&full).filter(|named| !named.is_defined).map(|named| named.index);
-        let index = awaited.unwrap_or_else(|| self.push(Type::Null));
+        let index = awaited.unwrap_or_else(|| self.push(Type::Undefined(full.as_str().into())));
         self.names.insert(full.clone(), Named { index, is_defined: true });
         let list = |key| json[key].as_array().ok_or_else(|| invalid(key, json)).map(|items| items.iter());
         let name = full.as_str().into();
@@ -183,7 +216,7 @@ impl Parser {
             "fixed" => {
                 let len = json["size"].as_u64().and_then(|len| usize::try_from(len).ok());
                 let len = len.ok_or_else(|| invalid("a size", json))?;
-                Type::Fixed { name, len, logical: Logical::of_bytes(json, Some(len)) }
+                Type::Fixed { name, len, logical: Annotation::new(Logical::of_bytes(json, Some(len)), json) }
             }
             "enum" => {
                 let symbols: Option<_> =
@@ -193,7 +226,12 @@ impl Parser {
             _ => {
                 let namespace = full.rsplit_once('.').map_or("", |(namespace, _)| namespace);
                 let fields = list("fields")?.map(|field| self.field(field, namespace));
-                Type::Record { name, fields: fields.collect::<Result<_, _>>()? }
+                let fields: Box<[_]> = fields.collect::<Result<_, _>>()?;
+                let types: Vec<_> = fields.iter().map(|field| &self.types[field.of.0]).collect();
+                let is_decimal = (full == VARIABLE_SCALE_DECIMAL
+                    || json["connect.name"] == VARIABLE_SCALE_DECIMAL)
+                    && matches!(types[..], [Type::Int(None), Type::Bytes(None)]);
+                Type::Record { name, fields, is_decimal }
             }
         };
         self.types[index.0] = defined;
@@ -216,7 +254,7 @@ impl Parser {
         if let Some(named) = self.names.get(&full).or_else(|| self.names.get(name)) {
             return named.index;
         }
-        let index = self.push(Type::Null);
+        let index = self.push(Type::Undefined(full.as_str().into()));
         self.names.insert(full, Named { index, is_defined: false });
         index
     }

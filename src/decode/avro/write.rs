@@ -1,13 +1,16 @@
 //! Turns JSON into Avro's bytes. It refuses unknown fields, and rounds nothing but floats.
+//!
+//! Plain JSON doesn't name the branch of a union, which belongs to the value. An exported value that fits several branches is refused, so
+//! an edit never changes the branch. A new value takes the first one with a warning, unless they are records.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::decode::avro::logical::Logical;
 use crate::decode::avro::schema::{Field, Schema, Type, TypeIndex};
 use crate::decode::decimal::Decimal;
 use crate::decode::fault::{Fault, MAX_DEPTH, Misfit};
-use crate::decode::style::AvroJson;
+use crate::decode::logical::Logical;
+use crate::decode::style::{AvroJson, Provenance, Style, Writing, Written};
 use crate::decode::tree::{Json, by_name};
 use crate::decode::varint;
 
@@ -16,31 +19,57 @@ const STEPS_PER_BYTE: usize = 64;
 const FREE_STEPS: usize = 100_000;
 
 impl Schema {
-    /// Appends the bytes of a value. After an error, `out` may have a part of them.
-    pub(in crate::decode) fn encode(
-        &self,
-        json: &str,
-        form: AvroJson,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Misfit> {
+    pub(in crate::decode) fn encode(&self, json: &str, writing: Writing<'_>) -> Result<Written, Misfit> {
+        let Writing { style, provenance, .. } = writing;
         let steps_left = FREE_STEPS.saturating_add(json.len().saturating_mul(STEPS_PER_BYTE));
-        let mut writer = Writer { schema: self, form, guesses: 0, steps_left, out };
+        let mut payload = Vec::new();
+        let mut writer = Writer {
+            schema: self,
+            style,
+            provenance: Some(provenance),
+            fit: Fit::Exact,
+            choice: None,
+            steps_left,
+            out: &mut payload,
+        };
         let written = writer.value(self.root, &Json::parse(json)?, 0);
         if writer.steps_left == 0 {
-            Err(Misfit::new("its unions are too ambiguous; use avro_json=tagged"))
-        } else {
-            written
+            return Err(Misfit::ambiguous("its unions are too ambiguous; use avro_json=tagged"));
         }
+        let choice = writer.choice;
+        written.map(|()| Written { of_type: Vec::new(), payload, choice })
     }
 }
 
 struct Writer<'a> {
     schema: &'a Schema,
-    form: AvroJson,
-    /// Counts values that fit, but that the reader would have shown in another way. A union prefers a branch without them.
-    guesses: usize,
+    style: Style,
+    /// `None` within a default, whose unions take the first branch that fits.
+    provenance: Option<Provenance>,
+    /// The worst fit of the values in the current branch of a union.
+    fit: Fit,
+    choice: Option<String>,
     steps_left: usize,
     out: &'a mut Vec<u8>,
+}
+
+/// How well a value fits a type, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    /// The reader would show the bytes as this text.
+    Exact,
+    /// The reader would spell a number in another way, and `jq` may have changed that: `1` for `1.0`.
+    Respelled,
+    /// The reader would show something else.
+    Guessed,
+}
+
+/// A branch of a union that a value fits.
+struct Fitting {
+    of: TypeIndex,
+    fit: Fit,
+    choice: Option<String>,
+    bytes: Vec<u8>,
 }
 
 impl Writer<'_> {
@@ -51,6 +80,9 @@ impl Writer<'_> {
         }
         match (self.schema.get(index), json) {
             (Type::Union(branches), _) => self.union(branches, json, depth),
+            (Type::Record { is_decimal: true, .. }, Json::Text(text)) if self.style.is_readable => {
+                self.decimal(text).ok_or_else(|| unexpected("a decimal", json))
+            }
             (Type::Record { fields, .. }, Json::Object(members)) => self.record(fields, members, depth + 1),
             (Type::Array(of), Json::List(items)) => self.block(items, |writer, index, item| {
                 writer.value(*of, item, depth + 1).map_err(|misfit| misfit.in_item(index))
@@ -64,7 +96,7 @@ impl Writer<'_> {
     }
 
     fn scalar(&mut self, of: &Type, json: &Json<'_>) -> Option<()> {
-        let logical = of.logical().filter(|_| self.form == AvroJson::Plain);
+        let logical = self.logical(of);
         match (of, json) {
             (Type::Null, Json::Null) => {}
             (Type::Boolean, Json::Bool(flag)) => self.out.push((*flag).into()),
@@ -76,7 +108,9 @@ impl Writer<'_> {
                 let (text, wide) = self.float(json)?;
                 let narrow =
                     text.parse::<f32>().ok().filter(|narrow| narrow.is_finite() == wide.is_finite())?;
-                self.guesses += usize::from(wide.is_finite() && narrow.to_string().parse() != Ok(wide));
+                if wide.is_finite() && narrow.to_string().parse() != Ok(wide) {
+                    self.note(Fit::Guessed);
+                }
                 self.out.extend_from_slice(&narrow.to_le_bytes());
             }
             (Type::Double, _) => {
@@ -101,9 +135,15 @@ impl Writer<'_> {
             Json::Text(text) => logical?.parse_number(text),
             Json::Number(text) => {
                 let plain = text.parse().ok();
-                self.guesses += usize::from(plain.is_none() || logical.is_some());
-                // `jq` writes large integers with an exponent.
-                plain.or_else(|| Decimal::parse(text)?.with_scale(0)?.to_integer())
+                if plain.is_none() {
+                    // `jq` writes large integers with an exponent.
+                    self.note(if text.contains(['e', 'E']) { Fit::Respelled } else { Fit::Guessed });
+                }
+                let number = plain.or_else(|| Decimal::parse(text)?.with_scale(0)?.to_integer())?;
+                if logical.and_then(|logical| logical.push_number(number, &mut Vec::new())).is_some() {
+                    self.note(Fit::Guessed);
+                }
+                Some(number)
             }
             _ => None,
         }
@@ -115,7 +155,9 @@ impl Writer<'_> {
                 Some((text, text.parse().ok()?))
             }
             Json::Number(text) => {
-                self.guesses += usize::from(!text.contains(['.', 'e', 'E']));
+                if !text.contains(['.', 'e', 'E']) {
+                    self.note(Fit::Respelled);
+                }
                 Some((text, text.parse::<f64>().ok().filter(|wide| wide.is_finite())?))
             }
             _ => None,
@@ -124,14 +166,32 @@ impl Writer<'_> {
 
     fn bytes(&mut self, logical: Option<Logical>, json: &Json<'_>, len: Option<usize>) -> Option<Vec<u8>> {
         match (logical, json) {
-            (Some(logical), Json::Text(text)) => logical.parse_bytes(text, len),
+            (Some(logical), Json::Text(text)) => logical.parse_bytes(text, len).or_else(|| {
+                // A decimal without bytes has no digits, so the reader shows it as empty Base64.
+                text.is_empty().then(Vec::new)
+            }),
             (Some(logical), Json::Number(text)) => {
-                logical.parse_bytes(text, len).inspect(|_| self.guesses += 1)
+                logical.parse_bytes(text, len).inspect(|_| self.note(Fit::Guessed))
             }
-            (None, Json::Text(text)) if self.form == AvroJson::Plain => STANDARD.decode(text).ok(),
+            (None, Json::Text(text)) if self.style.avro_json == AvroJson::Plain => STANDARD.decode(text).ok(),
             (None, Json::Text(text)) => text.chars().map(|letter| u8::try_from(letter).ok()).collect(),
             _ => None,
         }
+    }
+
+    fn decimal(&mut self, text: &str) -> Option<()> {
+        let decimal = Decimal::parse(text)?;
+        varint::push_signed(decimal.scale, self.out);
+        varint::push_bytes(&decimal.to_bytes(None)?, self.out);
+        Some(())
+    }
+
+    fn logical(&self, of: &Type) -> Option<Logical> {
+        of.annotation()?.in_style(self.style)
+    }
+
+    fn note(&mut self, fit: Fit) {
+        self.fit = self.fit.max(fit);
     }
 
     fn block<T>(
@@ -170,58 +230,104 @@ impl Writer<'_> {
 
     /// A default is tagged JSON, except that its unions have no tag.
     fn default(&mut self, of: TypeIndex, default: &str, depth: usize) -> Result<(), Misfit> {
-        self.guesses += 1;
-        let form = std::mem::replace(&mut self.form, AvroJson::Tagged);
+        self.note(Fit::Guessed);
+        let outer = (self.style, self.provenance.take());
+        self.style.avro_json = AvroJson::Tagged;
         let written = Json::parse(default).and_then(|json| self.value(of, &json, depth));
-        self.form = form;
+        (self.style, self.provenance) = outer;
         written.map_err(|_| Misfit::new("it is missing, and its default doesn't fit its type"))
     }
 
-    /// Takes the first branch that fits without a guess, or else the first that fits. Both forms accept values with and without a tag.
+    /// Both forms accept values with and without a tag. In the plain form, a tag counts only if no branch fits exactly without it.
     fn union(&mut self, branches: &[TypeIndex], json: &Json<'_>, depth: usize) -> Result<(), Misfit> {
         let schema = self.schema;
         let tagged = match json {
             Json::Object(members) if members.len() == 1 => members.first().and_then(|(tag, value)| {
-                branches
-                    .iter()
-                    .enumerate()
-                    .find(|(_, of)| schema.get(**of).name() == tag)
-                    .map(|found| (found, value))
+                Some((branches.iter().position(|of| schema.get(*of).name() == tag)?, value))
             }),
             _ => None,
         };
-        let (first, last) = if self.form == AvroJson::Tagged { (tagged, None) } else { (None, tagged) };
-        let untagged = branches.iter().enumerate().map(|branch| (branch, json)).filter(|_| first.is_none());
-        let (start, guesses) = (self.out.len(), self.guesses);
-        let (mut guessed, mut deepest) = (None, None::<Misfit>);
-        for ((index, of), value) in first.into_iter().chain(untagged).chain(last) {
-            varint::push_index(index, self.out);
-            match self.value(*of, value, depth) {
-                Ok(()) if self.guesses == guesses => return Ok(()),
-                Ok(()) => guessed = guessed.or_else(|| Some(self.out.split_off(start))),
-                Err(misfit) => {
-                    deepest = deepest.filter(|known| known.path.len() >= misfit.path.len()).or(Some(misfit));
-                }
+        let (mut fitting, mut misfits) = (Vec::new(), Vec::new());
+        if tagged.is_none() || self.style.avro_json == AvroJson::Plain {
+            for index in 0..branches.len() {
+                self.try_branch(branches, index, json, depth)
+                    .map_or_else(|misfit| misfits.push(misfit), |one| fitting.push(one));
             }
-            self.out.truncate(start);
-            self.guesses = guesses;
         }
-        let misfit = || {
+        if let Some((index, value)) =
+            tagged.filter(|_| fitting.iter().all(|one: &Fitting| one.fit != Fit::Exact))
+        {
+            self.try_branch(branches, index, value, depth)
+                .map_or_else(|misfit| misfits.push(misfit), |one| fitting = vec![one]);
+        }
+        if let Some(index) = misfits.iter().position(|misfit| misfit.is_ambiguous) {
+            return Err(misfits.swap_remove(index));
+        }
+        fitting.sort_by_key(|one| one.fit);
+        let Some((best, others)) = fitting.split_first_mut() else {
+            let deepest = misfits.into_iter().rev().max_by_key(|misfit| misfit.path.len());
             let names: Vec<_> = branches.iter().map(|of| self.describe(schema.get(*of))).collect();
-            deepest
+            return Err(deepest
                 .filter(|misfit| !misfit.path.is_empty())
-                .unwrap_or_else(|| unexpected(&names.join(" or "), json))
+                .unwrap_or_else(|| unexpected(&names.join(" or "), json)));
         };
-        let mut bytes = guessed.ok_or_else(misfit)?;
-        self.out.append(&mut bytes);
-        self.guesses += 1;
+        let choice = self.check_rivals(best, others, json)?;
+        self.choice = self.choice.take().or(choice).or(best.choice.take());
+        self.note(best.fit);
+        self.out.append(&mut best.bytes);
         Ok(())
     }
 
+    fn try_branch(
+        &mut self,
+        branches: &[TypeIndex],
+        index: usize,
+        json: &Json<'_>,
+        depth: usize,
+    ) -> Result<Fitting, Misfit> {
+        let (start, of) = (self.out.len(), branches[index]);
+        // Most unions are a type or null, and a message for each null would take longer than encoding it.
+        if matches!(self.schema.get(of), Type::Null) != matches!(json, Json::Null) {
+            return Err(Misfit::new(""));
+        }
+        let outer = (std::mem::replace(&mut self.fit, Fit::Exact), self.choice.take());
+        varint::push_index(index, self.out);
+        let written = self.value(of, json, depth);
+        let fitting =
+            Fitting { of, fit: self.fit, choice: self.choice.take(), bytes: self.out.split_off(start) };
+        (self.fit, self.choice) = outer;
+        written.map(|()| fitting)
+    }
+
+    /// Fails if another branch than the best one may be meant, or describes the choice.
+    fn check_rivals(
+        &self,
+        best: &Fitting,
+        others: &[Fitting],
+        json: &Json<'_>,
+    ) -> Result<Option<String>, Misfit> {
+        let Some(provenance) = self.provenance else { return Ok(None) };
+        let worst = if provenance == Provenance::Export { best.fit.max(Fit::Respelled) } else { best.fit };
+        let Some(rival) = others.first().filter(|rival| rival.fit <= worst) else { return Ok(None) };
+        let types = [best.of, rival.of].map(|of| self.schema.get(of));
+        let [first, second] = types.map(Type::name);
+        let cause = format!("{json} fits the branches {first} and {second} of a union");
+        let advice = format!("write {{\"{second}\": ..}} to name a branch");
+        match provenance {
+            Provenance::Export => Err(Misfit::ambiguous(format!(
+                "{cause}; {advice}, or export with -o avro_json=tagged, which keeps it"
+            ))),
+            _ if types.iter().all(|of| matches!(of, Type::Record { .. })) => {
+                Err(Misfit::ambiguous(format!("{cause}; {advice}")))
+            }
+            _ => Ok(Some(format!("{cause}, and is stored as {first}; {advice}"))),
+        }
+    }
+
     fn describe(&self, of: &Type) -> String {
-        let is_plain = self.form == AvroJson::Plain;
+        let is_plain = self.style.avro_json == AvroJson::Plain;
         let bytes = if is_plain { "bytes in Base64" } else { "bytes in ISO 8859-1" };
-        match (of.logical().filter(|_| is_plain), of) {
+        match (self.logical(of), of) {
             (Some(logical), _) => logical.expected(),
             (_, Type::Bytes(_)) => bytes.to_owned(),
             (_, Type::Fixed { len, .. }) => format!("{len} {bytes}"),

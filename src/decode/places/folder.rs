@@ -16,16 +16,16 @@ use std::sync::OnceLock;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::decode::avro::{self, SchemaError};
+use crate::decode::ids::{IdKind, SchemaId};
 use crate::decode::places::miss::Miss;
+use crate::decode::places::rivals::{EXTENSIONS, Rivals};
 use crate::decode::places::version::{MAX_TEXT_BYTES, check_size};
 use crate::decode::protobuf;
 use crate::decode::schema::{Definition, Language};
+use crate::decode::shapes::{ROOT, Shapes, last_word};
 use crate::format::properties::has_utf16_mark;
 use crate::log::files::read_small;
 
-/// The first three are the extensions of the languages, and the others those of descriptor sets.
-pub(in crate::decode) const EXTENSIONS: [&str; 8] =
-    [".avsc", ".proto", ".json", ".desc", ".pb", ".binpb", ".protoset", ".dsc"];
 /// The most files and folders that are listed. It ends the listing of a home directory that was named by mistake.
 const MAX_ENTRIES: usize = 200_000;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
@@ -35,10 +35,12 @@ pub(crate) struct Folder {
     directory: PathBuf,
     /// The paths of all schemas below `directory`.
     files: BTreeSet<String>,
-    /// The path for each file name. If several files have a name, the one nearest to the top counts.
-    by_name: BTreeMap<String, String>,
-    /// The file that defines each type. Making it reads all files.
-    by_type: OnceLock<BTreeMap<String, String>>,
+    /// The paths for each file name, from the top down.
+    by_name: BTreeMap<String, Vec<String>>,
+    /// The files that define each type. Making it reads all files, like the next.
+    by_type: OnceLock<BTreeMap<String, Vec<String>>>,
+    /// The file for each fingerprint of Avro, and the record within it.
+    by_fingerprint: OnceLock<BTreeMap<u64, (String, Option<String>)>>,
 }
 
 /// Returns the name of the file for a reference of the schema `stem`.
@@ -50,7 +52,7 @@ pub(in crate::decode) fn reference_file(stem: &str, name: &str, language: Langua
 impl Folder {
     /// Lists a folder. Hidden names are left out, and links are followed, as Kubernetes makes them for a ConfigMap.
     pub(crate) fn open(directory: &Path) -> Result<Self, String> {
-        let (mut files, mut by_name) = (BTreeSet::new(), BTreeMap::new());
+        let (mut files, mut by_name) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
         let (mut open, mut visited, mut count) = (VecDeque::from([String::new()]), BTreeSet::new(), 0);
         while let Some(prefix) = open.pop_front() {
             let path = directory.join(&prefix);
@@ -70,57 +72,125 @@ impl Folder {
                 if path.join(name).is_dir() {
                     open.push_back(format!("{prefix}{name}/"));
                 } else if EXTENSIONS.iter().any(|extension| name.ends_with(extension)) {
-                    by_name.entry(name.to_owned()).or_insert_with(|| format!("{prefix}{name}"));
+                    by_name.entry(name.to_owned()).or_default().push(format!("{prefix}{name}"));
                     files.insert(format!("{prefix}{name}"));
                 }
             }
         }
-        Ok(Self { directory: directory.to_owned(), files, by_name, by_type: OnceLock::new() })
+        Ok(Self {
+            directory: directory.to_owned(),
+            files,
+            by_name,
+            by_type: OnceLock::new(),
+            by_fingerprint: OnceLock::new(),
+        })
     }
 
     pub(super) fn file_with_stem(&self, stem: &str) -> Option<&str> {
-        EXTENSIONS
-            .iter()
-            .find_map(|extension| self.by_name.get(&format!("{stem}{extension}")))
-            .map(String::as_str)
+        self.files_with_stem(stem).next().map(String::as_str)
     }
 
-    /// Returns the schema of the file that is named after an id.
-    pub(super) fn with_stem(&self, stem: &str) -> Result<Definition, Miss> {
+    fn files_with_stem(&self, stem: &str) -> impl Iterator<Item = &String> {
+        EXTENSIONS
+            .iter()
+            .filter_map(move |extension| self.by_name.get(&format!("{stem}{extension}")))
+            .flatten()
+    }
+
+    pub(super) fn with_id(&self, id: SchemaId) -> Result<Definition, Miss> {
+        let unknown =
+            |what| Miss::Unknown(format!("{} has no schema with this {what}", self.directory.display()));
+        match id.kind {
+            IdKind::TypeName => {
+                let found =
+                    self.by_type().iter().find(|(name, _)| SchemaId::number_of_type(name) == id.number);
+                let (name, files) = found.ok_or_else(|| unknown("type"))?;
+                let messages = files.iter().filter(|file| !file.ends_with(Language::Avro.extension()));
+                self.choose(messages, Some(name))?.ok_or_else(|| unknown("type"))
+            }
+            IdKind::Fingerprint => {
+                let (file, name) =
+                    self.by_fingerprint().get(&(id.number as u64)).ok_or_else(|| unknown("fingerprint"))?;
+                self.definition(file, name.as_deref())
+            }
+            _ => self.with_stem(&id.stem()),
+        }
+    }
+
+    /// Returns the schema of the file that is named after an id or a subject.
+    pub(in crate::decode) fn with_stem(&self, stem: &str) -> Result<Definition, Miss> {
         let short = stem.trim_start_matches("apicurio-");
-        let file = self.file_with_stem(stem).or_else(|| self.file_with_stem(short));
+        let stem = if self.file_with_stem(stem).is_some() { stem } else { short };
         let unknown = || {
             Miss::Unknown(format!("{} has no file {short}.avsc, .proto or .desc", self.directory.display()))
         };
-        self.definition(file.ok_or_else(unknown)?, None)
+        self.choose(self.files_with_stem(stem), None)?.ok_or_else(unknown)
     }
 
     /// Returns the schema of a file, or of a type with this full name.
-    pub(super) fn named(&self, name: &str) -> Result<Definition, Miss> {
-        if let Some(file) = self.files.get(name.trim_start_matches("./")).or_else(|| self.by_name.get(name)) {
+    pub(in crate::decode) fn named(&self, name: &str) -> Result<Definition, Miss> {
+        if let Some(file) = self.files.get(name.trim_start_matches("./")) {
             return self.definition(file, None);
         }
-        let unknown = || {
-            let of_type = |full: &&String| full.rsplit('.').next() == Some(name);
-            let near = self.by_type().keys().find(of_type).map(|full| format!("; did you mean {full}?"));
-            let directory = self.directory.display();
-            Miss::Unknown(format!(
-                "{directory} has no such file, and no type with this full name{}",
-                near.unwrap_or_default()
-            ))
+        let found = match self.by_name.get(name) {
+            Some(files) => self.choose(files.iter(), None)?,
+            None => self.choose(self.by_type().get(name).into_iter().flatten(), Some(name))?,
         };
-        self.definition(self.by_type().get(name).ok_or_else(unknown)?, Some(name))
+        found.ok_or_else(|| {
+            let near = self.by_type().keys().find(|full| last_word(full) == name);
+            let near = near.map(|full| format!("; did you mean {full}?")).unwrap_or_default();
+            Miss::Unknown(format!(
+                "{} has no such file, and no type with this full name{near}",
+                self.directory.display()
+            ))
+        })
+    }
+
+    /// Returns the schema of the file that wins, with the type `chosen` or as a whole.
+    fn choose<'a>(
+        &self,
+        files: impl IntoIterator<Item = &'a String>,
+        chosen: Option<&str>,
+    ) -> Result<Option<Definition>, Miss> {
+        let mut doubts = Vec::new();
+        let rivals = self.rivals([files], chosen.unwrap_or(ROOT), "");
+        let file = rivals.choose(|file| Some(self.definition(file, chosen).ok()?.shapes()), &mut doubts)?;
+        let mut found = file.map(|file| self.definition(file, chosen)).transpose()?;
+        found.iter_mut().for_each(|definition| definition.doubts.append(&mut doubts));
+        Ok(found)
+    }
+
+    fn rivals<'a, 'b>(
+        &'b self,
+        files: impl IntoIterator<Item = impl IntoIterator<Item = &'a String>>,
+        name: &'b str,
+        referrer: &'b str,
+    ) -> Rivals<'a, 'b> {
+        let files =
+            files.into_iter().flatten().map(String::as_str).filter(|file| *file != referrer).collect();
+        Rivals { directory: &self.directory, files, name, referrer }
+    }
+
+    /// Returns the shapes of a file without its references.
+    fn shapes(&self, file: &str) -> Option<Shapes> {
+        let (language, texts) = self.read(file).ok()?;
+        Some(Shapes(texts.iter().flat_map(|(_, text)| language.shapes(text).0).collect()))
     }
 
     fn definition(&self, file: &str, chosen: Option<&str>) -> Result<Definition, Miss> {
         let (language, mut texts) = self.read(file)?;
-        let defines = |(name, text): &(String, String)| {
-            chosen.is_some_and(|chosen| types_in(language, name, text).iter().any(|own| own == chosen))
+        let defines = |(_, text): &(String, String)| {
+            chosen.is_some_and(|chosen| language.shapes(text).0.contains_key(chosen))
         };
         let main = texts.iter().position(defines).or(texts.len().checked_sub(1));
         let (_, text) = texts.remove(main.ok_or_else(|| self.unusable(file, "it is empty"))?);
-        let mut definition =
-            Definition { language, text, references: texts, chosen: chosen.map(str::to_owned) };
+        let mut definition = Definition {
+            language,
+            text,
+            references: texts,
+            chosen: chosen.map(str::to_owned),
+            doubts: Vec::new(),
+        };
         let prefix = format!("{}+", file.rsplit_once('.').map_or(file, |(stem, _)| stem));
         for own in self.files.range(prefix.clone()..).take_while(|own| own.starts_with(&prefix)) {
             self.add_reference(
@@ -143,7 +213,10 @@ impl Folder {
             let Err(error) = definition.parse_avro() else { return Ok(()) };
             let is_new = |name: &String| definition.references.iter().all(|(known, _)| known != name);
             let found = match &error {
-                SchemaError::Undefined(name) if is_new(name) => self.by_type().get_key_value(name),
+                SchemaError::Undefined(name) if is_new(name) => {
+                    let rivals = self.rivals(self.by_type().get(name), name, file);
+                    Some(name).zip(rivals.choose(|other| self.shapes(other), &mut definition.doubts)?)
+                }
                 _ => None,
             };
             let (name, other) = found.ok_or_else(|| self.unusable(file, &error.to_string()))?;
@@ -164,17 +237,26 @@ impl Folder {
             }
             parsed = definition.references.len();
             let Some(import) = open.pop() else { return Ok(()) };
+            if definition.references.iter().any(|(known, _)| *known == import) {
+                continue;
+            }
             let mut near = Path::new(file).ancestors().skip(1).map(|folder| folder.join(&import));
-            let found = near.find_map(|path| self.files.get(path.to_str()?));
-            let by_name = || {
-                self.by_name
-                    .get(import.rsplit('/').next()?)
-                    .filter(|other| *other != file && !import.starts_with("google/"))
+            let found = match near.find_map(|path| self.files.get(path.to_str()?)) {
+                Some(found) => Some(found.as_str()),
+                None if import.starts_with("google/") => None,
+                None => {
+                    let named = self
+                        .by_name
+                        .get(import.rsplit('/').next().unwrap_or(&import))
+                        .map_or(&[][..], Vec::as_slice);
+                    let with_path: Vec<_> =
+                        named.iter().filter(|other| Path::new(other).ends_with(&import)).collect();
+                    let files = if with_path.is_empty() { named.iter().collect() } else { with_path };
+                    self.rivals([files], ROOT, file)
+                        .choose(|other| self.shapes(other), &mut definition.doubts)?
+                }
             };
-            if let Some(other) = found
-                .or_else(by_name)
-                .filter(|_| definition.references.iter().all(|(known, _)| *known != import))
-            {
+            if let Some(other) = found {
                 self.add_reference(definition, &import, other)?;
             }
         }
@@ -186,16 +268,29 @@ impl Folder {
         check_size(definition, definition.references.iter().map(|(_, text)| text.len()).sum())
     }
 
-    fn by_type(&self) -> &BTreeMap<String, String> {
+    fn by_type(&self) -> &BTreeMap<String, Vec<String>> {
         self.by_type.get_or_init(|| {
-            let mut types = BTreeMap::new();
+            let mut types = BTreeMap::<_, Vec<_>>::new();
             for file in self.files.iter().filter(|file| !file.ends_with(".json")) {
-                let (language, texts) = self.read(file).unwrap_or_default();
-                for name in texts.iter().flat_map(|(name, text)| types_in(language, name, text)) {
-                    types.entry(name).or_insert_with(|| file.clone());
+                for name in self.shapes(file).unwrap_or_default().names() {
+                    types.entry(name.to_owned()).or_default().push(file.clone());
                 }
             }
             types
+        })
+    }
+
+    fn by_fingerprint(&self) -> &BTreeMap<u64, (String, Option<String>)> {
+        self.by_fingerprint.get_or_init(|| {
+            let mut all = BTreeMap::new();
+            for file in self.files.iter().filter(|file| file.ends_with(".avsc") || file.ends_with(".json")) {
+                let schema =
+                    self.definition(file, None).ok().and_then(|definition| definition.parse_avro().ok());
+                for (fingerprint, name) in schema.iter().flat_map(avro::Schema::fingerprints) {
+                    all.entry(fingerprint).or_insert_with(|| (file.clone(), name.map(str::to_owned)));
+                }
+            }
+            all
         })
     }
 
@@ -216,28 +311,11 @@ impl Folder {
         }
         // Names are ASCII, so another encoding can only spoil comments.
         let text = String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned();
-        let is_avro = language == Language::Json && !avro::Schema::names_in(&text).is_empty();
+        let is_avro = language == Language::Json && Language::Avro.shapes(&text).names().next().is_some();
         Ok((if is_avro { Language::Avro } else { language }, vec![(file.to_owned(), text)]))
     }
 
     fn unusable(&self, file: &str, cause: &str) -> Miss {
         Miss::Unusable(format!("{}: {cause}", self.directory.join(file).display()))
     }
-}
-
-/// Returns the full names of the records or messages that a text defines.
-fn types_in(language: Language, name: &str, text: &str) -> Vec<String> {
-    if language == Language::Avro {
-        return avro::Schema::names_in(text);
-    }
-    let file = protobuf::parse(name, text).unwrap_or_default();
-    let mut open: Vec<_> =
-        file.message_type.iter().map(|message| (file.package().to_owned(), message)).collect();
-    let next = || {
-        let (scope, message) = open.pop()?;
-        let full = format!("{scope}.{}", message.name()).trim_start_matches('.').to_owned();
-        open.extend(message.nested_type.iter().map(|nested| (full.clone(), nested)));
-        Some(full)
-    };
-    std::iter::from_fn(next).collect()
 }

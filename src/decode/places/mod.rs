@@ -2,28 +2,40 @@
 //!
 //! | module | place |
 //! |---|---|
-//! | `folder` | the files of `-o schemas=DIR` |
+//! | `folder`, `rivals` | the files of `-o schemas=DIR`; files that have the same id or type |
 //! | `registry` | a registry over HTTP, and its answers in the cache |
-//! | `topic` | the registry's own topic in the source, usually `_schemas` |
+//! | `topic`, `history` | the registry's own topic in the source, usually `_schemas`; its versions over time |
 //! | `version` | the JSON in which the last two describe a schema |
+//! | `content` | finds schemas by a type or a fingerprint |
 //! | `miss` | why a place has no answer, and callers that must not wait |
 
+mod content;
 mod folder;
+mod history;
 mod miss;
 mod registry;
+mod rivals;
 mod topic;
 mod version;
 
 use std::sync::Arc;
 
-use crate::decode::ids::{IdKind, SchemaId};
+use crate::decode::ids::{IdKind, Part, SchemaId};
+use crate::decode::rule::{Rule, Target};
 use crate::decode::schema::{Definition, Schema};
 pub(crate) use folder::Folder;
-pub(super) use folder::{EXTENSIONS, reference_file};
+pub(super) use folder::reference_file;
 pub(super) use miss::Miss;
 pub(crate) use miss::without_waiting;
 pub(crate) use registry::RegistryPlace;
+pub(super) use rivals::EXTENSIONS;
 pub(crate) use topic::SchemasTopic;
+
+const GLOBAL_ID_DOUBT: &str = "this is a global id of Apicurio, and the schema is from a registry with other ids, so it may be the wrong \
+    one; give -o schema_registry a URL that ends in /apis/registry/v2";
+
+/// Asks one place. `None` if there is no such place.
+type Place<'a, T> = &'a dyn Fn() -> Option<Result<T, Miss>>;
 
 /// The places of one source.
 #[derive(Debug, Default)]
@@ -54,54 +66,76 @@ impl Places {
         self.folder.is_none() && !self.know_ids()
     }
 
-    /// Finds and compiles the schema of an id. The registry's topic stands in for a registry that is down.
+    /// Finds and compiles the schema of an id.
     pub(super) fn find(&self, question: Question<'_>) -> Result<Arc<Schema>, Miss> {
-        let in_folder = || Some(self.folder()?.and_then(|folder| folder.with_stem(&question.id.stem())));
-        let is_registered = question.id.kind != IdKind::Glue;
-        let in_registry = || Some(self.registry.as_ref().filter(|_| is_registered)?.find(question));
-        let in_topic = || (is_registered && self.topic.exists()).then(|| self.topic.find(question));
-        let places: [&dyn Fn() -> Option<Result<Definition, Miss>>; 3] =
-            [&in_folder, &in_registry, &in_topic];
-        let (mut unknown, mut failure) = (Vec::new(), None);
-        for answer in places.iter().filter_map(|place| place()) {
-            match answer {
-                Ok(definition) => return Schema::new(&definition).map_err(Miss::Unusable),
-                Err(Miss::Unknown(cause)) => unknown.push(cause),
-                Err(failed @ Miss::Failed(_)) => failure = failure.or(Some(failed)),
-                Err(other) => return Err(other),
-            }
-        }
-        if unknown.is_empty() {
-            unknown.push(match is_registered {
-                true => "there is no topic of schemas that you may read; -o schema_registry=URL or -o schemas=DIR says where they are".into(),
-                false => "Glue's schemas are only read from a folder, see -o schemas=DIR".into(),
-            });
-        }
-        Err(failure.unwrap_or_else(|| Miss::Unknown(unknown.join("; "))))
+        let in_folder = || Some(self.folder()?.and_then(|folder| folder.with_id(question.id)));
+        self.find_after(&in_folder, question)
     }
 
-    /// Finds the schema that a rule names: a file or a type in the folder, or a registry's id.
-    pub(super) fn find_named(&self, name: &str, question: Question<'_>) -> Result<Arc<Schema>, Miss> {
-        if let Ok(number) = name.parse::<u32>() {
-            let id = SchemaId { kind: IdKind::Registry, number: number.into(), ..question.id };
-            return self.find(Question { id, ..question });
-        }
+    /// Like [`Self::find`], without the folder.
+    pub(super) fn find_registered(&self, question: Question<'_>) -> Result<Arc<Schema>, Miss> {
+        self.find_after(&|| None, question)
+    }
+
+    /// The registry's topic stands in for a registry that is down.
+    fn find_after(&self, first: Place<'_, Definition>, question: Question<'_>) -> Result<Arc<Schema>, Miss> {
+        let kind = question.id.kind;
+        let registry = self.registry.as_ref().filter(|_| kind != IdKind::Glue);
+        let is_global = registry.map_or(matches!(kind, IdKind::Global | IdKind::GlobalHeader), |registry| {
+            registry.is_global(kind)
+        });
+        // Apicurio has no such topic, so its ids mean nothing there.
+        let is_of_apicurio = is_global && registry.is_some_and(RegistryPlace::is_apicurio);
+        let with_doubt = |found: Result<Definition, Miss>| {
+            found.map(|mut definition| {
+                definition.doubts.extend((is_global && !is_of_apicurio).then(|| GLOBAL_ID_DOUBT.to_owned()));
+                definition
+            })
+        };
+        let in_registry = || Some(with_doubt(registry?.find(question)));
+        let has_topic = kind != IdKind::Glue && !is_of_apicurio && self.topic.exists();
+        let in_topic = || has_topic.then(|| with_doubt(self.topic.find(question)));
+        let nowhere = match kind {
+            IdKind::Glue => "Glue's schemas are only read from a folder, see -o schemas=DIR",
+            _ => {
+                "there is no topic of schemas that you may read; -o schema_registry=URL or -o schemas=DIR says where they are"
+            }
+        };
+        Schema::new(&first_answer(&[first, &in_registry, &in_topic], nowhere)?).map_err(Miss::Unusable)
+    }
+
+    /// Returns the id of the newest version of the question's subject. The question's id says which kind is wanted.
+    pub(super) fn latest(&self, question: Question<'_>) -> Result<SchemaId, Miss> {
+        let in_registry = || Some(self.registry.as_ref()?.latest(question));
+        // A copy of the topic may be old, so it doesn't stand in for a registry.
+        let in_topic =
+            || (self.registry.is_none() && self.topic.exists()).then(|| self.topic.latest(question));
+        let nowhere = "there is no topic of schemas that you may read; -o schema_registry=URL says where the registry is";
+        first_answer(&[&in_registry, &in_topic], nowhere).map_err(|miss| match miss {
+            Miss::Unknown(cause) => Miss::Unknown(format!("the subject {}: {cause}", question.subject)),
+            other => other,
+        })
+    }
+
+    pub(super) fn find_in_folder(
+        &self,
+        find: impl FnOnce(&Folder) -> Result<Definition, Miss>,
+    ) -> Result<Arc<Schema>, Miss> {
         let folder = self
             .folder()
             .ok_or_else(|| Miss::Unknown("it is looked up in -o schemas=DIR, which is not set".into()))?;
-        Schema::new(&folder?.named(name)?).map_err(Miss::Unusable)
+        Schema::new(&find(folder?)?).map_err(Miss::Unusable)
     }
 
-    /// Checks a rule before any record is read. An id is not looked up, since a registry may be down for a while.
+    /// Checks a rule before any record is read. An id or a subject is not looked up, since a registry may be down for a while.
     pub(crate) fn check_rule(&self, name: &str) -> Result<(), String> {
-        let question = Question {
-            id: SchemaId::rule(crate::decode::ids::Part::Value),
-            subject: "",
-            may_read_topic: false,
-        };
-        name.parse::<u32>()
-            .map(drop)
-            .or_else(|_| self.find_named(name, question).map(drop).map_err(|miss| miss.to_string()))
+        match Rule::parse("", Part::Value, name).target {
+            Target::Subject(subject) if subject.is_empty() => Err("expected subject:NAME".to_owned()),
+            Target::Id(_) | Target::Subject(_) => Ok(()),
+            Target::InFolder | Target::OfTopic => {
+                self.find_in_folder(|folder| folder.named(name)).map(drop).map_err(|miss| miss.to_string())
+            }
+        }
     }
 
     /// Returns the file in the folder that is named after a subject.
@@ -112,4 +146,19 @@ impl Places {
     fn folder(&self) -> Option<Result<&Folder, Miss>> {
         Some(self.folder.as_ref()?.as_ref().map_err(|cause| Miss::Failed(cause.clone())))
     }
+}
+
+/// `nowhere` is the cause if there is no place.
+fn first_answer<T>(places: &[Place<'_, T>], nowhere: &str) -> Result<T, Miss> {
+    let (mut unknown, mut failure) = (Vec::new(), None);
+    for answer in places.iter().filter_map(|place| place()) {
+        match answer {
+            Err(Miss::Unknown(cause)) => unknown.push(cause),
+            Err(failed @ Miss::Failed(_)) => failure = failure.or(Some(failed)),
+            other => return other,
+        }
+    }
+    Err(failure.unwrap_or_else(|| {
+        Miss::Unknown(if unknown.is_empty() { nowhere.to_owned() } else { unknown.join("; ") })
+    }))
 }

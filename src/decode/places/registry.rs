@@ -3,15 +3,21 @@
 //! Answers are saved in the cache. A saved answer is used as it is for a minute. After that it only stands in for a registry that is down
 //! or has deleted the schema, since a registry for tests gives its ids again after a restart.
 
-use std::time::{Duration, SystemTime};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
 
+use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use crate::client::{Api, Registry};
+use crate::client::{Api, ApicurioId, Registry};
 use crate::decode::avro;
-use crate::decode::ids::{IdKind, Part};
+use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::places::Question;
+use crate::decode::places::content::numbers_of;
 use crate::decode::places::miss::{Miss, Outage};
 use crate::decode::places::version::{Reference, Version};
 use crate::decode::schema::{Definition, Language};
@@ -20,6 +26,11 @@ use crate::log::sidecar::Sidecars;
 const FRESH: Duration = Duration::from_secs(60);
 /// The time limit of a request whose answer is saved.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of schemas in one answer of a listing, and the most answers. Confluent's registry gives at most 1,000 at once.
+const PAGE: usize = 500;
+const MAX_PAGES: usize = 200;
+/// The most subjects that are asked one by one, if a registry can't list its schemas.
+const MAX_SUBJECTS: usize = 500;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 #[derive(Debug)]
@@ -29,13 +40,20 @@ pub(crate) struct RegistryPlace {
     cache: Option<Sidecars>,
     timeout: Duration,
     outage: Outage,
+    /// For types and for fingerprints: when all schemas were listed, and the newest one for each number.
+    by_content: Mutex<BTreeMap<IdKind, Listing>>,
 }
+
+type Listing = (Instant, Result<ByContent, Miss>);
+type ByContent = BTreeMap<u128, Arc<Version>>;
 
 /// One look-up, with its references.
 struct Asking<'a> {
     place: &'a RegistryPlace,
     registry: &'a Registry,
     question: Question<'a>,
+    /// Whether the registry has deleted the schema, and a saved answer stands in. Then its references are taken from the cache too.
+    is_deleted: Cell<bool>,
 }
 
 impl RegistryPlace {
@@ -44,44 +62,171 @@ impl RegistryPlace {
         cache: Option<Sidecars>,
         timeout: Duration,
     ) -> Self {
-        Self { registry, cache, timeout, outage: Outage::default() }
+        Self { registry, cache, timeout, outage: Outage::default(), by_content: Mutex::default() }
+    }
+
+    pub(super) fn is_apicurio(&self) -> bool {
+        self.registry.as_ref().is_ok_and(Registry::is_apicurio)
+    }
+
+    /// Whether ids of this kind are Apicurio's global ids. A prefix has the kind that its producer's settings choose.
+    pub(super) fn is_global(&self, kind: IdKind) -> bool {
+        let in_prefix = self.registry.as_ref().ok().and_then(|registry| registry.id_in_prefix);
+        match kind {
+            IdKind::Registry => in_prefix == Some(ApicurioId::Global),
+            IdKind::Global => in_prefix != Some(ApicurioId::Content),
+            _ => kind == IdKind::GlobalHeader,
+        }
     }
 
     pub(super) fn find(&self, question: Question<'_>) -> Result<Definition, Miss> {
-        let registry = self.registry.as_ref().map_err(|cause| Miss::Failed(cause.clone()))?;
-        let (asking, id) = (Asking { place: self, registry, question }, question.id);
-        let version = match id.kind {
-            IdKind::Global if registry.is_apicurio() => {
-                return asking.of_apicurio(&format!("ids/globalIds/{}", id.number));
+        let (asking, id) = (self.asking(question)?, question.id);
+        match id.kind {
+            IdKind::TypeName | IdKind::Fingerprint => asking.by_content(),
+            IdKind::Guid | IdKind::GuidPrefix => {
+                asking.resolve(asking.version(&format!("schemas/guids/{id}"))?, None)
             }
-            IdKind::Guid | IdKind::GuidPrefix => asking.version(&format!("schemas/guids/{id}"))?,
+            _ if self.is_global(id.kind) && self.is_apicurio() => {
+                asking.of_apicurio(&format!("ids/globalIds/{}", id.number))
+            }
             _ => {
                 let path = format!("schemas/ids/{}", id.number);
                 // Some registries refuse an id that the subject doesn't have.
                 let of_subject = format!("{path}?subject={}", escaped(question.subject));
                 let found = asking.optional(Api::Confluent, &of_subject, asking.version(&of_subject))?;
-                found.map_or_else(|| asking.version(&path), Ok)?
+                asking
+                    .resolve(found.map_or_else(|| asking.version(&path), Ok)?, u64::try_from(id.number).ok())
+            }
+        }
+    }
+
+    /// Returns the id of the newest version of the question's subject, in the kind of the question's id if there is one.
+    pub(super) fn latest(&self, question: Question<'_>) -> Result<SchemaId, Miss> {
+        let (asking, subject) = (self.asking(question)?, escaped(question.subject));
+        let is_of_apicurio =
+            matches!(question.id.kind, IdKind::Global | IdKind::GlobalHeader | IdKind::ContentHeader);
+        let kind = if is_of_apicurio && self.is_apicurio() { question.id.kind } else { IdKind::Registry };
+        let number = match self.is_global(kind) {
+            true => asking.current_number(
+                Api::Apicurio,
+                &format!("groups/default/artifacts/{subject}/meta"),
+                "globalId",
+            )?,
+            false => {
+                asking.current_number(Api::Confluent, &format!("subjects/{subject}/versions/latest"), "id")?
             }
         };
-        version.resolve(|subject, version| {
-            asking.version(&format!("subjects/{}/versions/{version}?deleted=true", escaped(subject)))
-        })
+        Ok(SchemaId { kind, number, ..question.id })
+    }
+
+    fn asking<'a>(&'a self, question: Question<'a>) -> Result<Asking<'a>, Miss> {
+        let registry = self.registry.as_ref().map_err(|cause| Miss::Failed(cause.clone()))?;
+        Ok(Asking { place: self, registry, question, is_deleted: Cell::new(false) })
     }
 }
 
 impl Asking<'_> {
     fn version(&self, path: &str) -> Result<Version, Miss> {
-        let is_version = |body: &[u8]| serde_json::from_slice::<Version>(body).is_ok();
-        let body = self.get(Api::Confluent, path, is_version)?;
-        let mut version: Version = serde_json::from_slice(&body).unwrap_or_default();
-        // Apicurio 2 leaves out the type.
-        version.schema_type = version.schema_type.or_else(|| Some(language_of(&version.schema)));
-        Ok(version)
+        self.json(path, "").map(with_language)
+    }
+
+    /// `owner` separates the saved answers for one path.
+    fn json<T: DeserializeOwned + Default>(&self, path: &str, owner: &str) -> Result<T, Miss> {
+        let is_sound = |body: &[u8]| serde_json::from_slice::<T>(body).is_ok();
+        Ok(serde_json::from_slice(&self.get_for(Api::Confluent, path, owner, is_sound)?).unwrap_or_default())
+    }
+
+    /// A registry tells only what a reference is now. After its subject was deleted for good, that is another schema with a newer id.
+    fn resolve(&self, version: Version, id: Option<u64>) -> Result<Definition, Miss> {
+        let doubts = RefCell::new(Vec::new());
+        let owner = format!(" of {:x}", version.hash());
+        let mut definition = version.resolve(id, |subject, number, referrer| {
+            let path = format!("subjects/{}/versions/{number}?deleted=true", escaped(subject));
+            let found = with_language(self.json(&path, &owner)?);
+            if referrer.zip(found.id).is_some_and(|(referrer, id)| id > referrer) {
+                doubts.borrow_mut().push(format!(
+                    "its reference to version {number} of {subject} has a newer id than itself, so it may have been deleted and registered again"
+                ));
+            }
+            let id = found.id;
+            Ok((found, id))
+        })?;
+        definition.doubts = doubts.take();
+        Ok(definition)
+    }
+
+    fn by_content(&self) -> Result<Definition, Miss> {
+        let SchemaId { kind, number, .. } = self.question.id;
+        Miss::before_waiting()?;
+        let mut known = self.place.by_content.lock();
+        if known.get(&kind).is_none_or(|(listed, _)| listed.elapsed() > FRESH) {
+            let mut index = ByContent::new();
+            let listed = self.for_each_version(|version| {
+                let version = Arc::new(with_language(version));
+                for number in numbers_of(kind, &version, || self.resolve((*version).clone(), None)) {
+                    index
+                        .entry(number)
+                        .and_modify(|other| {
+                            if other.id < version.id {
+                                *other = version.clone();
+                            }
+                        })
+                        .or_insert_with(|| version.clone());
+                }
+            });
+            known.insert(kind, (Instant::now(), listed.map(|()| index)));
+        }
+        let found =
+            known.get(&kind).map_or(Ok(None), |(_, index)| index.as_ref().map(|index| index.get(&number)));
+        let version = (**found.map_err(Miss::clone)?.ok_or_else(|| self.miss_of(404))?).clone();
+        let id = version.id;
+        self.resolve(version, id)
+    }
+
+    /// Lists all schemas, or else the newest version of each subject.
+    fn for_each_version(&self, mut visit: impl FnMut(Version)) -> Result<(), Miss> {
+        let too_many = || {
+            Miss::Unknown(format!(
+                "{} has too many schemas to search them; -o schemas=DIR can have this one",
+                self.registry
+            ))
+        };
+        for page in 0..MAX_PAGES {
+            let path = format!("schemas?deleted=true&offset={}&limit={PAGE}", page * PAGE);
+            let Some(versions) =
+                self.optional(Api::Confluent, &path, self.json::<Vec<Version>>(&path, ""))?
+            else {
+                let subjects: Vec<String> = self.json("subjects", "")?;
+                for subject in Some(subjects).filter(|all| all.len() <= MAX_SUBJECTS).ok_or_else(too_many)? {
+                    let path = format!("subjects/{}/versions/latest", escaped(&subject));
+                    self.optional(Api::Confluent, &path, self.version(&path))?
+                        .into_iter()
+                        .for_each(&mut visit);
+                }
+                return Ok(());
+            };
+            // A registry that knows no pages sends all at once.
+            let is_last = versions.len() != PAGE;
+            versions.into_iter().for_each(&mut visit);
+            if is_last {
+                return Ok(());
+            }
+        }
+        Err(too_many())
+    }
+
+    /// Returns a number in an answer that the cache must not stand in for.
+    fn current_number(&self, api: Api, path: &str, member: &str) -> Result<u128, Miss> {
+        let number = |body: &[u8]| serde_json::from_slice::<serde_json::Value>(body).ok()?[member].as_u64();
+        Miss::before_waiting()?;
+        let body = self.ask(api, path, self.place.timeout, |body| number(body).is_some())?;
+        Ok(number(&body).unwrap_or_default().into())
     }
 
     fn of_apicurio(&self, path: &str) -> Result<Definition, Miss> {
-        self.artifact(path)?
-            .resolve(|artifact, version| self.artifact(&format!("{artifact}/versions/{version}")))
+        self.artifact(path)?.resolve((), |artifact, version, ()| {
+            Ok((self.artifact(&format!("{artifact}/versions/{version}"))?, ()))
+        })
     }
 
     /// Returns an artifact's version. The subjects of its references are their paths.
@@ -144,25 +289,46 @@ impl Asking<'_> {
 
     /// Returns the body of an answer, from the cache or from the registry. Only bodies that pass `is_sound` are returned.
     fn get(&self, api: Api, path: &str, is_sound: impl Fn(&[u8]) -> bool) -> Result<Vec<u8>, Miss> {
-        let (place, key) = (self.place, self.registry.key(api, path));
+        self.get_for(api, path, "", is_sound)
+    }
+
+    fn get_for(
+        &self,
+        api: Api,
+        path: &str,
+        owner: &str,
+        is_sound: impl Fn(&[u8]) -> bool,
+    ) -> Result<Vec<u8>, Miss> {
+        let (place, key) = (self.place, self.registry.key(api, path) + owner);
         let saved =
             place.cache.as_ref().and_then(|cache| cache.load_answer(&key)).filter(|(body, _)| is_sound(body));
         let is_fresh = |time: &SystemTime| time.elapsed().is_ok_and(|age| age < FRESH);
         let saved = match saved {
-            Some((body, time)) if is_fresh(&time) => return Ok(body),
+            Some((body, time)) if is_fresh(&time) || self.is_deleted.get() => return Ok(body),
             other => other.map(|(body, _)| body),
         };
         Miss::before_waiting()?;
         let timeout = if saved.is_some() { place.timeout.min(SHORT_TIMEOUT) } else { place.timeout };
-        let answer = place.outage.guard(|| self.registry.get(api, path, timeout).map_err(Miss::Failed));
-        let body = answer.and_then(|(status, body)| match status {
-            200 if is_sound(&body) => Ok(body),
-            _ => Err(self.miss_of(status)),
-        });
-        if let Ok(body) = &body {
-            self.save(&key, body);
+        let body = self.ask(api, path, timeout, is_sound);
+        match &body {
+            Ok(body) => self.save(&key, body),
+            Err(Miss::Unknown(_)) if saved.is_some() => self.is_deleted.set(true),
+            Err(_) => {}
         }
         body.or_else(|miss| saved.ok_or(miss))
+    }
+
+    fn ask(
+        &self,
+        api: Api,
+        path: &str,
+        timeout: Duration,
+        is_sound: impl Fn(&[u8]) -> bool,
+    ) -> Result<Vec<u8>, Miss> {
+        match self.place.outage.guard(|| self.registry.get(api, path, timeout).map_err(Miss::Failed))? {
+            (200, body) if is_sound(&body) => Ok(body),
+            (status, _) => Err(self.miss_of(status)),
+        }
     }
 
     /// The registry's own text is left out, since it may quote credentials.
@@ -184,6 +350,11 @@ impl Asking<'_> {
             _ => Miss::Failed(format!("{registry}: HTTP status {status}")),
         }
     }
+}
+
+/// Apicurio 2 leaves out the type.
+fn with_language(version: Version) -> Version {
+    Version { schema_type: version.schema_type.or_else(|| Some(language_of(&version.schema))), ..version }
 }
 
 fn escaped(name: &str) -> impl std::fmt::Display {

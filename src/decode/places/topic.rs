@@ -8,10 +8,13 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde_json::Value;
 
-use crate::decode::ids::IdKind;
+use crate::decode::ids::{IdKind, SchemaId};
 use crate::decode::json::parse_uuid;
 use crate::decode::places::Question;
+use crate::decode::places::content::numbers_of;
+use crate::decode::places::history::{Change, History, State, valid_for};
 use crate::decode::places::miss::{Miss, Outage};
 use crate::decode::places::version::{Version, split_context};
 use crate::decode::schema::Definition;
@@ -44,7 +47,11 @@ struct Index {
     next: i64,
     by_id: BTreeMap<u128, BTreeMap<Box<str>, Offset>>,
     by_guid: BTreeMap<u128, Offset>,
-    by_version: BTreeMap<(Box<str>, i32), Offset>,
+    history: History,
+    /// The offsets of all schemas.
+    offsets: Vec<Offset>,
+    /// For types and for fingerprints: how many of `offsets` were read for them, and the newest schema for each number.
+    by_content: BTreeMap<IdKind, (usize, BTreeMap<u128, Offset>)>,
     /// Whether schemas may be missing from the index.
     has_unreadable: bool,
 }
@@ -64,6 +71,35 @@ impl SchemasTopic {
     }
 
     pub(super) fn find(&self, question: Question<'_>) -> Result<Definition, Miss> {
+        let partition = self.open(question)?;
+        self.outage.guard(|| {
+            let mut index = self.index.lock();
+            // The registry may have written the schema a moment ago, or compaction may have moved it.
+            self.look_up(&mut index, &partition, question).or_else(|_| {
+                index.read_on(&partition).map_err(|error| miss_of(&error))?;
+                self.look_up(&mut index, &partition, question)
+            })
+        })
+    }
+
+    /// Returns the id of the newest version of the question's subject.
+    pub(super) fn latest(&self, question: Question<'_>) -> Result<SchemaId, Miss> {
+        let partition = self.open(question)?;
+        self.outage.guard(|| {
+            let mut index = self.index.lock();
+            index.read_on(&partition).map_err(|error| miss_of(&error))?;
+            if index.has_unreadable {
+                return Err(Miss::Unusable(format!(
+                    "a part of {} can't be read, and may have a newer version; name an id",
+                    self.name
+                )));
+            }
+            let id = index.history.latest(&normal(question.subject)).ok_or_else(|| self.unknown(&index))?;
+            Ok(SchemaId { kind: IdKind::Registry, number: id.into(), ..question.id })
+        })
+    }
+
+    fn open(&self, question: Question<'_>) -> Result<Arc<Partition>, Miss> {
         let partition = self.partition.lock().clone().filter(|_| question.may_read_topic);
         let closed = || Miss::Unknown(format!("not all readers of the topic may read {}", self.name));
         let partition = partition.ok_or_else(closed)?;
@@ -75,40 +111,97 @@ impl SchemasTopic {
         if !Miss::may_wait() && (partition.read_cost().is_far() || !is_small()) {
             Miss::before_waiting()?;
         }
-        self.outage.guard(|| {
-            let mut index = self.index.lock();
-            // The registry may have written the schema a moment ago, or compaction may have moved it.
-            self.look_up(&index, &partition, question).or_else(|_| {
-                index.read_on(&partition).map_err(|error| miss_of(&error))?;
-                self.look_up(&index, &partition, question)
-            })
-        })
+        Ok(partition)
     }
 
     fn look_up(
         &self,
-        index: &Index,
+        index: &mut Index,
         partition: &Arc<Partition>,
         question: Question<'_>,
     ) -> Result<Definition, Miss> {
-        let get = |offset: Option<Offset>| {
-            let is_current = index.of.as_ref().is_some_and(|(read, _)| Arc::ptr_eq(read, partition));
-            let found = offset.filter(|_| is_current).map(|offset| version_at(partition, offset)).transpose();
-            found.map_err(|error| miss_of(&error))?.flatten().ok_or_else(|| {
-                let doubt = if index.has_unreadable { ", or in a part of it that can't be read" } else { "" };
-                Miss::Unknown(format!("it is not in {}{doubt}", self.name))
+        if !index.of.as_ref().is_some_and(|(read, _)| Arc::ptr_eq(read, partition)) {
+            return Err(self.unknown(index));
+        }
+        let SchemaId { kind, number, .. } = question.id;
+        let offset = match kind {
+            IdKind::Guid | IdKind::GuidPrefix => index.by_guid.get(&number).copied(),
+            IdKind::TypeName | IdKind::Fingerprint => {
+                self.by_content(index, partition, kind)?.get(&number).copied()
+            }
+            _ => index.by_id.get(&number).map(|subjects| choose(subjects, question.subject)).transpose()?,
+        };
+        self.definition(index, partition, self.version(index, partition, offset)?)
+    }
+
+    fn version(
+        &self,
+        index: &Index,
+        partition: &Partition,
+        offset: Option<Offset>,
+    ) -> Result<(Version, Offset), Miss> {
+        let found = offset
+            .map(|offset| version_at(partition, offset))
+            .transpose()
+            .map_err(|error| miss_of(&error))?;
+        found.flatten().zip(offset).ok_or_else(|| self.unknown(index))
+    }
+
+    /// Resolves the references of a schema as they were when it was registered.
+    fn definition(
+        &self,
+        index: &Index,
+        partition: &Partition,
+        (version, offset): (Version, Offset),
+    ) -> Result<Definition, Miss> {
+        let resolve = |registered: Change| {
+            version.clone().resolve(registered, |subject, number, referrer| {
+                let (found, offset) = self.version(
+                    index,
+                    partition,
+                    valid_for(index.history.of(&normal(subject), number), referrer),
+                )?;
+                let registrations = index.registrations(&found, offset);
+                let before =
+                    registrations.iter().rfind(|change| change.offset <= offset).or(registrations.first());
+                Ok((found, before.copied().unwrap_or(referrer)))
             })
         };
-        let offset = match question.id.kind {
-            IdKind::Guid | IdKind::GuidPrefix => index.by_guid.get(&question.id.number).copied(),
-            _ => index
-                .by_id
-                .get(&question.id.number)
-                .map(|subjects| choose(subjects, question.subject))
-                .transpose()?,
-        };
-        get(offset)?
-            .resolve(|subject, version| get(index.by_version.get(&(normal(subject), version)).copied()))
+        let mut all = index.registrations(&version, offset).into_iter().map(resolve);
+        let first = all.next().unwrap_or_else(|| Err(self.unknown(index)))?;
+        match all.flatten().any(|later| later.references != first.references) {
+            true => Err(Miss::Unusable(
+                "it was registered again after a reference had changed, so its id has two meanings".into(),
+            )),
+            false => Ok(first),
+        }
+    }
+
+    fn by_content<'a>(
+        &self,
+        index: &'a mut Index,
+        partition: &Partition,
+        kind: IdKind,
+    ) -> Result<&'a BTreeMap<u128, Offset>, Miss> {
+        let done = index.by_content.get(&kind).map_or(0, |(done, _)| *done);
+        let mut added = Vec::new();
+        for offset in &index.offsets[done..] {
+            let Some(version) = version_at(partition, *offset).map_err(|error| miss_of(&error))? else {
+                continue;
+            };
+            let numbers =
+                numbers_of(kind, &version, || self.definition(index, partition, (version.clone(), *offset)));
+            added.extend(numbers.into_iter().map(|number| (number, *offset)));
+        }
+        let (done, all) = index.by_content.entry(kind).or_default();
+        *done = index.offsets.len();
+        all.extend(added);
+        Ok(all)
+    }
+
+    fn unknown(&self, index: &Index) -> Miss {
+        let doubt = if index.has_unreadable { ", or in a part of it that can't be read" } else { "" };
+        Miss::Unknown(format!("it is not in {}{doubt}", self.name))
     }
 }
 
@@ -155,7 +248,7 @@ fn version_at(partition: &Partition, offset: Offset) -> Result<Option<Version>, 
 
 /// Returns `None` for tombstones, and for records about other things than schemas.
 fn version_in(record: &Record<'_>) -> Option<serde_json::Result<Version>> {
-    let key: serde_json::Value = serde_json::from_slice(record.key?).ok()?;
+    let key: Value = serde_json::from_slice(record.key?).ok()?;
     record.value.filter(|_| key["keytype"] == "SCHEMA").map(serde_json::from_slice)
 }
 
@@ -190,10 +283,12 @@ impl Index {
     }
 
     fn add(&mut self, record: Option<Record<'_>>) {
-        let (found, offset) = match record.map(|record| (version_in(&record), record.offset)) {
-            Some((Some(Ok(found)), offset)) => (found, offset),
-            Some((None, _)) => return,
-            _ => return self.has_unreadable = true,
+        let Some(record) = record else { return self.has_unreadable = true };
+        let offset = record.offset;
+        let found = match version_in(&record) {
+            Some(Ok(found)) => found,
+            Some(Err(_)) => return self.has_unreadable = true,
+            None => return self.add_deletion(&record).unwrap_or_default(),
         };
         let subject = normal(found.subject.as_deref().unwrap_or_default());
         self.by_guid
@@ -201,6 +296,50 @@ impl Index {
         if let Some(id) = found.id {
             self.by_id.entry(id.into()).or_default().insert(subject.clone(), offset);
         }
-        self.by_version.extend(found.version.map(|version| ((subject, version), offset)));
+        self.offsets.push(offset);
+        let state = if found.deleted == Some(true) { State::Hidden } else { State::Registered };
+        found
+            .version
+            .inspect(|version| self.history.add(subject, *version, Change { offset, id: found.id, state }));
+    }
+
+    fn add_deletion(&mut self, record: &Record<'_>) -> Option<()> {
+        let key: Value = serde_json::from_slice(record.key?).ok()?;
+        let subject = normal(key["subject"].as_str()?);
+        let version_of = |json: &Value| i32::try_from(json["version"].as_i64()?).ok();
+        match (key["keytype"].as_str()?, record.value) {
+            ("SCHEMA", None) => self.history.add(
+                subject,
+                version_of(&key)?,
+                Change { offset: record.offset, id: None, state: State::Deleted },
+            ),
+            ("DELETE_SUBJECT", Some(value)) => {
+                self.history.hide_up_to(&subject, version_of(&serde_json::from_slice(value).ok()?)?);
+            }
+            _ => {}
+        }
+        Some(())
+    }
+
+    /// Returns the records that have registered a schema under its subject and version, each with the version's last state.
+    fn registrations(&self, version: &Version, offset: Offset) -> Vec<Change> {
+        let changes = version
+            .subject
+            .as_deref()
+            .zip(version.version)
+            .map(|(subject, number)| self.history.of(&normal(subject), number));
+        let changes = changes.unwrap_or_default();
+        let state =
+            changes.last().filter(|last| last.id == version.id).map_or(State::Deleted, |last| last.state);
+        // Compaction may have left only the record that hides it.
+        let mut own = changes
+            .iter()
+            .filter(|change| change.id == version.id && change.state != State::Deleted)
+            .peekable();
+        let first = own.peek().map_or(offset, |first| first.offset);
+        let again =
+            own.skip(1).filter(|change| change.state == State::Registered).map(|change| change.offset);
+        let state = if changes.is_empty() { State::Registered } else { state };
+        [first].into_iter().chain(again).map(|offset| Change { offset, id: version.id, state }).collect()
     }
 }

@@ -14,7 +14,7 @@ pub(super) const MAX_REFERENCES: usize = 1000;
 /// The longest text of one schema with all its references.
 pub(super) const MAX_TEXT_BYTES: usize = 16 << 20;
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Version {
     pub(super) schema: String,
@@ -23,6 +23,7 @@ pub(super) struct Version {
     pub(super) subject: Option<String>,
     pub(super) version: Option<i32>,
     pub(super) id: Option<u64>,
+    pub(super) deleted: Option<bool>,
     pub(super) guid: Option<String>,
     pub(super) metadata: Option<Value>,
     pub(super) rule_set: Option<Value>,
@@ -36,27 +37,32 @@ pub(super) struct Reference {
 }
 
 impl Version {
-    /// Collects the texts of all references, nearest first. `get` returns a version of a subject.
-    pub(super) fn resolve(self, get: impl Fn(&str, i32) -> Result<Self, Miss>) -> Result<Definition, Miss> {
-        let mut open: VecDeque<_> = self.qualified_references().collect();
+    /// Collects the texts of all references, nearest first. `get` returns a version of a subject as it was for the schema that refers to it.
+    /// `place` says where this schema was found.
+    pub(super) fn resolve<P: Copy>(
+        self,
+        place: P,
+        get: impl Fn(&str, i32, P) -> Result<(Self, P), Miss>,
+    ) -> Result<Definition, Miss> {
+        let mut open: VecDeque<_> = self.qualified_references().map(|reference| (reference, place)).collect();
         let mut len = self.schema.len();
         let mut definition = Definition {
             language: self.schema_type.unwrap_or_default(),
             text: self.schema,
             ..Definition::default()
         };
-        while let Some(Reference { name, subject, version }) = open.pop_front() {
+        while let Some((Reference { name, subject, version }, referrer)) = open.pop_front() {
             if definition.references.iter().any(|(known, _)| *known == name) {
                 continue;
             }
-            let mut found = get(&subject, version).map_err(|miss| match miss {
+            let (mut found, place) = get(&subject, version, referrer).map_err(|miss| match miss {
                 Miss::Unknown(cause) => {
                     Miss::Unknown(format!("it refers to version {version} of {subject}: {cause}"))
                 }
                 other => other,
             })?;
             found.subject = Some(subject);
-            open.extend(found.qualified_references());
+            open.extend(found.qualified_references().map(|reference| (reference, place)));
             len += found.schema.len();
             definition.references.push((name, found.schema));
             check_size(&definition, len)?;

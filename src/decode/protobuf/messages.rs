@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use prost_reflect::prost::Message;
-use prost_reflect::{DynamicMessage, FileDescriptor, MessageDescriptor};
+use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor};
 
 use crate::decode::fault::{Fault, MAX_PAYLOAD_BYTES, Misfit};
 use crate::decode::framing::Layout;
 use crate::decode::protobuf::compile::{MAIN, compile};
 use crate::decode::protobuf::print::{self, Fields};
 use crate::decode::protobuf::types::Types;
-use crate::decode::style::Context;
+use crate::decode::style::{Context, FindType, Writing, Written};
+use crate::decode::tree::Json;
 use crate::decode::varint;
 
 /// The message types of one file, with its imports.
@@ -18,6 +20,8 @@ use crate::decode::varint;
 pub(in crate::decode) struct Messages {
     pub(in crate::decode) types: Arc<Types>,
     file: FileDescriptor,
+    /// The types of the file, and the others that an `Any` in encoded JSON has named. The library looks all of them up in one pool.
+    pool_for_any: Mutex<DescriptorPool>,
     /// All types of the file, nested ones too, sorted by their full names. Glue numbers them in this order.
     sorted: Vec<MessageDescriptor>,
     /// The type that a rule names.
@@ -41,7 +45,14 @@ impl Messages {
         let find = |name| pool.get_message_by_name(name).ok_or_else(|| format!("there is no message {name}"));
         let counts_map_entries = text.contains("map_entry") || !text.contains('<');
         let chosen = chosen.map(find).transpose()?;
-        Ok(Self { types: Arc::new(Types::new(pool)?), file, sorted, chosen, counts_map_entries })
+        Ok(Self {
+            pool_for_any: Mutex::new(pool.clone()),
+            types: Arc::new(Types::new(pool)?),
+            file,
+            sorted,
+            chosen,
+            counts_map_entries,
+        })
     }
 
     /// Appends the JSON of a body. After an error, `out` may have a part of it.
@@ -126,14 +137,14 @@ impl Messages {
         follow(self.counts_map_entries).or_else(|| follow(!self.counts_map_entries))
     }
 
-    /// Returns the bytes that name the type, and those of the message. Without a name and a header, the type is the first one of
-    /// the file that the JSON fits.
+    /// Without a name and a header, the type is the first one of the file that the JSON fits.
     pub(in crate::decode) fn encode(
         &self,
         layout: Layout<'_>,
         name: Option<&str>,
         json: &str,
-    ) -> Result<[Vec<u8>; 2], Misfit> {
+        writing: Writing<'_>,
+    ) -> Result<Written, Misfit> {
         let fixed = match layout {
             Layout::Bare | Layout::ConfluentHeader(_) | Layout::ApicurioHeader(Some(_)) => {
                 self.take_type(layout, &mut &[][..])
@@ -153,10 +164,57 @@ impl Messages {
             (Some(one), _) | (None, Some(one)) => vec![one],
             (None, None) => self.file.messages().collect(),
         };
-        let mut attempts =
-            candidates.iter().map(|message| Ok([self.name_bytes(layout, message), encode(message, json)?]));
-        let first = attempts.next().unwrap_or_else(|| Err(Misfit::new(Fault::NoMessage)));
-        first.or_else(|misfit| attempts.find(Result::is_ok).unwrap_or(Err(misfit)))
+        let pool = self.pool_for(json, writing.find_type)?;
+        let attempt = |message: &MessageDescriptor| {
+            let in_pool = pool.get_message_by_name(message.full_name());
+            encode(in_pool.as_ref().unwrap_or(message), json)
+        };
+        let mut first_misfit = None;
+        let mut fitting = candidates.iter().filter_map(|message| {
+            Some((message, attempt(message).map_err(|misfit| first_misfit.get_or_insert(misfit)).ok()?))
+        });
+        let (Some((message, payload)), rival) = (fitting.next(), fitting.next()) else {
+            return Err(first_misfit.unwrap_or_else(|| Misfit::new(Fault::NoMessage)));
+        };
+        let choice = rival.map(|(rival, _)| {
+            let [first, second] = [message, rival].map(MessageDescriptor::full_name);
+            format!("the JSON fits the messages {first} and {second}, and is stored as the first; key_message or value_message names another")
+        });
+        Ok(Written { of_type: self.name_bytes(layout, message), payload, choice })
+    }
+
+    /// Returns the names of the messages that records may have.
+    pub(in crate::decode) fn names(&self) -> Vec<String> {
+        let all = self.chosen.as_ref().map_or(&*self.sorted, std::slice::from_ref);
+        all.iter()
+            .filter(|message| !message.is_map_entry())
+            .map(|message| message.full_name().to_owned())
+            .collect()
+    }
+
+    /// Returns a pool with the types that the JSON names in `@type`, as far as they are known.
+    fn pool_for(&self, json: &str, find_type: FindType<'_>) -> Result<DescriptorPool, Misfit> {
+        let mut pool = self.pool_for_any.lock();
+        let tree = if json.contains("@type") { Json::parse(json)? } else { Json::Null };
+        let mut open = vec![&tree];
+        while let Some(value) = open.pop() {
+            match value {
+                Json::List(items) => open.extend(items),
+                Json::Object(members) => open.extend(members.iter().map(|(_, member)| member)),
+                _ => {}
+            }
+            let name = value.get("@type").and_then(|url| url.as_text()?.rsplit('/').next());
+            let Some(name) = name.filter(|name| pool.get_message_by_name(name).is_none()) else { continue };
+            for file in find_type(name).iter().flat_map(|types| types.pool.files()) {
+                let mut added = file.file_descriptor_proto().clone();
+                added.name = Some(file.name()).map(|own| if own == MAIN { name } else { own }.to_owned());
+                if pool.get_file_by_name(added.name()).is_none() {
+                    pool.add_file_descriptor_proto(added)
+                        .map_err(|error| Misfit::new(format!("the schema of {name}: {error}")))?;
+                }
+            }
+        }
+        Ok(pool.clone())
     }
 
     /// The reverse of [`Self::take_type`].

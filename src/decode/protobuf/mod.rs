@@ -7,10 +7,12 @@
 //! | `messages` | finds the type that a record names, and encodes JSON |
 //! | `types`, `wire` | the types of a schema as a table; the fields of a message |
 //! | `print`, `scalar`, `well_known` | a message as JSON; its numbers and strings; Google's types |
+//! | `describe` | the shapes of a file |
 //! | `raw` | a message without a schema |
 
 mod built_in;
 mod compile;
+mod describe;
 mod messages;
 mod print;
 pub(super) mod raw;
@@ -21,5 +23,6 @@ mod well_known;
 mod wire;
 
 pub(super) use compile::{files_of_set, parse};
+pub(super) use describe::shapes;
 pub(super) use messages::Messages;
 pub(super) use print::Fields;

@@ -92,7 +92,8 @@ impl<'a> Printer<'a, '_> {
 
     /// Appends each member with a comma.
     fn members(&mut self, place: Place<'_>, message: &MessageType, all: Indexes) -> Result<(), Fault> {
-        let replaced = message.has_oneof.then(|| self.last_rivals(message, all.clone())).unwrap_or_default();
+        let replaced =
+            if message.has_oneof { self.last_rivals(message, all.clone()) } else { BTreeMap::new() };
         let mut known = 0;
         let mut rest = all.clone();
         for field in &message.fields {
@@ -265,7 +266,7 @@ impl<'a> Printer<'a, '_> {
             let print = |printer: &mut Self| printer.entry(place, [key, value], position);
             match entries.peek() {
                 Some((next, _)) if order(&self.index, *next) == order(&self.index, own_key) => {
-                    self.check(print)?
+                    self.check(print)?;
                 }
                 _ => print(self)?,
             }

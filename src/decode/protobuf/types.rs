@@ -118,6 +118,16 @@ impl Types {
         self.indexes[0].get(message).copied()
     }
 
+    /// Whether a message may hold others whose types the schema doesn't have.
+    pub(in crate::decode) fn has_any(&self) -> bool {
+        self.messages.iter().any(|message| message.form == Form::Any)
+    }
+
+    /// Whether the option `readable` changes the JSON of some message.
+    pub(in crate::decode) fn has_decimal(&self) -> bool {
+        self.messages.iter().any(|message| matches!(message.form, Form::Decimal { .. }))
+    }
+
     fn message_type(&self, message: &MessageDescriptor) -> Result<MessageType, String> {
         let mut fields: Box<[_]> = message.fields().map(|field| self.field(&field)).collect();
         let mut extensions: Box<[_]> = message.extensions().map(|field| self.extension(&field)).collect();

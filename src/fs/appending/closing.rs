@@ -95,6 +95,7 @@ impl Writing {
         let Some(writer) = &mut *file.writer.lock() else { return Ok(()) };
         let before = writer.records();
         let ended = writer.end_record(now());
+        self.warn(writer);
         counts.appended_records.add(writer.records() - before);
         let mut progress = file.progress.lock();
         (progress.has_unfinished, progress.closed) = (writer.has_unfinished(), None);
@@ -150,6 +151,7 @@ impl Writing {
             self.refusals.report(&writer, &error);
             self.refusals.note_loss(&file.destination);
         }
+        self.warn(&mut writer);
         writer.drop_unfinished();
         counts.appended_records.add(writer.records() - before);
         self.written.lock().retain(|(other, _)| !std::ptr::eq(&**other, file));

@@ -48,6 +48,7 @@ use crate::fs::metadata;
 use crate::fs::names::node::PartitionKey;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::fs::options::Options;
+use crate::fs::remarks::Remarks;
 use crate::log::append::appender::{AppendError, Appender};
 use crate::log::append::now;
 use crate::log::append::owned::OwnedDirectory;
@@ -73,6 +74,7 @@ pub struct Writing {
     pub(crate) directories: Vec<Arc<OwnedDirectory>>,
     cluster: Option<RemoteCluster>,
     pub(super) refusals: Refusals,
+    pub(super) remarks: Remarks,
     upkeep: Mutex<Option<(Sender<()>, JoinHandle<()>)>>,
     /// Whether the logs were closed in order. A signal may ask for that while another thread is closing them.
     is_closed: Mutex<bool>,
@@ -102,8 +104,8 @@ impl Writing {
 
     /// With a live cluster, no thread is needed: its brokers look after the logs.
     fn without_threads(cluster: Option<RemoteCluster>) -> Self {
-        let (written, directories, refusals, upkeep, is_closed, cleaner) = Default::default();
-        Self { written, directories, cluster, refusals, upkeep, is_closed, cleaner }
+        let (written, directories, refusals, remarks, upkeep, is_closed, cleaner) = Default::default();
+        Self { written, directories, cluster, refusals, remarks, upkeep, is_closed, cleaner }
     }
 
     /// Returns the data directory that holds the directory of a partition.
@@ -156,9 +158,7 @@ impl Writing {
         let written = writer.write(bytes, now());
         counts.appended_records.add(writer.records() - before);
         counts.appended_bytes.add(written.bytes as u64);
-        for warning in writer.take_warnings() {
-            tracing::warn!(partition = %writer.sink().path().display(), "{warning}");
-        }
+        self.warn(writer);
         if file.note_write(bytes, &written, writer.has_unfinished()) {
             self.refusals.note_loss(&file.destination);
         }
@@ -187,11 +187,19 @@ impl Writing {
             self.refusals.add(&path, &error.to_string());
         })?;
         self.written.lock().push((file.clone(), sink.path().to_owned()));
-        let schemas = call.schemas_of(topic);
-        let options = line_options(&call.of_topic(topic).options, &metadata::configs_of(call, topic));
-        Ok(LineWriter::new(file.format, sink)
-            .with_options(options)
-            .with_encoder(Encoder::new(move || Ok(schemas.clone()))))
+        let options = line_options(call.options, topic, &metadata::configs_of(call, topic));
+        Ok(LineWriter::new(file.format, sink).with_options(options).with_encoder(encoder(call, topic)))
+    }
+
+    /// Logs the warnings about the lines since the last call.
+    fn warn(&self, writer: &mut LineWriter) {
+        for warning in writer.take_warnings() {
+            tracing::warn!(partition = %writer.sink().path().display(), "{warning}");
+        }
+        for remark in writer.take_remarks() {
+            self.remarks.add(writer.sink().path(), &remark);
+            tracing::warn!(partition = %writer.sink().path().display(), "{remark}");
+        }
     }
 
     /// Opens a topic for one writer.
@@ -289,4 +297,14 @@ pub fn replicas_warning(cluster: &Cluster, name: &TopicPartition) -> Option<Stri
         "{topic}/{partition} has {count} replicas, and the others don't have what is appended here. If one of them leads before it has \
          fetched the records, they are cut off: start this broker first, and let it lead"
     ))
+}
+
+fn encoder(call: &Call<'_>, topic: &str) -> Encoder {
+    let (schemas, of_topic) = (call.schemas_of(topic), call.of_topic(topic));
+    let fresh = of_topic.last_sample.fresh();
+    let views = if fresh.is_some() { Vec::new() } else { call.views_of(topic).unwrap_or_default() };
+    let sample = move || {
+        fresh.clone().unwrap_or_else(|| of_topic.last_sample.renew(of_topic.schemas.clone(), views.clone()))
+    };
+    Encoder::new(move || Ok(schemas.clone()), sample)
 }

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::format::key_hash::KeyHash;
-use crate::fs::options::Partitioner;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicOptions;
+use crate::fs::options::{Options, Partitioner};
 use crate::log::append::routing::{KeySample, PartitionCount, Router, Rule};
 use crate::log::append::sink::Sink;
 use crate::log::append::topic_log::TopicLog;
@@ -49,11 +49,20 @@ pub(crate) fn topic_sink(
     Sink::Topic(Arc::new(TopicSink::new(path, log, router)))
 }
 
-pub(crate) fn line_options(options: &TopicOptions, configs: &TopicConfigs) -> LineOptions {
+pub(crate) fn line_options(all: &Options, topic: &str, configs: &TopicConfigs) -> LineOptions {
+    let options = all.of_topic(topic);
+    let may_have_rules =
+        all.schemas.is_some() || !options.key_schema.is_empty() || !options.value_schema.is_empty();
     let csv = CsvOptions {
-        timezone: options.timezone.clone(),
+        timezone: options.timezone,
         encodings: Encodings { key: options.key, value: options.value },
         formulas_as_text: options.csv_formulas_as_text,
     };
-    LineOptions { csv, retention_ms: configs.retention_of_own_times(), ..LineOptions::default() }
+    LineOptions {
+        topic: topic.to_owned(),
+        csv,
+        may_have_rules,
+        retention_ms: configs.retention_of_own_times(),
+        ..LineOptions::default()
+    }
 }

@@ -294,10 +294,10 @@ impl ContentCache {
         if let Some(history) = self.get(&node) {
             return Ok(history);
         }
-        let KeyRecords { key: of, format, start, end, generation } = records.clone();
+        let KeyRecords { key: of, shown, format, start, end, generation } = records.clone();
         let view = call.view(key)?;
         let history = KeyHistory::new(view, key.isolation, key.shown(format), of, start..end, generation);
-        Ok(self.keep(node, Arc::new(history)))
+        Ok(self.keep(node, Arc::new(history.by_text(shown))))
     }
 
     /// Returns the merged records of a file. All programs that have it open share them.
@@ -339,6 +339,7 @@ impl ContentCache {
             AllKind::Log | AllKind::Tail | AllKind::Range => Filter::Everything,
             AllKind::Period(period) => Filter::Period(*period),
             AllKind::Key(key) => Filter::Key(key.clone()),
+            AllKind::ShownKey(key) => Filter::ShownKey(key.clone()),
         };
         let mut found = AllRecords { format: node.shown(records.format), ..records.clone() };
         if records.starts.contains(&AT_OPENING) {

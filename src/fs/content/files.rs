@@ -85,9 +85,14 @@ fn problems(fs: &Fs) -> Vec<u8> {
     out
 }
 
-/// Returns the refused lines. The permissions of a removed partition are unknown, so other users don't see its lines.
+/// Returns the refused lines and the remarks. The permissions of a removed partition are unknown, so other users don't see its lines.
 fn refused_lines(fs: &Fs, tree: &Tree) -> Vec<Problem> {
-    let mut refused = fs.writing.get().map(|writing| writing.refusals.problems()).unwrap_or_default();
+    let mut refused = fs
+        .writing
+        .get()
+        .map(|writing| [writing.refusals.problems(), writing.remarks.problems()].concat())
+        .unwrap_or_default();
+    refused.append(&mut fs.views.remarks.problems());
     if fs.options.access != Access::OwnerOnly && fs.source.has_local_files() {
         let is_there = |path: &Path| tree.topics.values().flatten().any(|one| one.origin.path() == path);
         for problem in refused.iter_mut().filter(|problem| !is_there(&problem.file)) {

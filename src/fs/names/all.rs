@@ -2,6 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::fs::call::Call;
@@ -21,6 +22,7 @@ use crate::units::{Offset, Period};
 use crate::view::find::keys::{KeyRange, SearchedKey};
 use crate::view::find::passing::Filter;
 use crate::view::formats::format::Format;
+use crate::view::records::snapshot::Snapshot;
 
 /// The directories in `all/` by name.
 const DIRECTORIES: [(&str, AllItem); 2] = [("by-time", AllItem::ByTime), ("by-key", AllItem::ByKey)];
@@ -112,43 +114,67 @@ pub(super) fn by_key_child(
     }
     let parsed = key_names::parse(name.as_bytes(), call.formats());
     let (named, form) = parsed.ok_or(FsError::NotFound)?;
-    let is_match = |key: &[u8]| named.is(key);
-    let wanted = SearchedKey::new(named.hash(), &is_match);
+    if matches!(form, RecordForm::Rendered(format) if format.is_of_batches()) {
+        return Err(FsError::NotFound);
+    }
     // The result is a file of one partition, or none. So no reader would learn of absent partitions.
     gaps::obey(call, &key.topic, gaps::of_topic(call, &key.topic))?;
-    let labels = call.partitions_of(&key.topic);
     let snapshots = call.snapshots(key)?;
     announce(merging::in_buckets(&snapshots).map(|partition| (partition, ALL_OFFSETS)));
-    let child = |number: usize| {
-        let label = labels.get(number).ok_or(FsError::NotFound)?;
-        by_key::child(call, contents, &key.partition(label), name)
-    };
-    let RecordForm::Rendered(format) = form else {
+    by_key::first_meaning(&snapshots, &named, |wanted| {
+        if let RecordForm::Rendered(format) = form {
+            return history_of_key(key, &snapshots, wanted, format);
+        }
         let mut latest = None;
         for (number, snapshot) in snapshots.iter().enumerate() {
-            let found = snapshot.latest_of_key(wanted, |record, _| (record.timestamp, number))?;
-            latest = latest.max(found);
+            latest = latest.max(snapshot.latest_of_key(wanted, |record, _| (record.timestamp, number))?);
         }
-        return child(latest.map(|(_, number)| number).ok_or(FsError::NotFound)?);
-    };
+        let Some(snapshot) = latest.and_then(|(_, number)| snapshots.get(number)) else { return Ok(None) };
+        by_key::latest(
+            call,
+            contents,
+            &snapshots,
+            &key.partition(&snapshot.partition.label.as_str().into()),
+            wanted,
+            form,
+        )
+    })
+}
+
+/// Returns the file with the records of a key in all partitions.
+fn history_of_key(
+    key: &AllKey,
+    snapshots: &[Rc<Snapshot>],
+    wanted: SearchedKey<'_>,
+    format: Format,
+) -> Result<Option<Node>, FsError> {
     let ranges = snapshots.iter().map(|snapshot| snapshot.range_of_key(wanted));
     let ranges: Vec<Option<KeyRange>> = ranges.collect::<Result<_, _>>()?;
-    let mut having = ranges.iter().enumerate().filter(|(_, range)| range.is_some());
+    let mut having =
+        snapshots.iter().zip(&ranges).filter_map(|(snapshot, range)| Some((snapshot, range.as_ref()?)));
     match (having.next(), having.next()) {
-        (None, _) => Err(FsError::NotFound),
-        // Producers send a key to one partition only, unless the number of partitions has changed.
-        (Some((number, _)), None) => child(number),
+        (None, _) => Ok(None),
+        // Producers send a key to one partition only, unless the number of partitions or the key's schema has changed.
+        (Some((snapshot, range)), None) => by_key::history(
+            snapshot,
+            &key.partition(&snapshot.partition.label.as_str().into()),
+            wanted,
+            range.clone(),
+            format,
+        )
+        .map(Some),
         (Some((_, first)), Some(_)) => {
-            let of = first.as_ref().map(|range| range.key.clone()).ok_or(FsError::NotFound)?;
             // A partition without the key contributes an empty range.
             let edge = |edge: fn(&KeyRange) -> Offset| -> Result<Arc<[Offset]>, FsError> {
-                let both = ranges.iter().zip(&snapshots);
+                let both = ranges.iter().zip(snapshots);
                 both.map(|(range, snapshot)| Ok(range.as_ref().map_or(snapshot.start()?, edge))).collect()
             };
             let starts = edge(|range| range.offsets.start)?;
             let ends = Some(edge(|range| range.offsets.end)?);
-            let (kind, stamp) = (AllKind::Key(of), stamp(&snapshots)?);
-            records_node(key, AllRecords { kind, format, starts, ends, stamp })
+            let kind = wanted
+                .as_shown()
+                .map_or_else(|| AllKind::Key(first.key.clone()), |shown| AllKind::ShownKey(shown.clone()));
+            records_node(key, AllRecords { kind, format, starts, ends, stamp: stamp(snapshots)? }).map(Some)
         }
     }
 }

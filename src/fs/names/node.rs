@@ -13,6 +13,7 @@ use crate::fs::names::time_names::Unit;
 use crate::log::files::FileId;
 use crate::units::{LeaderEpoch, Offset, Period, Timestamp};
 use crate::view::dump::entry::Level;
+use crate::view::find::shown_key::ShownKey;
 use crate::view::formats::format::Format;
 use crate::view::lines::LineFormat;
 use crate::view::reports::manifest::Form;
@@ -215,6 +216,8 @@ pub enum AllKind {
     Period(Period),
     /// A key in `by-key` that several partitions have.
     Key(Arc<[u8]>),
+    /// The same for a decoded key.
+    ShownKey(ShownKey),
 }
 
 /// A file or directory below a partition.
@@ -395,6 +398,8 @@ pub struct DumpOf {
 pub struct KeyRecords {
     /// The key.
     pub key: Arc<[u8]>,
+    /// If the key was found by its decoded text, that selects the records.
+    pub shown: Option<ShownKey>,
     /// How records are rendered.
     pub format: Format,
     /// The offset of the key's first record.

@@ -116,12 +116,14 @@ topic_options! {
     key: Encoding = Encoding::default(),
     /// The encoding of values.
     value: Encoding = Encoding::default(),
-    /// The schema of keys that name none: a file or a full name in the folder of schemas, or an id. Empty for none.
+    /// The schema of keys that name none: a file or a full name in the folder of schemas, an id, `latest` or `subject:NAME`. Empty for none.
     key_schema: String = String::new(),
     /// The schema of values that name none, like `key_schema`.
     value_schema: String = String::new(),
     /// The form of the JSON for Avro.
     avro_json: AvroJson = AvroJson::default(),
+    /// Whether the conventions of Connect, Debezium, Streams and Spring are decoded.
+    readable: bool = false,
     /// The time zone of names in `by-time`, and of times that are formatted for people.
     timezone: TimeZone = TimeZone::UTC,
     /// Whether `.csv` protects values that a spreadsheet would run as a formula.

@@ -18,6 +18,11 @@ pub struct Entry {
 /// The hash of the entries that mark damage, which may have had any key. They are saved and merged like all others.
 pub(super) const DAMAGE: u64 = 0;
 
+/// The hash of the entries that say that a segment has keys which may name a schema.
+pub(super) const FRAMED: u64 = 1;
+/// Smaller hashes are not those of keys.
+pub(crate) const FIRST_KEY_HASH: u64 = 2;
+
 /// Bytes of an entry, in memory and in files.
 pub(super) const ENTRY_LEN: usize = 20;
 const _: () = assert!(size_of::<Entry>() == ENTRY_LEN);

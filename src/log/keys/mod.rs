@@ -18,6 +18,7 @@
 //! |---|---|
 //! | `hash` | the 64-bit hash of a key |
 //! | `entry` | an entry of the index |
+//! | `keying` | whether keys are indexed as stored or as shown |
 //! | `batch` | reads the batch of an entry |
 //! | `run` | sorted entries in memory or in a file, and merging them |
 //! | `sorted_file` | the format of files with entries |
@@ -27,6 +28,7 @@
 mod batch;
 mod entry;
 pub mod hash;
+mod keying;
 mod run;
 mod run_set;
 mod saved;
@@ -48,6 +50,8 @@ use crate::units::Offset;
 
 pub use batch::batch;
 pub use entry::Entry;
+pub(crate) use entry::FIRST_KEY_HASH;
+pub(crate) use keying::Keying;
 use run::Run;
 pub use run::{KeySpace, Merged};
 use run_set::RunSet;
@@ -98,8 +102,12 @@ pub struct BuildOptions<'a> {
 impl KeyIndex {
     /// An empty index. Nothing is read yet.
     pub fn new(space: Arc<KeySpace>) -> Self {
+        Self::with_keying(space, Keying::default())
+    }
+
+    pub(crate) fn with_keying(space: Arc<KeySpace>, keying: Keying) -> Self {
         let (done, total) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { space, work: Mutex::default(), known: Mutex::default(), done, total }
+        Self { space, work: Mutex::new(RunSet::new(keying)), known: Mutex::default(), done, total }
     }
 
     /// Returns the entries for the partition's current records, and reads new records first. Other callers wait meanwhile.
@@ -243,6 +251,11 @@ impl Entries {
         }
         let found = self.last_before(entry::DAMAGE, ALL_OFFSETS.end)?;
         Ok(*self.last_damage.get_or_init(|| found.map(|entry| entry.offset())))
+    }
+
+    /// Whether some key may name a schema.
+    pub(crate) fn has_framed_keys(&self) -> io::Result<bool> {
+        Ok(self.first_from(entry::FRAMED, Offset(0))?.is_some())
     }
 
     /// Returns the entry with this hash that has the largest offset below `offset`.

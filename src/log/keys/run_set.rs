@@ -6,8 +6,9 @@ use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 
-use super::entry::{DAMAGE, ENTRY_LEN, Entry, sorted};
+use super::entry::{DAMAGE, ENTRY_LEN, Entry, FRAMED, sorted};
 use super::hash::hash;
+use super::keying::Keying;
 use super::run::{CoveredSegment, KeySpace, Merged, Run};
 use super::saved;
 use super::sorted_file::SortedFile;
@@ -39,9 +40,14 @@ pub(super) struct RunSet {
     /// The segment that was active during the last scan, and where the next scan continues.
     at: Option<(SegmentUid, Start)>,
     has_loaded: bool,
+    keying: Keying,
 }
 
 impl RunSet {
+    pub(super) fn new(keying: Keying) -> Self {
+        Self { keying, ..Self::default() }
+    }
+
     pub(super) fn runs(&self) -> &[Arc<Run>] {
         &self.runs
     }
@@ -51,7 +57,7 @@ impl RunSet {
         for path in self.runs.iter().filter_map(|run| run.saved_as.as_ref()) {
             let _ = std::fs::remove_file(path);
         }
-        *self = Self::default();
+        *self = Self::new(std::mem::take(&mut self.keying));
     }
 
     /// Drops the runs of segments that were cut or replaced. Runs of segments that retention deleted may stay: look-ups ignore offsets
@@ -172,7 +178,9 @@ impl RunSet {
         let tail = loop {
             match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
-                    collected.add(&batch, position, segment);
+                    collected
+                        .add(&self.keying, &batch, position, segment)
+                        .map_err(|error| segment.error(error))?;
                     memory::check(&mut collected.decoder).map_err(|error| segment.error(error))?;
                     if position.since(reported) >= STEP_BYTES {
                         read(position.since(reported));
@@ -360,6 +368,8 @@ fn joined(runs: &[Arc<Run>]) -> Vec<CoveredSegment> {
 struct EntryCollector {
     entries: Vec<Entry>,
     decoder: Decoder,
+    has_framed_key: bool,
+    text: Vec<u8>,
 }
 
 impl EntryCollector {
@@ -369,22 +379,46 @@ impl EntryCollector {
 
     /// Adds an entry for each record with a key. If a record of the batch can't be decoded, marks it as damage, since readers don't
     /// see such a batch either.
-    fn add(&mut self, batch: &Batch<'_>, position: Position, segment: &Segment) {
+    fn add(
+        &mut self,
+        keying: &Keying,
+        batch: &Batch<'_>,
+        position: Position,
+        segment: &Segment,
+    ) -> io::Result<()> {
         if batch.header.is_control {
-            return;
+            return Ok(());
         }
-        let begun = self.entries.len();
+        let begun = (self.entries.len(), self.has_framed_key);
         let Ok(records) = batch.readable_records(&mut self.decoder, &segment.limits()) else {
-            return self.add_damage(batch.header.first_known(), position);
+            self.add_damage(batch.header.first_known(), position);
+            return Ok(());
         };
         for record in records {
             let Ok(record) = record else {
-                self.entries.truncate(begun);
-                return self.add_damage(batch.header.first_known(), position);
+                self.entries.truncate(begun.0);
+                self.has_framed_key = begun.1;
+                self.add_damage(batch.header.first_known(), position);
+                return Ok(());
             };
-            if let Some(key) = record.key {
-                self.entries.push(Entry::new(hash(key), record.offset, position));
+            let Some(key) = record.key else { continue };
+            let mut push = |hash| self.entries.push(Entry::new(hash, record.offset, position));
+            match keying {
+                Keying::Stored { may_be_framed } => {
+                    push(hash(key));
+                    if !self.has_framed_key && may_be_framed(&record) {
+                        self.has_framed_key = true;
+                        push(FRAMED);
+                    }
+                }
+                Keying::Shown(push_text) => {
+                    self.text.clear();
+                    if push_text(&record, &mut self.text)? {
+                        push(hash(&self.text));
+                    }
+                }
             }
         }
+        Ok(())
     }
 }

@@ -28,7 +28,7 @@ use crate::format::crc32c::{Crc32c, crc32c};
 use crate::log::files::read_full;
 use crate::log::sidecar::FileIdentity;
 
-const MAGIC: [u8; 8] = *b"topkeys\x02";
+const MAGIC: [u8; 8] = *b"topkeys\x03";
 const BLOCK_LEN: usize = 4096;
 /// The number of entries in a block.
 pub(super) const BLOCK_ENTRIES: usize = (BLOCK_LEN - 4) / ENTRY_LEN;

@@ -372,8 +372,9 @@ impl Filtered {
     ) -> Result<(), LogError> {
         let reader = map.reader(snapshot, block, Some(self.format))?.within(*from..*until);
         for_each_batch(&reader, block, |batch, position, workspace| {
-            let has_wanted =
-                |records: &mut Visible<'_>| records.any(|record| self.passing.filter.passes(&record));
+            let has_wanted = |records: &mut Visible<'_>| {
+                records.any(|record| self.passing.filter.passes(&self.passing.view.renderer, &record))
+            };
             if visit_measured(&reader, batch, workspace, has_wanted)? == Some(true) {
                 let bytes = reader.batch_output(batch, position, workspace)?;
                 rendered.push_batch(batch, bytes).map_err(|error| reader.error(error))?;

@@ -99,7 +99,7 @@ fn render(
         reader.optimistically(|reader| {
             rendered = shared.queue();
             reader.visit(batch, &mut workspace.decoder, |records| {
-                let mut passing = records.filter(|record| filter.passes(record));
+                let mut passing = records.filter(|record| filter.passes(renderer, record));
                 passing.try_for_each(|record| rendered.push_record(renderer, format, &record))
             })
         })

@@ -14,7 +14,9 @@ use crate::log::partition::ALL_OFFSETS;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::error::ViewError;
-use crate::view::find::keys::{Bounds, Failure, number};
+use crate::view::find::keys::{Bounds, Failure, Index, number};
+use crate::view::find::passing::Filter;
+use crate::view::find::shown_key::ShownKey;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -29,8 +31,8 @@ pub struct KeyHistory {
     view: Arc<PartitionView>,
     isolation: Isolation,
     format: Format,
-    key: Arc<[u8]>,
-    hash: u64,
+    key: Filter,
+    hashes: Vec<u64>,
     bounds: Bounds,
     generation: u64,
     measured: Mutex<Measured>,
@@ -68,8 +70,24 @@ impl KeyHistory {
     ) -> Self {
         let reached = Mark { output: 0, next: range.start };
         let measured = Mutex::new(Measured { marks: vec![reached], reached, is_done: false });
-        let (hash, bounds) = (number(&key), Bounds { start: range.start, end: range.end });
-        Self { view, isolation, format, key, hash, bounds, generation, measured, rendered: Mutex::default() }
+        let (hashes, bounds) = (vec![number(&key)], Bounds { start: range.start, end: range.end });
+        Self {
+            view,
+            isolation,
+            format,
+            key: Filter::Key(key),
+            hashes,
+            bounds,
+            generation,
+            measured,
+            rendered: Mutex::default(),
+        }
+    }
+
+    /// Selects the records by their decoded key, if there is one.
+    pub(crate) fn by_text(self, key: Option<ShownKey>) -> Self {
+        let Some(key) = key else { return self };
+        Self { hashes: key.hashes(), key: Filter::ShownKey(key), ..self }
     }
 
     /// Returns the size in bytes; `None` if measuring it needs more than `effort`.
@@ -132,7 +150,8 @@ impl KeyHistory {
         &self,
         mut work: impl FnMut(&Snapshot, &Entries) -> Result<T, Failure>,
     ) -> Result<T, ViewError> {
-        self.view.snapshot(self.isolation)?.with_keys(|snapshot, entries| {
+        let index = if matches!(self.key, Filter::ShownKey(_)) { Index::Shown } else { Index::Stored };
+        self.view.snapshot(self.isolation)?.with_keys(index, |snapshot, entries| {
             snapshot.fail_at_damage(self.bounds.start, self.bounds.end)?;
             let result = work(snapshot, entries);
             // Checked last, since `work` skips records that are deleted while it runs.
@@ -147,19 +166,27 @@ impl KeyHistory {
     /// Returns the next batch after `mark`; `None` at the end.
     fn step(&self, snapshot: &Snapshot, entries: &Entries, mark: Mark) -> Result<Option<Step>, Failure> {
         let is_over = mark.next >= self.bounds.end;
-        let entry = if is_over { None } else { entries.first_from(self.hash, mark.next)? };
-        let Some(entry) = entry else {
+        let firsts = self.hashes.iter().filter(|_| !is_over).map(|hash| entries.first_from(*hash, mark.next));
+        let Some(entry) =
+            firsts.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min_by_key(Entry::offset)
+        else {
             self.measured.lock().is_done = true;
             return Ok(None);
         };
-        let (bytes, cost) = self.rendered(snapshot, &entry)?;
+        let (bytes, cost) = self.rendered(snapshot, &entry, mark.next)?;
         let after = Mark { output: mark.output + bytes.len() as u64, next: entry.offset().next() };
         self.measured.lock().pass(mark, after);
         Ok(Some(Step { bytes, after, cost }))
     }
 
-    /// Renders the records of a batch. Also returns how many bytes of the source were read.
-    fn rendered(&self, snapshot: &Snapshot, entry: &Entry) -> Result<(Arc<Vec<u8>>, u64), LogError> {
+    /// Renders the records of a batch from an offset up to that of the entry. A batch has an entry for each text of the key. Also returns
+    /// how many bytes of the source were read.
+    fn rendered(
+        &self,
+        snapshot: &Snapshot,
+        entry: &Entry,
+        from: Offset,
+    ) -> Result<(Arc<Vec<u8>>, u64), LogError> {
         let kept = self.rendered.lock().clone();
         if let Some((_, bytes)) = kept.filter(|(offset, _)| *offset == entry.offset()) {
             return Ok((bytes, 0));
@@ -172,7 +199,8 @@ impl KeyHistory {
                 let mut is_there = false;
                 for record in records {
                     is_there |= record.offset == entry.offset();
-                    if self.bounds.range().contains(&record.offset) && record.key == Some(&*self.key) {
+                    let offsets = from..entry.offset().next().min(self.bounds.end);
+                    if offsets.contains(&record.offset) && self.key.passes(&snapshot.renderer, &record) {
                         snapshot.renderer.try_render(self.format, &record, &mut out)?;
                     }
                 }

@@ -11,7 +11,7 @@ use crate::log::keys::{self, Entries, Entry};
 use crate::log::partition::ALL_OFFSETS;
 use crate::units::Offset;
 use crate::view::error::ViewError;
-use crate::view::find::keys::{Bounds, Failure, SearchedKey};
+use crate::view::find::keys::{Bounds, Failure, Index, SearchedKey};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Visible;
 
@@ -48,7 +48,7 @@ impl Snapshot {
     /// # Errors
     /// If the log can't be read, or if building the index fails.
     pub fn keys_at(&self) -> Result<KeysAt, ViewError> {
-        self.with_keys(|snapshot, entries| {
+        self.with_keys(Index::Stored, |snapshot, entries| {
             snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = snapshot.bounds()?;
             let end = bounds.end.min(snapshot.partition.log_end()?);
@@ -70,7 +70,7 @@ impl Snapshot {
     ) -> Result<KeyPage, ViewError> {
         let index_error = |error| ViewError::Log(keys::index_error(&self.partition, error));
         let (mut latest, mut next): (Vec<Entry>, _) = (Vec::new(), None);
-        for entry in at.entries.in_order(from).map_err(index_error)? {
+        for entry in at.entries.in_order(from.max(keys::FIRST_KEY_HASH)).map_err(index_error)? {
             let entry = entry.map_err(index_error)?;
             let is_enough = latest.len() >= count;
             match latest.last_mut() {
@@ -121,11 +121,16 @@ impl Snapshot {
     /// inside.
     fn older(&self, at: &KeysAt, number: u64) -> Result<Option<LiveKey>, Failure> {
         let is_match = |key: &[u8]| hash(key) == number;
-        let found =
-            self.latest(&at.entries, at.bounds, SearchedKey::new(number, &is_match), &mut |record, _| {
+        let found = self.latest(
+            &at.entries,
+            at.bounds,
+            number,
+            SearchedKey::new(number, &is_match),
+            &mut |record, _| {
                 let key = record.key.filter(|_| record.value.is_some());
                 key.map(|key| LiveKey { hash: number, offset: record.offset, key: key.to_vec() })
-            })?;
+            },
+        )?;
         Ok(found.flatten())
     }
 }

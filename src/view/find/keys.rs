@@ -8,12 +8,14 @@ use std::sync::atomic::Ordering;
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::keys::hash::hash;
-use crate::log::keys::{self, BuildOptions, Entries, Entry};
+use crate::log::keys::{self, BuildOptions, Entries, Entry, KeyIndex};
 use crate::log::partition::ALL_OFFSETS;
 use crate::units::Offset;
 use crate::view::error::ViewError;
+use crate::view::find::shown_key::ShownKey;
 use crate::view::formats::format::Format;
 use crate::view::formats::record_json::RecordPlace;
+use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
@@ -23,15 +25,34 @@ const ATTEMPTS: u32 = 4;
 /// The key to look for.
 #[derive(Clone, Copy)]
 pub struct SearchedKey<'a> {
-    hash: u64,
-    is_match: &'a dyn Fn(&[u8]) -> bool,
+    by: By<'a>,
     format: Option<Format>,
+    /// Records with these bytes as their key don't count.
+    except: &'a [Vec<u8>],
+}
+
+#[derive(Clone, Copy)]
+enum By<'a> {
+    Stored { hash: u64, is_match: &'a dyn Fn(&[u8]) -> bool },
+    Shown(&'a ShownKey),
+}
+
+/// The two indexes of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Index {
+    Stored,
+    Shown,
 }
 
 impl<'a> SearchedKey<'a> {
     /// Looks for the key with this `hash` for which `is_match` returns true.
     pub const fn new(hash: u64, is_match: &'a dyn Fn(&[u8]) -> bool) -> Self {
-        Self { hash, is_match, format: None }
+        Self { by: By::Stored { hash, is_match }, format: None, except: &[] }
+    }
+
+    /// Looks for the keys that are decoded to one of these texts.
+    pub(crate) const fn shown(key: &'a ShownKey) -> Self {
+        Self { by: By::Shown(key), format: None, except: &[] }
     }
 
     /// Says in which format the caller renders the record.
@@ -39,8 +60,27 @@ impl<'a> SearchedKey<'a> {
         Self { format, ..self }
     }
 
-    fn is(&self, record: &Record<'_>) -> bool {
-        record.key.is_some_and(self.is_match)
+    pub(crate) const fn as_shown(&self) -> Option<&'a ShownKey> {
+        if let By::Shown(key) = self.by { Some(key) } else { None }
+    }
+
+    const fn index(&self) -> Index {
+        if self.as_shown().is_some() { Index::Shown } else { Index::Stored }
+    }
+
+    fn hashes(&self) -> Vec<u64> {
+        match self.by {
+            By::Stored { hash, .. } => vec![hash],
+            By::Shown(key) => key.hashes(),
+        }
+    }
+
+    fn is(&self, renderer: &Renderer, record: &Record<'_>) -> bool {
+        match (self.by, record.key.filter(|key| !self.except.iter().any(|other| other == key))) {
+            (_, None) => false,
+            (By::Stored { is_match, .. }, Some(key)) => is_match(key),
+            (By::Shown(key), Some(_)) => key.is_of(renderer, record),
+        }
     }
 }
 
@@ -99,7 +139,12 @@ impl PartitionView {
     /// # Errors
     /// If the log can't be read, or if the index can't be written.
     pub fn index_keys(self: &Arc<Self>) -> Result<(), ViewError> {
-        Snapshot::new(self.clone()).with_keys(|_, _| Ok(()))
+        Snapshot::new(self.clone()).with_keys(Index::Stored, |_, _| Ok(()))
+    }
+
+    /// Whether some key may name a schema. This builds the index.
+    pub(crate) fn has_framed_keys(self: &Arc<Self>) -> Result<bool, ViewError> {
+        Snapshot::new(self.clone()).with_keys(Index::Stored, |_, entries| Ok(entries.has_framed_keys()?))
     }
 
     /// Whether updating the index takes long.
@@ -112,7 +157,7 @@ impl PartitionView {
 
     /// Returns how many bytes of the source were read and how many have to be read, while the index is being built.
     pub fn key_progress(&self) -> Option<(u64, u64)> {
-        self.known_keys()?.progress()
+        self.known_keys().find_map(KeyIndex::progress)
     }
 }
 
@@ -127,11 +172,18 @@ impl Snapshot {
         wanted: SearchedKey<'_>,
         mut visit: impl FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, ViewError> {
-        self.with_keys(|snapshot, entries| {
+        self.with_keys(wanted.index(), |snapshot, entries| {
             let bounds = snapshot.bounds()?;
-            let found = snapshot.latest(entries, bounds, wanted, &mut |record, place| {
-                (record.offset, visit(record, place))
-            })?;
+            let mut found: Option<(Offset, T)> = None;
+            for hash in wanted.hashes() {
+                let later = Bounds {
+                    start: found.as_ref().map_or(bounds.start, |(offset, _)| offset.next()),
+                    ..bounds
+                };
+                let mut visit =
+                    |record: &Record<'_>, place: &RecordPlace<'_>| (record.offset, visit(record, place));
+                found = snapshot.latest(entries, later, hash, wanted, &mut visit)?.or(found);
+            }
             let from = found.as_ref().map_or(bounds.start, |(offset, _)| *offset);
             snapshot.fail_at_damage(from, snapshot.partition.log_end()?.min(bounds.end))?;
             snapshot.check_keys_from(if found.is_some() { from } else { ALL_OFFSETS.start }, entries)?;
@@ -148,12 +200,36 @@ impl Snapshot {
             (Arc::<[u8]>::from(record.key.unwrap_or_default()), record.offset.next())
         })?;
         let Some((key, end)) = latest else { return Ok(None) };
-        let start = self.with_keys(|snapshot, entries| {
+        let start = self.with_keys(wanted.index(), |snapshot, entries| {
             snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = Bounds { end, ..snapshot.bounds()? };
-            snapshot.first(entries, bounds, &key)
+            let firsts =
+                wanted.hashes().into_iter().map(|hash| snapshot.first(entries, bounds, hash, wanted));
+            Ok(firsts.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min())
         })?;
         Ok(start.map(|start| KeyRange { key, offsets: start..end }))
+    }
+
+    /// Returns the offset and the key's bytes of a value that no later record with the same bytes replaces.
+    pub(crate) fn surviving_value(
+        &self,
+        wanted: SearchedKey<'_>,
+    ) -> Result<Option<(Offset, Vec<u8>)>, ViewError> {
+        let mut deleted = Vec::new();
+        loop {
+            let latest = self.latest_of_key(SearchedKey { except: &deleted, ..wanted }, |record, _| {
+                (record.value.map(|_| record.offset), record.key.unwrap_or_default().to_vec())
+            })?;
+            match latest {
+                Some((None, key)) if wanted.index() == Index::Shown => deleted.push(key),
+                _ => return Ok(latest.and_then(|(offset, key)| Some((offset?, key)))),
+            }
+        }
+    }
+
+    /// Builds the index of decoded keys, or adds new records to it.
+    pub(crate) fn index_shown_keys(&self) -> Result<(), ViewError> {
+        self.with_keys(Index::Shown, |_, _| Ok(()))
     }
 
     /// Obeys `on_damage` for the gaps from an offset on. Each of them may have had any key.
@@ -174,6 +250,7 @@ impl Snapshot {
     /// deletes segments meanwhile.
     pub(super) fn with_keys<T>(
         &self,
+        index: Index,
         mut work: impl FnMut(&Self, &Entries) -> Result<T, Failure>,
     ) -> Result<T, ViewError> {
         let shared = &self.shared;
@@ -181,7 +258,11 @@ impl Snapshot {
             shared.counts.indexed_bytes.add(bytes);
             shared.pace(bytes);
         };
-        let options = BuildOptions { cache: shared.sidecars.as_ref(), pace: &pace };
+        let (index, cache) = match index {
+            Index::Stored => (self.keys(), shared.sidecars.as_ref()),
+            Index::Shown => (self.shown_keys(), None),
+        };
+        let options = BuildOptions { cache, pace: &pace };
         let (mut attempt, mut later) = (1, None);
         if self.partition.compare_uploads(ALL_OFFSETS)? {
             later = Some(self.view().snapshot(self.isolation())?);
@@ -190,13 +271,13 @@ impl Snapshot {
             let snapshot = later.as_ref().unwrap_or(self);
             // Listed first, so that the index covers all records of the snapshot.
             snapshot.segments()?;
-            let result = self.keys().entries(&self.partition, options).map_err(Failure::from);
+            let result = index.entries(&self.partition, options).map_err(Failure::from);
             let error = match result.and_then(|entries| work(snapshot, &entries)) {
                 Ok(done) => return Ok(done),
                 Err(Failure::Index(error)) => {
                     let partition = &self.partition.name;
                     tracing::warn!(%partition, %error, "the index by key is built again");
-                    self.keys().reset();
+                    index.reset();
                     keys::index_error(&self.partition, error).into()
                 }
                 Err(Failure::View(error @ ViewError::Log(LogError::Stale { .. }))) => error,
@@ -219,6 +300,7 @@ impl Snapshot {
         &self,
         entries: &Entries,
         bounds: Bounds,
+        hash: u64,
         wanted: SearchedKey<'_>,
         visit: &mut dyn FnMut(&Record<'_>, &RecordPlace<'_>) -> T,
     ) -> Result<Option<T>, Failure> {
@@ -226,13 +308,13 @@ impl Snapshot {
         // have earlier records of the key.
         let mut next = match bounds.end {
             Offset(i64::MAX) => None,
-            end => entries.first_from(wanted.hash, end)?,
+            end => entries.first_from(hash, end)?,
         };
         let mut below = bounds.end;
         loop {
             let entry = match next.take() {
                 Some(entry) => entry,
-                None => match entries.last_before(wanted.hash, below)? {
+                None => match entries.last_before(hash, below)? {
                     Some(entry) if entry.offset() >= bounds.start => {
                         below = entry.offset();
                         entry
@@ -247,12 +329,18 @@ impl Snapshot {
     }
 
     /// Returns the offset of the first record of a key within `bounds`.
-    fn first(&self, entries: &Entries, bounds: Bounds, key: &[u8]) -> Result<Option<Offset>, Failure> {
+    fn first(
+        &self,
+        entries: &Entries,
+        bounds: Bounds,
+        hash: u64,
+        wanted: SearchedKey<'_>,
+    ) -> Result<Option<Offset>, Failure> {
         let mut from = bounds.start;
-        while let Some(entry) = entries.first_from(hash(key), from)? {
+        while let Some(entry) = entries.first_from(hash, from)? {
             if let Some(found) = keys::batch(&self.partition, &entry)? {
                 let first = self.with_records(&found, None, bounds.range(), |records, _| {
-                    records.find(|record| record.key == Some(key)).map(|record| record.offset)
+                    records.find(|record| wanted.is(&self.renderer, record)).map(|record| record.offset)
                 })?;
                 if let Some(first) = first.flatten() {
                     return Ok(Some(first));
@@ -276,7 +364,10 @@ impl Snapshot {
     ) -> Result<Option<T>, LogError> {
         let Some(found) = keys::batch(&self.partition, entry)? else { return Ok(None) };
         self.with_records(&found, wanted.format, bounds.range(), |records, place| {
-            records.filter(|record| wanted.is(record)).last().map(|record| visit(&record, place))
+            records
+                .filter(|record| wanted.is(&self.renderer, record))
+                .last()
+                .map(|record| visit(&record, place))
         })
         .map(Option::flatten)
     }

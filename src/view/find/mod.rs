@@ -5,9 +5,10 @@
 //! | `by_offset`, `counting`, `shown` | one record; the n-th record from any offset; the number of records of a segment |
 //! | `walk`, `cursor` | all records in a range of offsets; the same in steps, while the log changes |
 //! | `skipped` | the gaps in the offsets that a look-up has skipped |
-//! | `newest` | a sample of the keys that a topic got last |
+//! | `newest` | a sample of the records that a topic got last |
 //! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
 //! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
+//! | `shown_key` | keys by their decoded text |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
 //! | `period_end` | decides where to stop reading a live cluster for a period |
 //! | [`merged`] | records of several partitions, merged by time |
@@ -28,6 +29,7 @@ pub(crate) mod newest;
 pub mod passing;
 mod period_end;
 mod shown;
+pub(crate) mod shown_key;
 mod skipped;
 mod times;
 mod walk;

@@ -14,6 +14,8 @@ use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
 use crate::view::files::measuring::Goal;
 use crate::view::find::period_end::PeriodEnd;
+use crate::view::find::shown_key::ShownKey;
+use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::{FETCH_COST, Isolation};
@@ -27,15 +29,18 @@ pub enum Filter {
     Period(Period),
     /// Records with this key.
     Key(Arc<[u8]>),
+    /// Records whose key is decoded to one of these texts.
+    ShownKey(ShownKey),
 }
 
 impl Filter {
     /// Whether a record is selected.
-    pub(super) fn passes(&self, record: &Record<'_>) -> bool {
+    pub(super) fn passes(&self, renderer: &Renderer, record: &Record<'_>) -> bool {
         match self {
             Self::Everything => true,
             Self::Period(period) => period.contains(record.timestamp),
             Self::Key(key) => record.key == Some(&**key),
+            Self::ShownKey(key) => key.is_of(renderer, record),
         }
     }
 
@@ -48,7 +53,7 @@ impl Filter {
                 let all = smallest.0 >= 0 && period.from <= smallest && largest < period.to;
                 (period.overlaps(smallest, largest), all)
             }
-            (Self::Key(_), Some(_)) => (true, false),
+            (Self::Key(_) | Self::ShownKey(_), Some(_)) => (true, false),
         }
     }
 }
@@ -69,7 +74,7 @@ pub struct Passing {
 impl Passing {
     /// Whether a record is selected and has one of these offsets.
     pub(super) fn wants(&self, record: &Record<'_>, offsets: Range<Offset>) -> bool {
-        offsets.contains(&record.offset) && self.filter.passes(record)
+        offsets.contains(&record.offset) && self.filter.passes(&self.view.renderer, record)
     }
 
     /// Returns the current state of the partition.

@@ -6,7 +6,7 @@
 //! | `base64` | base64 | always `{"base64":".."}` |
 //! | `hex` | hexadecimal digits | always `{"hex":".."}` |
 //! | `decoded` | JSON, if the bytes have a schema or belong to one of Kafka's internal topics | as `text` |
-//! | `int`, `long`, `double`, `uuid`, `protobuf-raw` | the value, if the bytes have that type | as `text`, and the value as `key_json` or `value_json` |
+//! | `int`, `long`, `double`, `uuid`, `uuid-binary`, `protobuf-raw` | the value, if the bytes have that type | as `text`, and the value as `key_json` or `value_json` |
 //! | `json` | the bytes | valid JSON is inlined as `key_json` or `value_json`; anything else as `text` |
 //!
 //! Null stays null in each format, and an empty key or value stays empty. Exact bytes (a record's file without
@@ -41,12 +41,25 @@ pub enum Encoding {
     Uuid,
     /// A Protobuf message without a schema.
     ProtobufRaw,
+    /// Always 16 bytes.
+    UuidBinary,
 }
 
 impl Encoding {
     /// Every name. The default comes first.
-    pub const NAMES: &'static [&'static str] =
-        &["text", "base64", "hex", "json", "decoded", "int", "long", "double", "uuid", "protobuf-raw"];
+    pub const NAMES: &'static [&'static str] = &[
+        "text",
+        "base64",
+        "hex",
+        "json",
+        "decoded",
+        "int",
+        "long",
+        "double",
+        "uuid",
+        "protobuf-raw",
+        "uuid-binary",
+    ];
 
     /// The name in options and configuration files.
     pub const fn name(self) -> &'static str {
@@ -61,13 +74,14 @@ impl Encoding {
             Self::Double => "double",
             Self::Uuid => "uuid",
             Self::ProtobufRaw => "protobuf-raw",
+            Self::UuidBinary => "uuid-binary",
         }
     }
 
     /// Returns the encoding with this name.
     pub fn from_name(name: &str) -> Option<Self> {
         let all = [Self::Text, Self::Base64, Self::Hex, Self::Json, Self::Decoded];
-        let types = [Self::Int, Self::Long, Self::Double, Self::Uuid, Self::ProtobufRaw];
+        let types = [Self::Int, Self::Long, Self::Double, Self::Uuid, Self::ProtobufRaw, Self::UuidBinary];
         all.into_iter().chain(types).find(|encoding| encoding.name() == name)
     }
 
@@ -84,11 +98,12 @@ impl Encoding {
             Self::Double => 7,
             Self::Uuid => 8,
             Self::ProtobufRaw => 9,
+            Self::UuidBinary => 10,
         }
     }
 
     /// Returns how bytes with this encoding are decoded.
-    pub(super) const fn way(self) -> Way {
+    pub(in crate::view) const fn way(self) -> Way {
         match self {
             Self::Text | Self::Base64 | Self::Hex | Self::Json => Way::IfPossible,
             Self::Decoded => Way::WithSchema,
@@ -97,6 +112,7 @@ impl Encoding {
             Self::Double => Way::As(PlainType::Double),
             Self::Uuid => Way::As(PlainType::Uuid),
             Self::ProtobufRaw => Way::As(PlainType::ProtobufRaw),
+            Self::UuidBinary => Way::As(PlainType::BinaryUuid),
         }
     }
 
@@ -125,6 +141,19 @@ impl Encoding {
                 out.extend(digits.map(|digit| DIGITS[usize::from(digit)]));
             }
             _ => out.extend_from_slice(bytes),
+        }
+    }
+
+    /// The reverse of [`Self::push`]. Hexadecimal digits may have either case.
+    pub(in crate::view) fn parse(self, text: &[u8]) -> Option<Vec<u8>> {
+        let nibble = |digit: u8| char::from(digit).to_digit(16).and_then(|nibble| u8::try_from(nibble).ok());
+        match (self, text.as_chunks()) {
+            (Self::Base64, _) => STANDARD.decode(text).ok(),
+            (Self::Hex, (pairs, [])) => {
+                pairs.iter().map(|[high, low]| Some(nibble(*high)? << 4 | nibble(*low)?)).collect()
+            }
+            (Self::Hex, _) => None,
+            _ => Some(text.to_vec()),
         }
     }
 

@@ -6,11 +6,14 @@
 //! Keys and values that can be decoded have more members after these: `value_json`, `value_schema` unless the topic is one of Kafka's
 //! internal topics, and `value_message` with the type of a Protobuf message. The key's members precede the value's.
 //!
+//! With the option `readable`, a header that holds a number has it as `{"int":2}`, `{"long":2}` or `{"bigint":2}`.
+//!
 //! The members are always in this order. The timestamp is in milliseconds, or null if the record has none. Bytes that
 //! are not UTF-8 become `{"base64":"..."}`; the topic's options may choose another encoding (see
 //! [`crate::view::formats::encoding`]). Control characters (U+0000 to U+001F, U+007F to U+009F) are escaped, so that they can't
 //! control a terminal.
 
+use crate::decode::headers::number_in;
 use crate::decode::{Part, may_have_id, may_have_prefix};
 use crate::format::record::Record;
 use crate::view::formats::encoding::{Encoding, Encodings};
@@ -28,7 +31,7 @@ pub fn render(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) {
     push_timestamp(record.timestamp, b"null", out);
     push_payload("key", record.key, renderer.encodings.key, out);
     push_payload("value", record.value, renderer.encodings.value, out);
-    let has_id_header = push_headers(record, out);
+    let has_id_header = push_headers(renderer, record, out);
     if has_id_header || renderer.decodes_unframed || may_have_prefix(record) {
         push_decoded(renderer, record, out);
     }
@@ -65,7 +68,7 @@ fn push_decoded(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) {
 pub fn len(renderer: &Renderer, record: &Record<'_>) -> Option<u64> {
     /// The parts that are the same in every line: names, quotes, brackets and newline.
     const FRAME: usize = r#","timestamp":,"key":,"value":,"headers":[]}"#.len() + 1;
-    let Encodings { key, value } = renderer.encodings;
+    let Encodings { key, value } = Some(renderer.encodings).filter(|_| !renderer.shows_numbers)?;
     let timestamp = if record.timestamp.is_none() { 4 } else { integer_len(record.timestamp.0) };
     let fixed = renderer.json_prefix.len() + integer_len(record.offset.0) + timestamp + FRAME;
     let (mut headers, mut has_id_header) = (0, false);
@@ -95,7 +98,7 @@ fn payload_len(encoding: Encoding, bytes: Option<&[u8]>) -> Option<usize> {
 }
 
 /// Appends the headers as an array of pairs. Returns whether one of them may name a schema.
-fn push_headers(record: &Record<'_>, out: &mut Vec<u8>) -> bool {
+fn push_headers(renderer: &Renderer, record: &Record<'_>, out: &mut Vec<u8>) -> bool {
     let mut has_id = false;
     out.extend_from_slice(b",\"headers\":[");
     for (index, header) in record.headers.iter().enumerate() {
@@ -103,7 +106,10 @@ fn push_headers(record: &Record<'_>, out: &mut Vec<u8>) -> bool {
         has_id |= may_have_id(header.name);
         push_bytes(header.name, out);
         out.push(b',');
-        push_optional(header.value, out);
+        match renderer.shows_numbers.then(|| number_in(header)).flatten() {
+            Some((of, number)) => out.extend_from_slice(format!("{{\"{}\":{number}}}", of.name()).as_bytes()),
+            None => push_optional(header.value, out),
+        }
         out.push(b']');
     }
     out.push(b']');

@@ -5,8 +5,9 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use crate::decode::Part;
+use crate::decode::headers::{NumberType, number_in};
 use crate::format::batch::{Batch, Header};
-use crate::format::record::{Record, TimestampType};
+use crate::format::record::{self, Record, TimestampType};
 use crate::log::segment::Segment;
 use crate::units::Position;
 use crate::units::printable::escape_controls;
@@ -29,11 +30,17 @@ pub struct RecordPlace<'a> {
 pub(in crate::view) enum Bytes<'a> {
     Text(&'a str),
     Encoded(Encoding, &'a [u8]),
+    Number(NumberType, i64),
 }
 
 impl<'a> Bytes<'a> {
     pub(in crate::view) fn new(bytes: &'a [u8]) -> Self {
         std::str::from_utf8(bytes).map_or(Self::Encoded(Encoding::Base64, bytes), Self::Text)
+    }
+
+    fn of_header(renderer: &Renderer, header: record::Header<'a>) -> Option<Self> {
+        let number = number_in(header).filter(|_| renderer.shows_numbers);
+        number.map(|(of, number)| Self::Number(of, number)).or(header.value.map(Self::new))
     }
 
     fn encoded(encoding: Encoding, bytes: &'a [u8]) -> Self {
@@ -45,6 +52,7 @@ impl Serialize for Bytes<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Text(text) => text.serialize(serializer),
+            Self::Number(of, number) => serializer.collect_map([(of.name(), number)]),
             Self::Encoded(encoding, bytes) => {
                 let mut text = Vec::with_capacity(encoding.len(bytes));
                 encoding.push(bytes, &mut text);
@@ -171,7 +179,7 @@ pub fn render(renderer: &Renderer, record: &Record<'_>, place: &RecordPlace<'_>)
         value_json: value.json,
         value_schema: value.schema,
         value_message: value.message,
-        headers: record.headers.iter().map(|h| (Bytes::new(h.name), h.value.map(Bytes::new))).collect(),
+        headers: record.headers.iter().map(|h| (Bytes::new(h.name), Bytes::of_header(renderer, h))).collect(),
         tombstone: record.value.is_none(),
         key_size: record.key.map(<[u8]>::len),
         key_position: record.key.and_then(|key| position_of(key, place)),

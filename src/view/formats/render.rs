@@ -108,6 +108,20 @@ impl Renderer {
         Some(scratch)
     }
 
+    /// Prepares the schemas that [`Self::push_key_text`] needs. This may wait for a registry.
+    pub(in crate::view) fn prepare_key(&self, record: &Record<'_>) -> io::Result<()> {
+        let (decoded, _) = self.of_format(Format::Text.decoded());
+        decoded.schema_decoder().map_or(Ok(()), |decoder| decoder.prepare_for(record, Part::Key))
+    }
+
+    /// Appends a key as `key_json` has it. Returns false if it has no such member.
+    pub(in crate::view) fn push_key_text(&self, record: &Record<'_>, out: &mut Vec<u8>) -> bool {
+        let (decoded, _) = self.of_format(Format::Text.decoded());
+        let inlined = record.key.filter(|_| self.encodings.key == Encoding::Json).and_then(as_json);
+        inlined.map(|json| push_minified(json, out)).is_some()
+            || decoded.decode(record, Part::Key, out).is_some()
+    }
+
     /// Appends the text that stands in place of a part's bytes. Returns false if there is none.
     fn push_decoded(&self, format: Format, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> bool {
         let Some(bytes) = self.decoder_for(format, part).and(part.of(record)) else { return false };
@@ -115,7 +129,7 @@ impl Renderer {
         if self.may_decode(record) && self.decode(record, part, out).is_some() {
             // Kafka's console consumer prints a UUID and NaN without quotes.
             let encoding = part.choose([self.encodings.key, self.encodings.value]);
-            if matches!(encoding, Encoding::Uuid | Encoding::Double)
+            if matches!(encoding, Encoding::Uuid | Encoding::UuidBinary | Encoding::Double)
                 && out.pop_if(|last| *last == b'"').is_some()
             {
                 out.remove(start);

@@ -53,8 +53,12 @@ pub struct Renderer {
     pub(super) decoder: Option<Arc<dyn RecordDecoder>>,
     /// The schemas of `decoder`, if it is that of ordinary topics.
     pub(crate) schemas: Option<Arc<TopicSchemas>>,
+    /// `decoder` itself in that case.
+    schema_decoder: Option<Arc<SchemaDecoder>>,
+    /// Whether the numbers in the headers of dead letters are shown as numbers.
+    pub(super) shows_numbers: bool,
     /// Whether `decoder` may know records that name no schema.
-    pub(super) decodes_unframed: bool,
+    pub(in crate::view) decodes_unframed: bool,
     /// Set when `decoder` is first called.
     decoder_called: OnceLock<()>,
     /// Whether text formats show decoded keys or values. It is checked for each record.
@@ -78,6 +82,8 @@ impl Renderer {
             formulas_as_text,
             decoder: None,
             schemas: None,
+            schema_decoder: None,
+            shows_numbers: false,
             decodes_unframed: false,
             decoder_called: OnceLock::new(),
             decodes_text: false,
@@ -99,8 +105,19 @@ impl Renderer {
             return self;
         }
         let (partition, ways) = (self.name.partition, [self.encodings.key.way(), self.encodings.value.way()]);
-        let decoder = SchemaDecoder { schemas: schemas.clone(), partition, ways };
-        Self { schemas: Some(schemas), ..self.with_decoder(Arc::new(decoder)) }
+        let decoder =
+            Arc::new(SchemaDecoder { schemas: schemas.clone(), partition, ways, style: schemas.style });
+        Self {
+            shows_numbers: schemas.style.is_readable,
+            schemas: Some(schemas),
+            schema_decoder: Some(decoder.clone()),
+            ..self.with_decoder(decoder)
+        }
+    }
+
+    /// Returns the decoder, unless the topic is one of Kafka's internal topics.
+    pub(in crate::view) fn schema_decoder(&self) -> Option<&SchemaDecoder> {
+        self.schema_decoder.as_deref()
     }
 
     /// Decodes keys and values with `decoder`: always in `.jsonl`, and in text formats if the encoding asks for it.
@@ -112,6 +129,7 @@ impl Renderer {
             decodes_text: self.encodings.key.decodes() || self.encodings.value.decodes(),
             decoder: Some(decoder),
             schemas: None,
+            schema_decoder: None,
             decoded: OnceLock::new(),
             ..self
         }
@@ -222,7 +240,7 @@ impl Renderer {
 
     fn fingerprint(&self, format: Format) -> u32 {
         /// Increase this if the output of a format changes.
-        const VERSION: u8 = 1;
+        const VERSION: u8 = 2;
         if let (renderer, plain) = self.of_format(format)
             && plain != format
         {

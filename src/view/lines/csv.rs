@@ -6,18 +6,16 @@
 
 use std::borrow::Cow;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
+use crate::decode::Provenance;
 use crate::units::Timestamp;
 use crate::view::formats::csv::is_formula;
 use crate::view::formats::encoding::{Encoding, Encodings};
 use crate::view::lines::error::{LineError, quote};
 use crate::view::lines::input::bare;
-use crate::view::lines::jsonl::from_hex;
 use crate::view::lines::record::{LineRecord, some_time};
 
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
@@ -117,6 +115,14 @@ impl Table {
         self.record(named, is_export).map(Some)
     }
 
+    pub(super) fn provenance(&self) -> Provenance {
+        if self.header.as_ref().is_some_and(|header| header.is_export) {
+            Provenance::Export
+        } else {
+            Provenance::New
+        }
+    }
+
     /// Checks that the input may end here.
     pub(super) fn check_end(&self) -> Result<(), LineError> {
         if self.header.is_none() && self.title_rows > 0 { Err(no_header()) } else { Ok(()) }
@@ -173,45 +179,26 @@ impl Table {
             ));
         }
         let Encodings { key: of_key, value: of_value, .. } = self.options.encodings;
-        let bytes = |name, encoding, cell: Cell<'a>| match cell {
-            Some(text) if is_export => self.exported(name, encoding, text).map(Some),
-            cell => Ok(cell),
+        let text = |encoding, cell: Cell<'a>| {
+            cell.map(|text| if is_export { self.unprotected(encoding, text) } else { text })
         };
         Ok(LineRecord {
             timestamp: timestamp.map(|text| self.time(&text)).transpose()?.flatten(),
-            key: bytes("key", of_key, key)?,
-            value: bytes("value", of_value, value)?,
+            key: text(of_key, key),
+            value: text(of_value, value),
             headers: Vec::new(),
             topic,
             partition: partition.and_then(|text| std::str::from_utf8(&text).ok()?.trim().parse().ok()),
         })
     }
 
-    /// Undoes what the topic's options have done to a key or value.
-    fn exported<'a>(
-        &self,
-        name: &str,
-        encoding: Encoding,
-        mut text: Cow<'a, [u8]>,
-    ) -> Result<Cow<'a, [u8]>, LineError> {
+    /// Removes the apostrophe that `csv_formulas_as_text` has added.
+    fn unprotected<'a>(&self, encoding: Encoding, mut text: Cow<'a, [u8]>) -> Cow<'a, [u8]> {
         let is_protected = |rest: &[u8]| encoding.is_plain() || is_formula(rest);
         if self.options.formulas_as_text && text.strip_prefix(b"'").is_some_and(is_protected) {
             text.to_mut().remove(0);
         }
-        let bytes = match encoding {
-            Encoding::Base64 => STANDARD.decode(&text).ok(),
-            Encoding::Hex => from_hex(&text),
-            _ if encoding.decodes() => {
-                return Err(refused(format!(
-                    "with {name}={}, .csv doesn't have the stored bytes; use .jsonl",
-                    encoding.name()
-                )));
-            }
-            _ => return Ok(text),
-        };
-        bytes
-            .map(Cow::Owned)
-            .ok_or_else(|| refused(format!("{name}: `{}` is not {}", quote(&text), encoding.name())))
+        text
     }
 
     fn time(&self, cell: &[u8]) -> Result<Option<Timestamp>, LineError> {

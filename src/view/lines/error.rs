@@ -101,6 +101,12 @@ pub enum LineError {
         /// Names the member, and the place in it.
         cause: String,
     },
+    /// A key or value in text or a table can't be encoded with the schema of its option.
+    #[error("{}", Printable(cause))]
+    Type {
+        /// Names the option, and the place in the JSON.
+        cause: String,
+    },
     /// A row of `.csv` is invalid or ambiguous.
     #[error("{cause}")]
     Table {

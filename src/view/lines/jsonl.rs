@@ -10,56 +10,34 @@
 //! | `key_message`, `value_message` | the type of a Protobuf message |
 //! | `headers` | `[[name, value], ..]`: each of them bytes, only the value can be null |
 //!
-//! Bytes are a string, `{"base64":".."}` (RFC 4648, with padding), or `{"hex":".."}` (digits of either case). Members come in any
-//! order. No other member is possible and none twice: a name with a typing error must not lose data.
+//! Bytes are a string, `{"base64":".."}` (RFC 4648, with padding), `{"hex":".."}` (digits of either case), or a number as in
+//! `{"long":2}`. Members come in any order.
+//! No other member is possible and none twice: a name with a typing error must not lose data.
 
 use std::borrow::Cow;
 use std::fmt;
-use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::decode::{Compared, Described, Encoder, Part};
+use crate::decode::headers::NumberType;
+use crate::decode::{Compared, Described, Encoder, Line, Notation, Part, Provenance};
 use crate::units::Timestamp;
 use crate::view::formats::encoding::Encoding;
 use crate::view::lines::error::{LineError, NAMES, RecordPart, quote};
-use crate::view::lines::record::{LineHeader, LineRecord, some_time};
-
-/// The schemas of the lines of one writer.
-#[derive(Debug)]
-pub(crate) struct LineSchemas {
-    encoder: Encoder,
-    /// Whether the JSON of a line could not be compared with its bytes.
-    pub(super) is_unchecked: bool,
-}
-
-impl From<Encoder> for LineSchemas {
-    fn from(encoder: Encoder) -> Self {
-        Self { encoder, is_unchecked: false }
-    }
-}
-
-/// Knows only the plain types, such as `long`.
-impl Default for LineSchemas {
-    fn default() -> Self {
-        Encoder::new(|| Ok(Arc::default())).into()
-    }
-}
+use crate::view::lines::record::{LineHeader, LineRecord, Parsed, some_time};
 
 /// Reads a line, without a place that has schemas.
 ///
 /// # Errors
 /// If the line is not a valid record.
 pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_with(line, &mut LineSchemas::default())
+    parse_with(line, &Encoder::default()).map(|parsed| parsed.record)
 }
 
 /// Reads a line.
-pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Result<LineRecord<'a>, LineError> {
+pub(super) fn parse_with<'a>(line: &'a [u8], encoder: &Encoder) -> Result<Parsed<'a>, LineError> {
     let text =
         std::str::from_utf8(line).map_err(|error| LineError::NotUtf8 { at: error.valid_up_to() + 1 })?;
     if !text.trim_ascii_start().starts_with('{') {
@@ -72,7 +50,7 @@ pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Resul
     let [
         topic,
         partition,
-        _,
+        offset,
         timestamp,
         key,
         key_json,
@@ -86,7 +64,7 @@ pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Resul
     ] = members.values;
     let of_key = described(Part::Key, key_json, key_schema, key_message)?;
     let of_value = described(Part::Value, value_json, value_schema, value_message)?;
-    let mut record = LineRecord {
+    let record = LineRecord {
         timestamp: time(timestamp)?,
         key: payload(RecordPart::Key, key, key_json.filter(|_| of_key.is_none()))?,
         value: payload(RecordPart::Value, value, value_json.filter(|_| of_value.is_none()))?,
@@ -94,11 +72,17 @@ pub(super) fn parse_with<'a>(line: &'a [u8], schemas: &mut LineSchemas) -> Resul
         topic: topic.map(|raw| Cow::Borrowed(raw.get().trim_matches('"').as_bytes())),
         partition: partition.and_then(|raw| raw.get().trim_matches('"').parse().ok()),
     };
-    for (described, bytes) in [(of_key, key), (of_value, value)] {
-        let apply = |described| schemas.apply(described, bytes.is_some(), &mut record);
+    let provenance =
+        if offset.is_some_and(|raw| raw.get() != "null") { Provenance::Export } else { Provenance::New };
+    let parts = [(of_key, key), (of_value, value)];
+    let notation = |bytes: Option<_>| if bytes.is_some() { Notation::Bytes } else { Notation::Json };
+    let notations = parts.map(|(described, bytes)| described.is_none().then(|| notation(bytes)));
+    let mut parsed = Parsed { record, provenance, notations, is_unchecked: false };
+    for (described, bytes) in parts {
+        let apply = |described| apply_schema(encoder, described, notation(bytes), &mut parsed);
         described.map_or(Ok(()), apply).map_err(|cause| LineError::Schema { cause })?;
     }
-    Ok(record)
+    Ok(parsed)
 }
 
 /// Returns the members of a key or value that has JSON and a schema. `jq` writes null for members that a record lacks.
@@ -120,28 +104,25 @@ fn described<'a>(
     }
 }
 
-impl LineSchemas {
-    /// Encodes a key or value, or checks the bytes that the line has for it.
-    fn apply(
-        &mut self,
-        described: Described<'_>,
-        has_bytes: bool,
-        record: &mut LineRecord<'_>,
-    ) -> Result<(), String> {
-        let (part, headers) = (described.part, record.headers());
-        if has_bytes {
-            let bytes = part.choose([&record.key, &record.value]).as_deref();
-            let bytes = bytes.ok_or_else(|| {
-                format!("`{0}` is null, but there is `{0}_json`; remove one of them", part.name())
-            })?;
-            self.is_unchecked |= self.encoder.compare(described, bytes, &headers)? == Compared::Undecodable;
-            return Ok(());
-        }
-        let encoded = self.encoder.encode(described, &headers)?;
-        *if part == Part::Key { &mut record.key } else { &mut record.value } = Some(encoded.bytes.into());
-        record.headers.extend(encoded.header.map(|(name, value)| (name.into(), Some(value.into()))));
-        Ok(())
+/// Encodes a key or value, or checks the bytes that the line has for it.
+fn apply_schema(
+    encoder: &Encoder,
+    described: Described<'_>,
+    notation: Notation,
+    parsed: &mut Parsed<'_>,
+) -> Result<(), String> {
+    let (part, record) = (described.part, &mut parsed.record);
+    let line = Line { provenance: parsed.provenance, headers: &record.headers() };
+    if notation == Notation::Json {
+        let encoded = encoder.encode(described, line)?;
+        record.set(part, encoded);
+        return Ok(());
     }
+    let bytes = part.choose([&record.key, &record.value]).as_deref();
+    let bytes = bytes
+        .ok_or_else(|| format!("`{0}` is null, but there is `{0}_json`; remove one of them", part.name()))?;
+    parsed.is_unchecked |= encoder.compare(described, bytes, line)? == Compared::Undecodable;
+    Ok(())
 }
 
 /// The members of an object, each as it stands in the line.
@@ -312,32 +293,35 @@ struct Encoded<'a> {
     base64: Option<&'a RawValue>,
     #[serde(borrow)]
     hex: Option<&'a RawValue>,
+    int: Option<i64>,
+    long: Option<i64>,
+    bigint: Option<i64>,
 }
 
 fn decoded(part: RecordPart, raw: &str) -> Result<Vec<u8>, LineError> {
     let other = || LineError::Payload { part, got: quote(raw.as_bytes()) };
     let encoded: Encoded<'_> = serde_json::from_str(raw).map_err(|_| other())?;
-    let (encoding, inner) = match (encoded.base64, encoded.hex) {
-        (Some(base64), None) => (Encoding::Base64, base64.get()),
-        (None, Some(hex)) => (Encoding::Hex, hex.get()),
+    let numbers = [
+        (NumberType::Int, encoded.int),
+        (NumberType::Long, encoded.long),
+        (NumberType::BigInt, encoded.bigint),
+    ];
+    let mut numbers = numbers.into_iter().filter_map(|(of, number)| Some((of, number?)));
+    let (encoding, inner) = match (encoded.base64, encoded.hex, numbers.next()) {
+        (Some(base64), None, None) => (Encoding::Base64, base64.get()),
+        (None, Some(hex), None) => (Encoding::Hex, hex.get()),
+        (None, None, Some((of, number))) if numbers.next().is_none() => {
+            return of.to_bytes(number).ok_or_else(other);
+        }
         _ => return Err(other()),
     };
     if !inner.starts_with('"') {
         return Err(other());
     }
     let text = string(part, inner)?;
-    let bytes = match encoding {
-        Encoding::Base64 => STANDARD.decode(text.as_bytes()).ok(),
-        _ => from_hex(text.as_bytes()),
-    };
+    let bytes = encoding.parse(text.as_bytes());
     let got = || quote(text.as_bytes());
     bytes.ok_or_else(|| LineError::Encoded { part, encoding: encoding.name(), got: got() })
-}
-
-pub(super) fn from_hex(digits: &[u8]) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_chunks::<2>() else { return None };
-    let nibble = |digit: u8| char::from(digit).to_digit(16).and_then(|nibble| u8::try_from(nibble).ok());
-    pairs.iter().map(|[high, low]| Some(nibble(*high)? << 4 | nibble(*low)?)).collect()
 }
 
 fn syntax(error: &serde_json::Error) -> LineError {

@@ -9,11 +9,8 @@
 //! | `append.jsonl` | newline | a line of `.jsonl` (see [`jsonl`]) |
 //! | `append.csv` | newline outside quotes | a row of a table with the columns `key` and `value` |
 //!
-//! A line that [`crate::view::formats::tsv`] or [`crate::view::formats::jsonl`] has rendered is read as the same record, with
-//! two exceptions:
-//!
-//! - `.tsv` doesn't say whether a column is text, Base64 or hexadecimal. It is read as text.
-//! - Rendering removes white space from inlined JSON. Reading doesn't bring it back.
+//! A line that [`crate::view::formats::tsv`] or [`crate::view::formats::jsonl`] has rendered is read as the same record, if the
+//! writer has the same options. `types` applies them, and warns where a form has lost something.
 //!
 //! [`input`] handles files that a text editor or a spreadsheet has saved. A record borrows from its line.
 //! Bytes are only copied if they contain an escape or are encoded. This module uses no clock, and reads files only for schemas.
@@ -22,6 +19,7 @@
 
 pub mod assembler;
 pub(crate) mod csv;
+mod dead_letters;
 mod ends;
 pub mod error;
 pub mod input;
@@ -30,14 +28,16 @@ pub(crate) mod reader;
 mod record;
 mod refusal;
 pub mod tsv;
+mod types;
 pub mod writer;
 
 pub use record::{LineHeader, LineRecord};
 
 use std::borrow::Cow;
 
+use crate::decode::{Encoder, Notation, Provenance};
 use crate::view::lines::error::LineError;
-use crate::view::lines::jsonl::LineSchemas;
+use crate::view::lines::record::Parsed;
 
 /// The format of an append file: how its bytes are split into records, and how each record is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -100,23 +100,21 @@ impl LineFormat {
 /// If the line isn't a valid record. Never fails for [`LineFormat::Text`], [`LineFormat::Nul`] and
 /// [`LineFormat::Blob`].
 pub fn parse(format: LineFormat, line: &[u8]) -> Result<LineRecord<'_>, LineError> {
-    parse_with(format, line, &mut LineSchemas::default())
+    parse_with(format, line, &Encoder::default()).map(|parsed| parsed.record)
 }
 
 /// Like [`parse`], with the schemas of a topic.
 #[inline]
-fn parse_with<'a>(
-    format: LineFormat,
-    line: &'a [u8],
-    schemas: &mut LineSchemas,
-) -> Result<LineRecord<'a>, LineError> {
+fn parse_with<'a>(format: LineFormat, line: &'a [u8], encoder: &Encoder) -> Result<Parsed<'a>, LineError> {
+    let value = || LineRecord { value: Some(Cow::Borrowed(line)), ..LineRecord::default() };
     match format {
-        LineFormat::Text | LineFormat::Nul | LineFormat::Blob => {
-            Ok(LineRecord { value: Some(Cow::Borrowed(line)), ..LineRecord::default() })
+        LineFormat::Text | LineFormat::Nul => Ok(Parsed::of_texts(value(), Provenance::New)),
+        LineFormat::Blob => {
+            Ok(Parsed { notations: [Some(Notation::Bytes); 2], ..Parsed::of_texts(value(), Provenance::New) })
         }
-        LineFormat::Csv => csv::parse(line),
-        LineFormat::Tsv => tsv::parse(input::bare(line)),
-        LineFormat::Jsonl => jsonl::parse_with(input::bare(line), schemas),
+        LineFormat::Csv => Ok(Parsed::of_texts(csv::parse(line)?, Provenance::Export)),
+        LineFormat::Tsv => tsv::parse_row(input::bare(line)),
+        LineFormat::Jsonl => jsonl::parse_with(input::bare(line), encoder),
     }
 }
 

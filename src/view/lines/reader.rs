@@ -3,21 +3,25 @@
 use std::borrow::Cow;
 use std::mem::discriminant;
 
+use crate::decode::{Notation, Part, Provenance};
 use crate::units::{PartitionId, Timestamp};
 use crate::view::lines::csv::{CsvOptions, Table};
 use crate::view::lines::error::LineError;
 use crate::view::lines::input::{self, LineWarning};
-use crate::view::lines::jsonl::{self, LineSchemas};
-use crate::view::lines::record::LineRecord;
-use crate::view::lines::{LineFormat, parse_with};
+use crate::view::lines::record::{LineRecord, Parsed};
+use crate::view::lines::types::LineTypes;
+use crate::view::lines::{LineFormat, dead_letters, jsonl, parse_with};
 
 /// The settings of an input, besides its format.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LineOptions {
+    pub(crate) topic: String,
     pub(crate) csv: CsvOptions,
+    /// Whether an option or a file in the folder of schemas may name a schema for the topic.
+    pub(crate) may_have_rules: bool,
     /// The age at which the topic deletes records, in milliseconds.
     pub(crate) retention_ms: Option<u64>,
-    /// The key of all records.
+    /// The key of all records, as text.
     pub(crate) key: Option<Vec<u8>>,
     /// Follow the record's own headers.
     pub(crate) headers: Vec<(String, String)>,
@@ -30,7 +34,11 @@ pub(crate) struct LineOptions {
 pub(super) struct LineReader {
     pub(super) format: LineFormat,
     pub(super) options: LineOptions,
-    pub(super) schemas: LineSchemas,
+    pub(super) types: LineTypes,
+    /// A record with just the key of the options, once it is encoded.
+    key: Option<LineRecord<'static>>,
+    /// Whether the JSON of the last line could not be compared with its bytes.
+    is_unchecked: bool,
     pub(super) table: Table,
     /// Whether all records go into one partition.
     is_for_partition: bool,
@@ -44,8 +52,19 @@ pub(super) struct LineReader {
 
 impl LineReader {
     pub(super) fn new(format: LineFormat, is_for_partition: bool) -> Self {
-        let (options, schemas, table, warnings) = Default::default();
-        Self { format, options, schemas, table, is_for_partition, has_record: false, origin: None, warnings }
+        let (options, table, warnings) = Default::default();
+        Self {
+            format,
+            options,
+            types: LineTypes::new(format),
+            key: None,
+            is_unchecked: false,
+            table,
+            is_for_partition,
+            has_record: false,
+            origin: None,
+            warnings,
+        }
     }
 
     /// Reads the next line. `None` if it is no record.
@@ -54,28 +73,44 @@ impl LineReader {
         if !self.has_record {
             input::check_first(self.format, line)?;
         }
-        let mut record = match self.format {
-            LineFormat::Csv => self.table.read(line)?,
-            _ if input::is_blank(self.format, line) => None,
-            _ => Some(parse_with(self.format, line, &mut self.schemas)?),
+        let mut parsed = match self.format {
+            LineFormat::Csv => match self.table.read(line)? {
+                Some(record) => Parsed::of_texts(record, self.table.provenance()),
+                None => return Ok(None),
+            },
+            _ if input::is_blank(self.format, line) => return Ok(None),
+            _ => parse_with(self.format, line, &self.types.encoder)?,
         };
-        record.as_mut().map_or(Ok(()), |record| self.add_to(record))?;
-        Ok(record)
+        for (name, value) in &self.options.headers {
+            parsed
+                .record
+                .headers
+                .push((name.clone().into_bytes().into(), Some(value.clone().into_bytes().into())));
+        }
+        self.types.apply(&mut parsed)?;
+        if self.options.key.is_some() {
+            self.add_key(&mut parsed.record)?;
+        }
+        parsed.record.timestamp.take_if(|_| self.options.ignores_times);
+        self.is_unchecked = parsed.is_unchecked;
+        Ok(Some(parsed.record))
     }
 
-    #[inline]
-    fn add_to(&self, record: &mut LineRecord<'_>) -> Result<(), LineError> {
-        let LineOptions { key, headers, ignores_times, .. } = &self.options;
-        if let Some(key) = key
-            && *record.key.get_or_insert_with(|| Cow::Owned(key.clone())) != key.as_slice()
-        {
-            return Err(LineError::OtherKey);
+    fn add_key(&mut self, record: &mut LineRecord<'_>) -> Result<(), LineError> {
+        let given = match &mut self.key {
+            Some(given) => given,
+            none => {
+                let mut given =
+                    LineRecord { key: self.options.key.clone().map(Cow::Owned), ..LineRecord::default() };
+                self.types.apply_to(Part::Key, Notation::Text, Provenance::New, &mut given)?;
+                none.insert(given)
+            }
+        };
+        if record.key.is_none() {
+            record.key.clone_from(&given.key);
+            record.headers.extend_from_slice(&given.headers);
         }
-        for (name, value) in headers {
-            record.headers.push((name.clone().into_bytes().into(), Some(value.clone().into_bytes().into())));
-        }
-        record.timestamp.take_if(|_| *ignores_times);
-        Ok(())
+        if record.key == given.key { Ok(()) } else { Err(LineError::OtherKey) }
     }
 
     /// Notes that a record was taken, and adds warnings about probable mistakes in it.
@@ -108,8 +143,11 @@ impl LineReader {
         {
             self.warn(LineWarning::SeveralPartitions);
         }
-        if self.schemas.is_unchecked {
+        if self.is_unchecked {
             self.warn(LineWarning::Unchecked);
+        }
+        if !record.headers.is_empty() {
+            dead_letters::check(record, &self.options.topic, &self.types.encoder.warnings);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::decode::{Encoded, Notation, Part, Provenance};
 use crate::format::batch_builder::NewRecord;
 use crate::format::record::Header;
 use crate::units::{PartitionId, Timestamp};
@@ -26,11 +27,34 @@ pub struct LineRecord<'a> {
     pub partition: Option<PartitionId>,
 }
 
+/// A record whose key and value don't have the types of their topic yet.
+#[derive(Debug)]
+pub(super) struct Parsed<'a> {
+    pub(super) record: LineRecord<'a>,
+    pub(super) provenance: Provenance,
+    /// For the key and the value. `None` if the line has named its schema.
+    pub(super) notations: [Option<Notation>; 2],
+    /// Whether the line has JSON beside its bytes that could not be compared with them.
+    pub(super) is_unchecked: bool,
+}
+
+impl<'a> Parsed<'a> {
+    pub(super) const fn of_texts(record: LineRecord<'a>, provenance: Provenance) -> Self {
+        Self { record, provenance, notations: [Some(Notation::Text); 2], is_unchecked: false }
+    }
+}
+
 impl LineRecord<'_> {
     /// Returns the headers in the form that [`Self::as_new`] needs.
     pub fn headers(&self) -> Vec<Header<'_>> {
         let headers = self.headers.iter();
         headers.map(|(name, value)| Header { name, value: value.as_deref() }).collect()
+    }
+
+    /// Replaces the key or the value.
+    pub(super) fn set(&mut self, part: Part, Encoded { bytes, header }: Encoded) {
+        *if part == Part::Key { &mut self.key } else { &mut self.value } = Some(Cow::Owned(bytes));
+        self.headers.extend(header.map(|(name, value)| (name.into(), Some(value.into()))));
     }
 
     /// Converts the record, so that it can be added to a batch. `headers` are those of [`Self::headers`], and

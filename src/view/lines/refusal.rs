@@ -73,6 +73,7 @@ impl WriteError {
                     LineError::Syntax { .. }
                     | LineError::NotUtf8 { .. }
                     | LineError::CutEscape { .. }
+                    | LineError::Type { .. }
                     | LineError::Table { .. },
                 ..
             } => false,

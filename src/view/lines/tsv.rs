@@ -19,8 +19,9 @@
 
 use std::borrow::Cow;
 
+use crate::decode::Provenance;
 use crate::view::lines::error::{Column, LineError, quote};
-use crate::view::lines::record::{LineRecord, some_time};
+use crate::view::lines::record::{LineRecord, Parsed, some_time};
 
 /// A column with this text is null.
 const NULL: &[u8] = b"\\N";
@@ -30,27 +31,34 @@ const NULL: &[u8] = b"\\N";
 /// # Errors
 /// If the number of columns is wrong, or a column is invalid.
 pub fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
+    parse_row(line).map(|parsed| parsed.record)
+}
+
+#[inline]
+pub(super) fn parse_row(line: &[u8]) -> Result<Parsed<'_>, LineError> {
     let mut fields = Fields { rest: Some(line) };
     // Read one field more than the largest possible number, to notice if there are too many.
     let found: [Option<Field<'_>>; 5] = std::array::from_fn(|_| fields.next());
     match found {
         [Some(key), Some(value), None, ..] => {
             let column = |count, name| Column { count, of: 2, name };
-            Ok(LineRecord {
+            let record = LineRecord {
                 key: key.bytes(column(1, "key"))?,
                 value: value.bytes(column(2, "value"))?,
                 ..LineRecord::default()
-            })
+            };
+            Ok(Parsed::of_texts(record, Provenance::New))
         }
         [Some(offset), Some(timestamp), Some(key), Some(value), None] => {
             let column = |count, name| Column { count, of: 4, name };
-            offset.number(column(1, "offset"))?;
-            Ok(LineRecord {
+            let offset = offset.number(column(1, "offset"))?;
+            let record = LineRecord {
                 timestamp: timestamp.number(column(2, "timestamp"))?.and_then(some_time),
                 key: key.bytes(column(3, "key"))?,
                 value: value.bytes(column(4, "value"))?,
                 ..LineRecord::default()
-            })
+            };
+            Ok(Parsed::of_texts(record, if offset.is_some() { Provenance::Export } else { Provenance::New }))
         }
         _ => {
             let got = Fields { rest: Some(line) }.count();

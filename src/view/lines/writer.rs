@@ -88,16 +88,23 @@ impl LineWriter {
         Self { assembler: LineAssembler::new(format, most), to, reserved: 0, unfinished: Unfinished::Good }
     }
 
-    /// Encodes `key_json` and `value_json` with the schemas that lines name.
+    /// Encodes keys and values with the schemas that lines and options name.
     #[must_use]
     pub(crate) fn with_encoder(mut self, encoder: Encoder) -> Self {
-        self.to.reader.schemas = encoder.into();
+        self.to.reader.types.encoder = encoder;
         self
     }
 
     #[must_use]
     pub(crate) fn with_options(mut self, options: LineOptions) -> Self {
-        (self.to.reader.table.options, self.to.reader.options) = (options.csv.clone(), options);
+        let reader = &mut self.to.reader;
+        reader.types.encodings = options.csv.encodings;
+        reader.types.may_have_rules = options.may_have_rules;
+        if reader.types.may_change_values() {
+            self.assembler =
+                LineAssembler::new(reader.format, self.to.sink.max_batch_bytes().saturating_mul(LINE_FACTOR));
+        }
+        (reader.table.options, reader.options) = (options.csv.clone(), options);
         self
     }
 
@@ -127,6 +134,11 @@ impl LineWriter {
         let new = warnings.get(*taken..).unwrap_or_default().to_vec();
         *taken = warnings.len();
         new
+    }
+
+    /// Like [`Self::take_warnings`], for those about types, schemas and dead letters.
+    pub(crate) fn take_remarks(&self) -> Vec<String> {
+        self.to.reader.types.encoder.warnings.take()
     }
 
     /// Appends the complete lines of a write, and keeps the unfinished line after them. If a line is refused,
@@ -206,12 +218,12 @@ impl LineWriter {
     pub(crate) fn check_unfinished(&mut self) -> Result<(), WriteError> {
         let (reader, rest) = (&mut self.to.reader, self.assembler.rest());
         // Other formats are checked while they are written.
-        if !reader.format.has_keys() {
+        if !reader.format.has_keys() && (rest.is_empty() || !reader.types.may_change_values()) {
             return Ok(());
         }
-        let table = reader.table.clone();
+        let before = (reader.table.clone(), reader.types.encoder.warnings.clone());
         let record = reader.read(rest).and_then(|record| reader.table.check_end().map(|()| record));
-        reader.table = table;
+        (reader.table, reader.types.encoder.warnings) = before;
         let Some(record) = record.map_err(|error| WriteError::of_line(rest, error))? else { return Ok(()) };
         let len: usize = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len()).sum();
         let limit = self.to.sink.max_batch_bytes();

@@ -7,9 +7,9 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::decode::SchemaId;
+use crate::decode::{SchemaId, may_have_framed_key};
 use crate::log::LogError;
-use crate::log::keys::KeyIndex;
+use crate::log::keys::{KeyIndex, Keying};
 use crate::log::partition::Partition;
 use crate::log::transactions::nearby::NearbyTransactions;
 use crate::log::transactions::{TransactionOutcomes, Transactions};
@@ -39,6 +39,8 @@ pub struct PartitionView {
     suspects: Mutex<FoundSuspects>,
     /// Created by the first look-up of a key, since there may be 10,000 partitions.
     keys: OnceLock<Box<KeyIndex>>,
+    /// Created by the first look-up of a decoded key.
+    shown_keys: OnceLock<Box<KeyIndex>>,
     /// Whether a look-up of a key has warned of the log's losses. Finding them takes far longer than a look-up.
     pub(in crate::view) has_warned_of_keys: AtomicBool,
 }
@@ -59,6 +61,7 @@ impl PartitionView {
             nearby: OnceLock::new(),
             suspects,
             keys,
+            shown_keys: OnceLock::new(),
             has_warned_of_keys: AtomicBool::new(false),
         }
     }
@@ -86,12 +89,24 @@ impl PartitionView {
 
     /// The index of keys. Creates it if needed.
     pub(in crate::view) fn keys(&self) -> &KeyIndex {
-        self.keys.get_or_init(|| Box::new(KeyIndex::new(self.shared.key_space.clone())))
+        let keying = Keying::Stored { may_be_framed: may_have_framed_key };
+        self.keys.get_or_init(|| Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying)))
     }
 
-    /// The index of keys, if a key was ever looked up.
-    pub(in crate::view) fn known_keys(&self) -> Option<&KeyIndex> {
-        self.keys.get().map(|keys| &**keys)
+    /// The index of decoded keys. Creates it if needed.
+    pub(in crate::view) fn shown_keys(&self) -> &KeyIndex {
+        self.shown_keys.get_or_init(|| {
+            let renderer = self.renderer.clone();
+            let keying = Keying::Shown(Box::new(move |record, out| {
+                renderer.prepare_key(record).map(|()| renderer.push_key_text(record, out))
+            }));
+            Box::new(KeyIndex::with_keying(self.shared.key_space.clone(), keying))
+        })
+    }
+
+    /// The indexes of keys that a look-up has created.
+    pub(in crate::view) fn known_keys(&self) -> impl Iterator<Item = &KeyIndex> {
+        [&self.keys, &self.shown_keys].into_iter().filter_map(|keys| Some(&**keys.get()?))
     }
 
     pub(in crate::view) fn lock_suspects(&self) -> MutexGuard<'_, FoundSuspects> {

@@ -4,7 +4,7 @@
 //! orders/3/by-offset/4711:2026-11-28T10:48:09.170Z:VALUE
 //! orders/3/by-offset/4712:2026-11-28T10:48:11.002Z:[key order-1] [header source=shop] VALUE
 //! ```
-//! A key and headers are shown if they match and the value doesn't. A neighbour of a hit has `-` in place of `:`. Control characters and
+//! A key, headers and bytes within the value are shown if they match and the value doesn't. A neighbour of a hit has `-` in place of `:`. Control characters and
 //! bytes that are not UTF-8 are escaped, so a record stays on its line and can't drive a terminal.
 
 use std::io::Write;
@@ -14,7 +14,7 @@ use crate::decode::Part;
 use crate::format::record::Record;
 use crate::units::printable::Printable;
 use crate::view::records::partition_view::PartitionView;
-use crate::view::search::query::Query;
+use crate::view::search::query::{Matched, Query};
 
 /// The colours of ripgrep, as parameters of the escape sequence SGR.
 pub(crate) const PATH_COLOUR: &str = "35";
@@ -46,10 +46,11 @@ impl Lines {
         record: &Record<'_>,
         out: &mut Vec<u8>,
     ) {
-        let value = Field::of_part(query, view, record, Part::Value);
-        let mut others = Vec::new();
-        if value.matching.is_none() || self.only_matching {
-            others.push(Field::of_part(query, view, record, Part::Key));
+        let (value, bytes) = Field::of_part(query, view, record, Part::Value);
+        let mut others = Vec::from_iter(bytes);
+        if value.matching.is_none() && others.is_empty() || self.only_matching {
+            let (key, bytes) = Field::of_part(query, view, record, Part::Key);
+            others.extend([key].into_iter().chain(bytes));
             others.extend(Field::of_headers(query, record));
             others.retain(|field| field.matching.is_some());
         }
@@ -117,14 +118,20 @@ impl Lines {
 }
 
 impl Field {
-    fn of_part(query: &Query, view: &PartitionView, record: &Record<'_>, part: Part) -> Self {
-        let text = view.renderer.text_of(record, part, &mut Vec::new()).map(<[u8]>::to_vec);
-        let matching =
-            text.as_ref().filter(|text| query.parts.contains(&part) && query.pattern.is_match(text));
-        Self {
-            name: part.name(),
-            matching: matching.map(|text| 0..text.len()),
-            text: text.unwrap_or_default(),
+    /// Returns a key or value in the spelling that matches, and the bytes within it if only they do.
+    fn of_part(query: &Query, view: &PartitionView, record: &Record<'_>, part: Part) -> (Self, Option<Self>) {
+        let name = part.name();
+        let matching = |name, text: Vec<u8>| Self { name, matching: Some(0..text.len()), text };
+        let shown = || view.renderer.text_of(record, part, &mut Vec::new()).unwrap_or_default().to_vec();
+        let matched =
+            query.parts.contains(&part).then(|| query.for_record(&view.renderer).match_part(record, part));
+        match matched.flatten() {
+            Some(Matched::Shown) => (matching(name, shown()), None),
+            Some(Matched::Respelled(text)) => (matching(name, text), None),
+            Some(Matched::Bytes(bytes)) => {
+                (Self { name, text: shown(), matching: None }, Some(matching("bytes", bytes)))
+            }
+            None => (Self { name, text: shown(), matching: None }, None),
         }
     }
 

@@ -1,11 +1,40 @@
-//! Avro's logical types. A value that has no text in its logical type is shown as its underlying value.
+//! The logical types of Avro, Connect and Debezium. A value that has no text in its logical type is shown as its underlying value.
 
 use serde_json::Value;
 
 use crate::decode::decimal::{self, Decimal};
 use crate::decode::json::{parse_uuid, push_text, uuid_text};
+use crate::decode::style::{AvroJson, Style};
 use crate::decode::time::{self, Digits};
 use crate::decode::varint;
+
+/// Debezium's record of a scale and the digits, for a column that has no scale of its own.
+pub(super) const VARIABLE_SCALE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
+
+/// The logical type that an Avro schema gives to a type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Annotation {
+    pub(super) logical: Logical,
+    /// Whether only `connect.name` tells it. Then it needs the option `readable`.
+    pub(super) is_of_connect: bool,
+}
+
+impl Annotation {
+    /// `own` is the logical type by Avro's specification, which wins.
+    pub(super) fn new(own: Option<Logical>, json: &Value) -> Option<Self> {
+        let of_connect = || {
+            Logical::of_connect(json["connect.name"].as_str()?, json["connect.parameters"]["scale"].as_str())
+        };
+        Some(Self { logical: own.or_else(of_connect)?, is_of_connect: own.is_none() })
+    }
+
+    /// Returns the logical type if this style shows it.
+    #[inline]
+    pub(super) fn in_style(self, style: Style) -> Option<Logical> {
+        (style.avro_json == AvroJson::Plain && (style.is_readable || !self.is_of_connect))
+            .then_some(self.logical)
+    }
+}
 
 /// `uuid` on a string is missing, since it changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +88,27 @@ impl Logical {
             ("duration", Some(12)) => Some(Self::Duration),
             _ => None,
         }
+    }
+
+    /// Returns the type for the name of a schema of Connect. `scale` is the parameter of a decimal.
+    pub(super) fn of_connect(name: &str, scale: Option<&str>) -> Option<Self> {
+        let own = name.strip_prefix("org.apache.kafka.connect.data.");
+        Some(match (own, name.strip_prefix("io.debezium.time.")) {
+            (Some("Decimal"), _) => {
+                let scale = scale?.parse().ok().filter(|scale| *scale <= decimal::MAX_SCALE)?;
+                Self::Decimal { precision: u32::MAX, scale }
+            }
+            (Some("Date"), _) | (_, Some("Date")) => Self::Date,
+            (Some("Time"), _) | (_, Some("Time")) => Self::Time(Digits::Millis),
+            (Some("Timestamp"), _) => Self::Timestamp(Digits::Millis),
+            (_, Some("MicroTime")) => Self::Time(Digits::Micros),
+            (_, Some("NanoTime")) => Self::Time(Digits::Nanos),
+            // These are for columns without a timezone.
+            (_, Some("Timestamp")) => Self::LocalTimestamp(Digits::Millis),
+            (_, Some("MicroTimestamp")) => Self::LocalTimestamp(Digits::Micros),
+            (_, Some("NanoTimestamp")) => Self::LocalTimestamp(Digits::Nanos),
+            _ => return None,
+        })
     }
 
     /// Appends the text of an `int` or `long` as a JSON string. `None` if it has none; then nothing is appended.
@@ -123,6 +173,9 @@ impl Logical {
         let like =
             |example: &str, digits: Digits, zone| format!("{example}.{}{zone}", "0".repeat(digits as usize));
         let example = match self {
+            Self::Decimal { precision: u32::MAX, scale } => {
+                return format!("a decimal with {scale} digits after the point");
+            }
             Self::Decimal { precision, scale } => {
                 return format!("a decimal of at most {precision} digits, {scale} of them after the point");
             }

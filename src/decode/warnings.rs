@@ -1,0 +1,53 @@
+//! The warnings about the types of one writer's keys and values.
+
+use std::cell::{Cell, RefCell};
+
+use crate::decode::ids::Part;
+
+/// The kinds of warnings. Each is given once for keys, and once for values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Concern {
+    /// The input is stored as it is, although it doesn't have its option's type.
+    Misfit,
+    /// The form of an export may have changed the bytes.
+    Lossy,
+    /// Several types fit.
+    Choice,
+    /// The schema may be the wrong one.
+    Schema,
+    /// The topic's other records name a schema, or another one.
+    Unlike,
+    /// A dead letter comes from another topic.
+    OtherOrigin,
+    /// A dead letter has no value.
+    OnlyHeaders,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Warnings {
+    /// Two bits for each concern.
+    given: Cell<u16>,
+    new: RefCell<Vec<String>>,
+}
+
+impl Warnings {
+    pub(crate) fn add(&self, part: Part, concern: Concern, text: impl FnOnce() -> String) {
+        if !self.has(part, concern) {
+            self.given.set(self.given.get() | bit(part, concern));
+            self.new.borrow_mut().push(text());
+        }
+    }
+
+    pub(crate) fn has(&self, part: Part, concern: Concern) -> bool {
+        self.given.get() & bit(part, concern) != 0
+    }
+
+    /// Returns the warnings since the last call.
+    pub(crate) fn take(&self) -> Vec<String> {
+        self.new.take()
+    }
+}
+
+const fn bit(part: Part, concern: Concern) -> u16 {
+    1 << (2 * concern as u16 + part as u16)
+}

@@ -1,0 +1,60 @@
+//! Finds keys by their decoded text, with an index of its own.
+//!
+//! The same text may have several stored forms: one for each version of its schema, and others if serializers differ. Encoding a name
+//! would find only some of them. The index depends on the schemas, so it is not saved in the cache.
+
+use std::sync::Arc;
+
+use crate::decode::{KeyTexts, Part, PlainType, Way};
+use crate::format::record::Record;
+use crate::log::keys::hash::hash;
+use crate::view::error::ViewError;
+use crate::view::formats::encoding::Encoding;
+use crate::view::formats::renderer::Renderer;
+use crate::view::records::partition_view::PartitionView;
+
+/// The texts that the records of one key show.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct ShownKey(pub(crate) KeyTexts);
+
+impl ShownKey {
+    pub(super) fn hashes(&self) -> Vec<u64> {
+        self.0.iter().map(|text| hash(text)).collect()
+    }
+
+    /// The index has prepared the record's schemas.
+    pub(super) fn is_of(&self, renderer: &Renderer, record: &Record<'_>) -> bool {
+        let mut text = Vec::new();
+        renderer.push_key_text(record, &mut text) && self.0.iter().any(|own| **own == *text)
+    }
+}
+
+impl Renderer {
+    /// Returns the stored keys that a name stands for by the option `key`. Without one, a number may be a `long` or an `int`.
+    pub(crate) fn stored_keys(&self, name: &[u8]) -> Vec<Vec<u8>> {
+        let types = match self.encodings.key.way() {
+            _ if self.encodings.key.is_plain() => return Vec::from_iter(self.encodings.key.parse(name)),
+            Way::As(PlainType::Uuid) => vec![PlainType::BinaryUuid],
+            Way::As(plain) => vec![plain],
+            _ if self.schemas.as_ref().is_some_and(|schemas| schemas.has_rule(Part::Key)) => Vec::new(),
+            Way::IfPossible | Way::WithSchema => vec![PlainType::Long, PlainType::Int],
+        };
+        let text = std::str::from_utf8(name).unwrap_or_default();
+        types.into_iter().filter_map(|plain| plain.encode_text(text).ok()).collect()
+    }
+}
+
+impl PartitionView {
+    /// Whether keys may show a text that [`Renderer::stored_keys`] doesn't find. Without any schemas, only a name that looks like a record
+    /// is worth the search, which then tells what is missing.
+    pub(crate) fn may_show_key(self: &Arc<Self>, name: &[u8]) -> Result<bool, ViewError> {
+        let Some(schemas) = &self.renderer.schemas else { return Ok(false) };
+        match self.renderer.encodings.key {
+            _ if schemas.style.is_readable => Ok(true),
+            Encoding::Json | Encoding::Double | Encoding::ProtobufRaw => Ok(true),
+            Encoding::Int | Encoding::Long | Encoding::Uuid | Encoding::UuidBinary => Ok(false),
+            _ if schemas.has_rule(Part::Key) => Ok(true),
+            _ => Ok((schemas.has_places() || name.starts_with(b"{")) && self.has_framed_keys()?),
+        }
+    }
+}
