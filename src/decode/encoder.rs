@@ -15,7 +15,7 @@ use crate::decode::places::Miss;
 use crate::decode::plain::PlainType;
 use crate::decode::reading::Reader;
 use crate::decode::rule::{Rule, Target};
-use crate::decode::schema::Schema;
+use crate::decode::schema::{Language, Schema};
 use crate::decode::style::{AvroJson, Provenance, Style, Writing};
 use crate::decode::tree::Json;
 use crate::decode::usage::{Choice, Usage};
@@ -140,9 +140,11 @@ impl Encoder {
         let usage = self.usage().of(part);
         let id = match &rule.target {
             Target::Id(id) => Ok(Some(*id)),
-            Target::Subject(subject) => {
-                self.schemas().map_err(Miss::Failed)?.latest(part, subject, usage.kind()).map(Some)
-            }
+            Target::Subject(subject) => self
+                .schemas()
+                .map_err(Miss::Failed)?
+                .latest(part, subject, usage.kind().unwrap_or(IdKind::Registry))
+                .map(Some),
             Target::InFolder | Target::OfTopic => Ok(None),
         };
         let chosen = id.and_then(|id| {
@@ -174,7 +176,7 @@ impl Encoder {
             provenance: line.provenance,
             find_type,
         };
-        let layout = in_header.map_or(Layout::of_kind(id.kind), |frame| frame.layout);
+        let layout = in_header.map_or_else(|| self.layout(choice), |frame| frame.layout);
         with_window(part, json, |json| {
             let written = schema.encode(layout, message.as_deref(), json, writing)?;
             for (concern, text) in [(Concern::Choice, &written.choice), (Concern::Schema, &schema.doubt)] {
@@ -187,6 +189,25 @@ impl Encoder {
                 &written.payload,
             ))
         })
+    }
+
+    /// Apicurio's serializers can write ids in several ways, and each consumer reads only one of them.
+    fn layout(&self, Choice { id, schema, .. }: &Choice) -> Layout<'static> {
+        let has_apicurio = self.schemas().is_ok_and(|schemas| schemas.places.has_apicurio());
+        let is_protobuf = schema.language == Language::Protobuf;
+        if id.kind != IdKind::Registry || !has_apicurio && !is_protobuf {
+            return Layout::of_kind(id.kind);
+        }
+        let (usage, own) = (self.usage().of(id.part), id.part.name());
+        if has_apicurio && usage.kind() != Some(IdKind::Registry) {
+            self.warnings.add(id.part, Concern::Framing, || {
+                format!(
+                    "new {own}s name their schema as Confluent's serializers do, and none of the topic's newest does. Apicurio's \
+                     deserializers may not read them"
+                )
+            });
+        }
+        if is_protobuf && usage.has_names_in_prefix { Layout::ApicurioHeader(None) } else { Layout::Prefix }
     }
 
     /// Compares the JSON with the `bytes` that the line has too. It fails if the JSON or the schema was edited.

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::decode::answers::TopicSchemas;
+use crate::decode::framing::Frame;
 use crate::decode::ids::{IdKind, Part, SchemaId};
+use crate::decode::protobuf::split_name;
 use crate::decode::reading::{Failure, Reader, Reading};
 use crate::decode::schema::Schema;
 use crate::decode::style::Style;
@@ -28,6 +30,8 @@ pub(super) struct PartUsage {
     pub(super) decoded: Vec<Choice>,
     /// The ids of those whose schema was not found.
     unknown: Vec<SchemaId>,
+    /// Whether a prefix has Apicurio's name of a Protobuf message, where Confluent's has a path.
+    pub(super) has_names_in_prefix: bool,
 }
 
 /// A schema, and the way in which records name it.
@@ -67,6 +71,8 @@ impl<'a> Sampler<'a> {
             let reader = Reader { rule: self.schemas.rule(part), ..Reader::new(part, style, &find) };
             match reader.read(bytes, &record.headers.iter(), &mut Vec::new()) {
                 Ok(Reading::Schema { id, schema, message, .. }) => {
+                    let body = Frame::of_prefix(part, bytes).map(|frame| frame.body);
+                    usage.has_names_in_prefix = message.is_some() && body.and_then(split_name).is_some();
                     let message = message.map(|message| message.full_name().to_owned());
                     usage.decoded.push(Choice { id, schema, message });
                 }
@@ -117,9 +123,9 @@ impl PartUsage {
         2 * self.of_16_bytes > self.count
     }
 
-    /// Returns the kind of the newest id, or else Confluent's.
-    pub(super) fn kind(&self) -> IdKind {
-        self.ids().next().map_or(IdKind::Registry, |id| id.kind)
+    /// Returns the kind of the newest id.
+    pub(super) fn kind(&self) -> Option<IdKind> {
+        self.ids().next().map(|id| id.kind)
     }
 
     /// Returns the newest record with this schema, unless it has another id of the kind that the user has given.

@@ -17,6 +17,8 @@ pub(crate) enum Concern {
     Schema,
     /// The topic's other records name a schema, or another one.
     Unlike,
+    /// No record shows how the topic's producers name a schema.
+    Framing,
     /// A dead letter comes from another topic.
     OtherOrigin,
     /// A dead letter has no value.

@@ -51,6 +51,13 @@ fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
     registry
 }
 
+fn java(target: &Path, class: &str, url: &str) -> Command {
+    let mut java = Command::new("java");
+    java.args(JVM_OPTIONS).args(["-Dfile.encoding=UTF-8", "-cp"]).arg(target.join("dependency/*"));
+    java.args([format!("{SOURCES}/{class}.java"), format!("{url}/registry/v2")]);
+    java
+}
+
 #[test]
 #[ignore = "needs a JVM"]
 fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
@@ -61,12 +68,13 @@ fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
     let (data, [port]) = (Data::new(), free_ports());
     let (registry, url) =
         (start_registry(&target, port, &data.path("registry.log")), format!("http://127.0.0.1:{port}/apis"));
-    let mut java = Command::new("java");
-    java.args(JVM_OPTIONS).args(["-Dfile.encoding=UTF-8", "-cp"]).arg(target.join("dependency/*"));
-    let printed = java.args([format!("{SOURCES}/Serialize.java"), format!("{url}/registry/v2")]).succeed();
-    let records =
+    let printed = java(&target, "Serialize", &url).succeed();
+    let mut records =
         json_lines(&printed.lines().filter(|line| line.starts_with('{')).collect::<Vec<_>>().join("\n"));
-    assert_eq!(records.len(), 10, "{printed}");
+    assert_eq!(records.len(), 15, "{printed}");
+    java_reads_what_is_appended(&target, &url, &records);
+    // Only the producer's settings tell a global id of four bytes from a content id.
+    records.retain(|record| !record["topic"].as_str().unwrap().ends_with("-short"));
     data.partition("t-0", records.iter().map(serialized));
     let expected = |form: &str| {
         records.iter().map(|record| format!("{}\n", record[form].as_str().unwrap())).collect::<String>()
@@ -98,7 +106,7 @@ fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
         "rm -r cache; {without_bytes} | topicfs append -o cache_dir=$PWD/cache client.properties t/0.jsonl"
     ));
     check("client.properties");
-    // Apicurio names a Protobuf message in other bytes than we do, so only Avro is compared.
+    // A line doesn't say how its record has named the message, so only Avro is compared.
     let stored: Vec<_> =
         kafka.run(&["records", &broker.boot, "t", "read_uncommitted"])["records"].as_array().unwrap().clone();
     let avro = stored
@@ -115,6 +123,50 @@ fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
         data.output(&format!("cat {} live/0@decoded/head-1", broker.data().display())),
         format!("{ORDER_JSON}\n")
     );
+}
+
+/// Appends to topics that Apicurio's serializers have begun, and to empty ones with Kafka's plain types.
+fn java_reads_what_is_appended(target: &Path, url: &str, records: &[Value]) {
+    let (data, mut topics, mut expected) = (Data::new(), Vec::new(), Vec::new());
+    for of_topic in records.chunk_by(|one, next| one["topic"] == next["topic"]) {
+        let topic = of_topic[0]["topic"].as_str().unwrap();
+        data.partition(&format!("{topic}-0"), of_topic.iter().map(serialized));
+        let is_short = topic.ends_with("-short");
+        let handler = format!("apicurio.registry.as-confluent={is_short}");
+        data.write("client.properties", format!("apicurio.registry.url={url}/registry/v2\n{handler}\n"));
+        let (json, shown) = match topic.starts_with("avro") {
+            true => (
+                r#"{"id":"é","count":7,"ratio":0.5,"total":null,"state":"NEW","big":2}"#,
+                r#"{"id": "é", "count": 7, "ratio": 0.5, "total": null, "state": "NEW", "big": 2.0}"#,
+            ),
+            false => (r#"{"second":"c"}"#, r#"shop.Second second: "c""#),
+        };
+        let source = "--command-config client.properties data";
+        let appended =
+            data.append(&format!("-o value_schema=latest {source} {topic}/0"), format!("{json}\n"));
+        assert_eq!(appended, (0, String::new()), "{topic}");
+        let first = data.output(&format!("cat {source} {topic}/0@decoded/head-1"));
+        assert_eq!(json_lines(&first), json_lines(of_topic[0]["plain"].as_str().unwrap()), "{topic}");
+        topics.push(topic);
+        expected.push(format!("topic {topic}: {shown}"));
+    }
+    let to_empty =
+        "--create -o value_schema=subject:proto-prefix-value --command-config client.properties data new";
+    let (code, said) = data.append(to_empty, "{\"second\":\"c\"}\n");
+    assert!(code == 0 && said.contains("Apicurio's deserializers may not read them"), "{said}");
+    for (plain, text) in [
+        ("long", "-9223372036854775808"),
+        ("int", "-42"),
+        ("double", "0.1"),
+        ("uuid", "123e4567-e89b-12d3-a456-426614174000"),
+    ] {
+        let appended = data.append(&format!("--create -o value={plain} data {plain}"), format!("{text}\n"));
+        assert_eq!(appended.0, 0, "{appended:?}");
+        topics.push(plain);
+        expected.push(format!("topic {plain}: {text}"));
+    }
+    let printed = java(target, "Deserialize", url).arg(data.path("data")).args(topics).succeed();
+    assert_eq!(printed.lines().filter(|line| line.starts_with("topic ")).collect::<Vec<_>>(), expected);
 }
 
 /// A reader of a cluster finds each schema in `_schemas`, even if it was registered a moment before its first record.

@@ -85,7 +85,7 @@ impl Places {
             registry.is_global(kind)
         });
         // Apicurio has no such topic, so its ids mean nothing there.
-        let is_of_apicurio = is_global && registry.is_some_and(RegistryPlace::is_apicurio);
+        let is_of_apicurio = is_global && self.has_apicurio();
         let with_doubt = |found: Result<Definition, Miss>| {
             found.map(|mut definition| {
                 definition.doubts.extend((is_global && !is_of_apicurio).then(|| GLOBAL_ID_DOUBT.to_owned()));
@@ -102,6 +102,10 @@ impl Places {
             }
         };
         Schema::new(&first_answer(&[first, &in_registry, &in_topic], nowhere)?).map_err(Miss::Unusable)
+    }
+
+    pub(super) fn has_apicurio(&self) -> bool {
+        self.registry.as_ref().is_some_and(RegistryPlace::is_apicurio)
     }
 
     /// Returns the id of the newest version of the question's subject. The question's id says which kind is wanted.

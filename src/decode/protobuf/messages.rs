@@ -111,12 +111,9 @@ impl Messages {
         exact.or_else(|| others.find(|message| message.name() == short))
     }
 
-    /// Takes Apicurio's message with the name of the type, if `body` begins with one.
     fn take_name(&self, body: &mut &[u8]) -> Option<MessageDescriptor> {
-        let mut rest = *body;
-        let mut field = varint::take_delimited(&mut rest).ok()?.strip_prefix(&[0x0a])?;
-        let name = varint::take_delimited(&mut field).ok().filter(|_| field.is_empty())?;
-        self.named(std::str::from_utf8(name).ok()?).inspect(|_| *body = rest)
+        let (name, rest) = split_name(body)?;
+        self.named(name).inspect(|_| *body = rest)
     }
 
     /// Takes Confluent's path: a count, and an index for each level. The empty path stands for the first type.
@@ -245,6 +242,13 @@ impl Messages {
         let index = before.filter(|own| self.counts_map_entries || !own.is_map_entry()).count();
         [self.path_of(&parent), vec![index]].concat()
     }
+}
+
+/// Returns the name of the type and the payload, if `body` begins with Apicurio's small message that has the name.
+pub(in crate::decode) fn split_name(mut body: &[u8]) -> Option<(&str, &[u8])> {
+    let mut field = varint::take_delimited(&mut body).ok()?.strip_prefix(&[0x0a])?;
+    let name = varint::take_delimited(&mut field).ok().filter(|_| field.is_empty())?;
+    Some((std::str::from_utf8(name).ok()?, body))
 }
 
 fn encode(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Misfit> {

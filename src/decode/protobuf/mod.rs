@@ -24,5 +24,5 @@ mod wire;
 
 pub(super) use compile::{files_of_set, parse};
 pub(super) use describe::shapes;
-pub(super) use messages::Messages;
+pub(super) use messages::{Messages, split_name};
 pub(super) use print::Fields;

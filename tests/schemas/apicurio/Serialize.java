@@ -24,25 +24,21 @@ public class Serialize {
             {"name":"state","type":["null",{"type":"enum","name":"State","symbols":["NEW","PAID"]}]}""";
 
     public static void main(String[] args) throws Exception {
-        var headers = Map.of("apicurio.registry.headers.enabled", "true");
-        var prefix = Map.of("apicurio.registry.headers.enabled", "false");
-        var likeConfluent = Map.of("apicurio.registry.headers.enabled", "false", "apicurio.registry.use-id", "contentId",
-                "apicurio.registry.id-handler", "io.apicurio.registry.serde.Legacy4ByteIdHandler");
-        var contentHeader = Map.of("apicurio.registry.headers.enabled", "true", "apicurio.registry.use-id", "contentId");
-        // Each way registers both versions again, so that global ids and content ids differ.
-        int way = 0;
-        for (var options : List.of(headers, prefix, likeConfluent, contentHeader)) {
-            avro(configured(new AvroKafkaSerializer<>(), args[0], options), "avro" + way, "", "");
-            avro(configured(new AvroKafkaSerializer<>(), args[0], options), "avro" + way, ",{\"name\":\"big\",\"type\":\"double\"}", ",\"big\":1e21");
-            if (way++ < 2) protobuf(configured(new ProtobufKafkaSerializer<>(), args[0], options), "proto" + way);
+        // Each way registers both versions again, so that global ids and content ids differ. Deserialize.java reads the same names.
+        for (String way : List.of("header", "prefix", "short-content", "content-header", "short")) {
+            avro(configured(new AvroKafkaSerializer<>(), args[0], way), "avro-" + way, "", "");
+            avro(configured(new AvroKafkaSerializer<>(), args[0], way), "avro-" + way, ",{\"name\":\"big\",\"type\":\"double\"}", ",\"big\":1e21");
+            protobuf(configured(new ProtobufKafkaSerializer<>(), args[0], way), "proto-" + way);
         }
         System.exit(0);
     }
 
-    static <T> Serializer<T> configured(Serializer<T> serializer, String url, Map<String, String> options) {
-        var all = new HashMap<String, Object>(options);
-        all.putAll(Map.of("apicurio.registry.url", url, "apicurio.registry.auto-register", "true"));
-        serializer.configure(all, false);
+    static <T> Serializer<T> configured(Serializer<T> serializer, String url, String way) {
+        var options = new HashMap<>(Map.of("apicurio.registry.url", url, "apicurio.registry.auto-register", "true"));
+        options.put("apicurio.registry.headers.enabled", String.valueOf(way.contains("header")));
+        if (way.contains("content")) options.put("apicurio.registry.use-id", "contentId");
+        if (way.contains("short")) options.put("apicurio.registry.id-handler", "io.apicurio.registry.serde.Legacy4ByteIdHandler");
+        serializer.configure(options, false);
         return serializer;
     }
 
@@ -78,7 +74,7 @@ public class Serialize {
         var headers = new RecordHeaders();
         byte[] bytes = serializer.serialize(artifact, headers, value);
         var pairs = Arrays.stream(headers.toArray()).map(header -> List.of(header.key(), header.value())).toList();
-        System.out.write(new ObjectMapper().writeValueAsBytes(Map.of("value", bytes, "headers", pairs, "tagged", tagged, "plain", plain)));
+        System.out.write(new ObjectMapper().writeValueAsBytes(Map.of("topic", artifact, "value", bytes, "headers", pairs, "tagged", tagged, "plain", plain)));
         System.out.println();
     }
 }
