@@ -122,8 +122,6 @@ fn protoc_compiles_the_unusual_files_and_its_own_files_load() {
 #[test]
 #[ignore = "a long load"]
 fn a_value_takes_at_most_four_times_its_size_and_its_json() {
-    /// The memory of the process with a small value.
-    const BASE_KIB: usize = 24 << 10;
     if !has("time") {
         return;
     }
@@ -135,18 +133,22 @@ fn a_value_takes_at_most_four_times_its_size_and_its_json() {
         b"\x18\x01\x10\x01".repeat(4_000_000),
         (0..2_000_000).flat_map(entry).collect(),
     ];
-    for payload in payloads {
+    let measure = |payload: &[u8]| {
         let data = Data::new();
         data.write("s/t-value.proto", schema);
-        data.partition("t-0", [value(payload.clone())]);
+        data.partition("t-0", [value(payload)]);
         let script =
             "env time -f %M -o peak topicfs cat -o schemas=s data t/0@decoded/log | wc -c && tail -1 peak";
         let numbers: Vec<usize> = data.output(script).lines().map(|line| line.parse().unwrap()).collect();
-        let [json_bytes, peak_kib] = numbers[..] else { panic!("{numbers:?}") };
+        <[usize; 2]>::try_from(numbers).unwrap()
+    };
+    let [_, base_kib] = measure(b"\x10\x01");
+    for payload in payloads {
+        let [json_bytes, peak_kib] = measure(&payload);
         assert!(json_bytes > payload.len(), "it is not decoded");
         assert!(
-            peak_kib <= BASE_KIB + (4 * payload.len() + json_bytes) / 1024,
-            "{peak_kib} KiB for {json_bytes} bytes"
+            peak_kib <= base_kib + (4 * payload.len() + json_bytes) / 1024,
+            "{peak_kib} KiB for {json_bytes} bytes; {base_kib} KiB for a small value"
         );
     }
 }

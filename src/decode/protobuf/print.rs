@@ -181,10 +181,15 @@ impl<'a> Printer<'a, '_> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn member(&mut self, place: Place<'_>, field: &Field, own: Indexes) -> Result<(), Fault> {
         self.out.extend_from_slice(&field.member);
-        self.field(place, field, own)?;
+        // This is the usual field, and it needs none of the work in `field`.
+        if field.is_scalar() && own.len() == 1 {
+            scalar::push(place.types, field.kind, self.index.value(own.start), self.out)?;
+        } else {
+            self.field(place, field, own)?;
+        }
         self.end_item()
     }
 

@@ -67,11 +67,11 @@ impl<'a> Printer<'a, '_> {
     fn field(&mut self, value: Wire<'a>, depth: usize) {
         let bytes = match value {
             Wire::Varint(number) => return push_integer(number, self.out),
-            Wire::Fixed64(bytes) => {
-                return push_text(&format!("{:#018x}", u64::from_le_bytes(bytes)), self.out);
+            Wire::Fixed64(bits) => {
+                return push_text(&format!("{bits:#018x}"), self.out);
             }
-            Wire::Fixed32(bytes) => {
-                return push_text(&format!("{:#010x}", u32::from_le_bytes(bytes)), self.out);
+            Wire::Fixed32(bits) => {
+                return push_text(&format!("{bits:#010x}"), self.out);
             }
             Wire::Delimited(bytes) | Wire::Group(bytes) => bytes,
         };

@@ -10,11 +10,11 @@ use crate::decode::varint;
 pub(super) type KeyOrder<'a> = (i128, &'a [u8]);
 
 /// Appends a value. Fails if the bytes have another type.
-#[inline]
+#[inline(always)]
 pub(super) fn push(types: &Types, kind: Kind, value: Wire<'_>, out: &mut Vec<u8>) -> Result<(), Fault> {
     match (kind, value) {
-        (Kind::Double, Wire::Fixed64(bytes)) => push_float(f64::from_le_bytes(bytes), out),
-        (Kind::Float, Wire::Fixed32(bytes)) => push_float(f32::from_le_bytes(bytes), out),
+        (Kind::Double, Wire::Fixed64(bits)) => push_float(f64::from_bits(bits), out),
+        (Kind::Float, Wire::Fixed32(bits)) => push_float(f32::from_bits(bits), out),
         (Kind::Bool, Wire::Varint(number)) => push_bool(number != 0, out),
         (Kind::String, Wire::Delimited(bytes)) if push_if_plain(bytes, out) => {}
         (Kind::String, _) => push_text(text(value)?, out),
@@ -33,8 +33,8 @@ pub(super) fn push(types: &Types, kind: Kind, value: Wire<'_>, out: &mut Vec<u8>
 /// Returns the value of a field that the bytes lack.
 pub(super) fn default(types: &Types, kind: Kind) -> Wire<'static> {
     match kind {
-        Kind::Double | Kind::Fixed64 | Kind::Sfixed64 => Wire::Fixed64([0; 8]),
-        Kind::Float | Kind::Fixed32 | Kind::Sfixed32 => Wire::Fixed32([0; 4]),
+        Kind::Double | Kind::Fixed64 | Kind::Sfixed64 => Wire::Fixed64(0),
+        Kind::Float | Kind::Fixed32 | Kind::Sfixed32 => Wire::Fixed32(0),
         Kind::String | Kind::Bytes | Kind::Message(_) => Wire::Delimited(&[]),
         Kind::Group(_) => Wire::Group(&[]),
         Kind::Enum(index) => Wire::Varint(i64::from(types.enums[index].default).cast_unsigned()),
@@ -46,8 +46,8 @@ pub(super) fn default(types: &Types, kind: Kind) -> Wire<'static> {
 #[inline]
 pub(super) fn take_packed<'a>(like: Wire<'_>, rest: &mut &'a [u8]) -> Result<Wire<'a>, Fault> {
     let item = match like {
-        Wire::Fixed64(_) => varint::take_array(rest).map(Wire::Fixed64),
-        Wire::Fixed32(_) => varint::take_array(rest).map(Wire::Fixed32),
+        Wire::Fixed64(_) => varint::take_array(rest).map(u64::from_le_bytes).map(Wire::Fixed64),
+        Wire::Fixed32(_) => varint::take_array(rest).map(u32::from_le_bytes).map(Wire::Fixed32),
         _ => varint::take_unsigned(rest).map(Wire::Varint),
     };
     item.map_err(|_| Fault::NotProtobuf)
@@ -67,15 +67,15 @@ pub(super) fn integer(kind: Kind, value: Wire<'_>) -> Result<i128, Fault> {
     let unzigzag = |number: u64| (number >> 1).cast_signed() ^ -(number & 1).cast_signed();
     Ok(match (kind, value) {
         (Kind::Int32, Wire::Varint(number)) => (number as i32).into(),
-        (Kind::Int64, Wire::Varint(number)) => number.cast_signed().into(),
+        (Kind::Int64, Wire::Varint(number)) | (Kind::Sfixed64, Wire::Fixed64(number)) => {
+            number.cast_signed().into()
+        }
         (Kind::Uint32, Wire::Varint(number)) => (number as u32).into(),
-        (Kind::Uint64, Wire::Varint(number)) => number.into(),
+        (Kind::Uint64, Wire::Varint(number)) | (Kind::Fixed64, Wire::Fixed64(number)) => number.into(),
         (Kind::Sint32, Wire::Varint(number)) => unzigzag((number as u32).into()).into(),
         (Kind::Sint64, Wire::Varint(number)) => unzigzag(number).into(),
-        (Kind::Fixed32, Wire::Fixed32(bytes)) => u32::from_le_bytes(bytes).into(),
-        (Kind::Fixed64, Wire::Fixed64(bytes)) => u64::from_le_bytes(bytes).into(),
-        (Kind::Sfixed32, Wire::Fixed32(bytes)) => i32::from_le_bytes(bytes).into(),
-        (Kind::Sfixed64, Wire::Fixed64(bytes)) => i64::from_le_bytes(bytes).into(),
+        (Kind::Fixed32, Wire::Fixed32(number)) => number.into(),
+        (Kind::Sfixed32, Wire::Fixed32(number)) => number.cast_signed().into(),
         _ => return Err(Fault::NotProtobuf),
     })
 }

@@ -196,6 +196,14 @@ impl Types {
     }
 }
 
+impl Field {
+    /// Whether it is a single number, string or enum.
+    pub(super) const fn is_scalar(&self) -> bool {
+        matches!(self.shape, Shape::Implicit | Shape::Optional)
+            && !matches!(self.kind, Kind::Bytes | Kind::Message(_) | Kind::Group(_))
+    }
+}
+
 impl Kind {
     const fn as_group(self) -> Self {
         if let Self::Message(index) = self { Self::Group(index) } else { self }

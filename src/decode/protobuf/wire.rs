@@ -15,8 +15,8 @@ pub(super) const MAX_DEPTH: usize = 100;
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Wire<'a> {
     Varint(u64),
-    Fixed64([u8; 8]),
-    Fixed32([u8; 4]),
+    Fixed64(u64),
+    Fixed32(u32),
     Delimited(&'a [u8]),
     /// The fields between the start and the end of a group.
     Group(&'a [u8]),
@@ -27,12 +27,14 @@ pub(super) struct FieldIndex<'a> {
     payload: &'a [u8],
     /// The position of each field's tag in the payload.
     positions: Vec<u32>,
+    /// The tag of the last field since the last sorting, or `None` if one of them had a smaller tag than the one before it.
+    last_tag: Option<u32>,
 }
 
 impl<'a> FieldIndex<'a> {
     /// The payload must be smaller than 4 GiB.
     pub(super) fn new(payload: &'a [u8]) -> Self {
-        Self { payload, positions: Vec::with_capacity(64) }
+        Self { payload, positions: Vec::with_capacity(64), last_tag: Some(0) }
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -43,7 +45,9 @@ impl<'a> FieldIndex<'a> {
     pub(super) fn push(&mut self, mut message: &'a [u8]) -> Result<(), Fault> {
         while !message.is_empty() {
             self.positions.push((message.as_ptr().addr() - self.payload.as_ptr().addr()) as u32);
-            take_field(&mut message, 0).ok_or(Fault::NotProtobuf)?;
+            let tag = take_tag(&mut message).ok_or(Fault::NotProtobuf)?;
+            self.last_tag = self.last_tag.filter(|last| *last <= tag).and(Some(tag));
+            take_value(tag, &mut message, 0).ok_or(Fault::NotProtobuf)?;
         }
         Ok(())
     }
@@ -51,9 +55,9 @@ impl<'a> FieldIndex<'a> {
     /// Sorts the fields from `start` on, and returns their range. Those with the same number keep their order.
     pub(super) fn sort_from(&mut self, start: usize) -> Range<usize> {
         let payload = self.payload;
-        let positions = &mut self.positions[start..];
-        if !positions.is_sorted_by_key(|position| number_at(payload, *position)) {
-            positions.sort_unstable_by_key(|position| (number_at(payload, *position), *position));
+        if self.last_tag.replace(0).is_none() {
+            self.positions[start..]
+                .sort_unstable_by_key(|position| (number_at(payload, *position), *position));
         }
         start..self.len()
     }
@@ -63,7 +67,7 @@ impl<'a> FieldIndex<'a> {
     }
 
     /// Takes the fields with this number from sorted ones, and drops those before them.
-    #[inline]
+    #[inline(always)]
     pub(super) fn take(&self, sorted: &mut Range<usize>, number: u32) -> Range<usize> {
         let mut start = sorted.start;
         while sorted.start < sorted.end {
@@ -86,15 +90,16 @@ impl<'a> FieldIndex<'a> {
         self.positions[index]
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn value(&self, index: usize) -> Wire<'a> {
         self.value_at(self.positions[index])
     }
 
     /// Returns the value of a field that [`Self::push`] has checked.
-    #[inline]
+    #[inline(always)]
     pub(super) fn value_at(&self, position: u32) -> Wire<'a> {
-        take_field(&mut &self.payload[position as usize..], 0).unwrap_or(Wire::Varint(0))
+        let rest = &mut &self.payload[position as usize..];
+        take_tag(rest).and_then(|tag| take_value(tag, rest, 0)).unwrap_or(Wire::Varint(0))
     }
 }
 
@@ -108,29 +113,27 @@ fn take_tag(rest: &mut &[u8]) -> Option<u32> {
     u32::try_from(varint::take_unsigned(rest).ok()?).ok().filter(|tag| tag >> 3 != 0)
 }
 
-#[inline]
-fn take_field<'a>(rest: &mut &'a [u8], depth: usize) -> Option<Wire<'a>> {
-    let tag = take_tag(rest)?;
+/// A value that a call returns passes through memory, which takes longer than reading it. So the way to the printer is inlined.
+#[inline(always)]
+fn take_value<'a>(tag: u32, rest: &mut &'a [u8], depth: usize) -> Option<Wire<'a>> {
     match tag & 7 {
         0 => varint::take_unsigned(rest).ok().map(Wire::Varint),
-        1 => varint::take_array(rest).ok().map(Wire::Fixed64),
+        1 => varint::take_array(rest).ok().map(u64::from_le_bytes).map(Wire::Fixed64),
         2 => varint::take_delimited(rest).ok().map(Wire::Delimited),
         3 if depth < MAX_DEPTH => take_group(rest, tag + 1, depth + 1).map(Wire::Group),
-        5 => varint::take_array(rest).ok().map(Wire::Fixed32),
+        5 => varint::take_array(rest).ok().map(u32::from_le_bytes).map(Wire::Fixed32),
         _ => None,
     }
 }
 
-#[cold]
+#[inline(never)]
 fn take_group<'a>(rest: &mut &'a [u8], end_tag: u32, depth: usize) -> Option<&'a [u8]> {
     let all = *rest;
     loop {
-        let mut behind_tag = *rest;
-        if take_tag(&mut behind_tag)? == end_tag {
-            let fields = &all[..all.len() - rest.len()];
-            *rest = behind_tag;
-            return Some(fields);
-        }
-        take_field(rest, depth)?;
+        let fields = &all[..all.len() - rest.len()];
+        match take_tag(rest)? {
+            tag if tag == end_tag => return Some(fields),
+            tag => take_value(tag, rest, depth)?,
+        };
     }
 }
