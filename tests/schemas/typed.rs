@@ -186,8 +186,7 @@ fn a_record_unlike_those_of_the_topic_gets_a_warning() {
     let Some(mount) = Mounted::with(data.path("data"), "append") else { return };
     std::fs::write(mount.path("t/append"), "no newline").unwrap();
     mounted::wait_until("the warning is there", || {
-        String::from_utf8_lossy(&mounted::read(&mount.path(".topicfs/problems")))
-            .contains("value_schema=latest")
+        std::fs::read_to_string(mount.path(".topicfs/problems")).unwrap().contains("value_schema=latest")
     });
     assert!(mount.log().contains("value_schema=latest"));
 }

@@ -58,6 +58,15 @@ fn the_settings_of_apicurio_say_which_id_a_prefix_has() {
             [short, long, "global", "content"].map(|field| format!("{{\"{field}\":1}}")).join("\n");
         assert_eq!(decoded(&data, "--command-config c"), (expected, String::new()), "{api} {setting}");
     }
+    for (global, content, warning) in [(2, 1, "also the globalId"), (3, 2, "also the contentId"), (2, 2, "")]
+    {
+        let versions = json!({"versions": [{"globalId": global, "contentId": content}]});
+        registry.answer("/apis/registry/v2/groups/default/artifacts/t-value/versions", &versions.to_string());
+        data.output("rm -r cache");
+        let url = format!("-o schema_registry=http://127.0.0.1:{}/apis/registry/v2", registry.port);
+        let (_, said) = decoded(&data, &url);
+        assert!(said.contains(warning) && said.lines().count() == usize::from(global != content), "{said}");
+    }
     data.write(
         "c",
         format!(

@@ -80,7 +80,18 @@ impl RegistryPlace {
     }
 
     pub(super) fn find(&self, question: Question<'_>) -> Result<Definition, Miss> {
-        let (asking, id) = (self.asking(question)?, question.id);
+        let (asking, kind) = (self.asking(question)?, question.id.kind);
+        let mut definition = self.find_as_set(&asking)?;
+        let is_in_prefix = matches!(kind, IdKind::Registry | IdKind::Global);
+        if is_in_prefix && self.is_apicurio() && asking.registry.id_in_prefix.is_none() {
+            definition.doubts.extend(asking.other_meaning(self.is_global(kind))?);
+        }
+        Ok(definition)
+    }
+
+    /// Takes an id for the kind that the settings name, or that its length suggests.
+    fn find_as_set(&self, asking: &Asking<'_>) -> Result<Definition, Miss> {
+        let (question, id) = (asking.question, asking.question.id);
         match id.kind {
             IdKind::TypeName | IdKind::Fingerprint => asking.by_content(),
             IdKind::Guid | IdKind::GuidPrefix => {
@@ -227,6 +238,28 @@ impl Asking<'_> {
         self.artifact(path)?.resolve((), |artifact, version, ()| {
             Ok((self.artifact(&format!("{artifact}/versions/{version}"))?, ()))
         })
+    }
+
+    /// Returns a doubt if the id, taken for the other kind, names another schema of the topic's artifact.
+    fn other_meaning(&self, is_global: bool) -> Result<Option<String>, Miss> {
+        let Question { id, subject, .. } = self.question;
+        let path = format!("groups/default/artifacts/{}/versions?limit={PAGE}", escaped(subject));
+        let parse = |body: &[u8]| serde_json::from_slice::<serde_json::Value>(body).ok();
+        let listed = match self.get(Api::Apicurio, &path, |body| parse(body).is_some()) {
+            Err(Miss::WouldWait) => return Err(Miss::WouldWait),
+            // The topic may have no artifact of its name, and a user may have only Confluent's API.
+            body => body.ok().and_then(|body| parse(&body)).unwrap_or_default(),
+        };
+        let [own, other] = if is_global { ["globalId", "contentId"] } else { ["contentId", "globalId"] };
+        let is_id = |number: &serde_json::Value| number.as_u64().map(u128::from) == Some(id.number);
+        let versions = listed["versions"].as_array().map_or(&[][..], Vec::as_slice);
+        let has_rival = versions.iter().any(|version| is_id(&version[other]) && !is_id(&version[own]));
+        Ok(has_rival.then(|| {
+            format!(
+                "it is taken for a {own}, but is also the {other} of a version of {subject}; apicurio.registry.use-id in the client's \
+                 file says which one the producers write"
+            )
+        }))
     }
 
     /// Returns an artifact's version. The subjects of its references are their paths.
