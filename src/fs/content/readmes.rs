@@ -166,6 +166,7 @@ take a while. `cat .topicfs/builds` in the root shows the progress. `topicfs ind
   order-4711            the latest value of the key order-4711, its exact bytes
   order-4711.jsonl      all records with that key, in order, tombstones too;  also .txt, .tsv, .csv
   order-4711.json       everything about the latest record;  order-4711.key  the exact bytes of the key
+  42  {\"id\":1001}       a key that is a long or an int; a key in Avro or Protobuf, in any version of its schema
 
 There is no such file if the key never existed, or if its latest record is a tombstone (.json and .jsonl exist then).
 
