@@ -71,6 +71,16 @@ fn merged_partitions_share_their_fetches() {
 }
 
 #[test]
+fn the_indexes_of_uneven_partitions_share_their_fetches() {
+    let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
+    for partition in (0..PARTITIONS).filter(|partition| partition % 3 > 0) {
+        cluster.fill(partition, RECORDS..2 * RECORDS, PADDING);
+    }
+    let script = format!("! topicfs cat -o cache_dir=$PWD/cache {} t/all/by-key/42", cluster.spec());
+    check_download(&cluster, directory.path(), &script, 0);
+}
+
+#[test]
 fn the_partitions_of_a_pattern_share_their_fetches() {
     check_command("t/*/log", PARTITIONS * RECORDS as usize);
 }

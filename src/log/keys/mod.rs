@@ -202,7 +202,11 @@ impl KeyIndex {
                 let segments = partition.fetched_segments()?;
                 (segments.clone(), work.todo(&segments))
             }
-            false => (segments, todo),
+            false => {
+                // A cluster fetches the following partitions ahead only while it learns which ones were read.
+                todo.first().inspect(|first| partition.read_on(first.base..ALL_OFFSETS.end));
+                (segments, todo)
+            }
         };
         let active_len = self.scan(work, &todo, bytes, options.cache, &read)?;
         work.tidy(&self.space, partition, &segments, options.cache)

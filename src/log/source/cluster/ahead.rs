@@ -276,12 +276,15 @@ impl Shared {
             .min(self.ahead_bytes() / 2);
         let bytes = (each + each / 4).min(budget) + MIN_FETCH_BYTES;
         let fetch_bytes = bytes.min(self.max_fetch_bytes(1));
-        let want = |from: Offset| {
-            let until = from.plus(offsets.end.0.saturating_sub(offsets.start.0));
-            Want::ahead(from..until, bytes, fetch_bytes)
+        // A reader that goes to the end of this partition will do so in the others, which may have more records.
+        let is_to_end = offsets.end >= partition.state.lock().offsets().end;
+        let want = |state: &mut State, from: Offset| {
+            let as_many = from.plus(offsets.end.0.saturating_sub(offsets.start.0));
+            let until = if is_to_end { state.offsets().end } else { as_many };
+            state.want(Want::ahead(from..until, bytes, fetch_bytes))
         };
         let mut wanted =
-            Vec::from_iter(partition.state.lock().want(want(offsets.start)).then(|| partition.clone()));
+            Vec::from_iter(want(&mut partition.state.lock(), offsets.start).then(|| partition.clone()));
         // Small partitions are requested when a part of them was used, which makes fewer and larger requests.
         let goal = usize::try_from(budget / each).unwrap_or(usize::MAX).max(1);
         let is_due = progress.fetched_ahead.len() <= goal - goal / 4;
@@ -296,7 +299,7 @@ impl Shared {
                 progress.start.offset_in(&state, progress.began).filter(|from| *from < state.offsets().end)
             {
                 progress.fetched_ahead.insert(id);
-                wanted.extend(state.want(want(from)).then(|| next.clone()));
+                wanted.extend(want(&mut state, from).then(|| next.clone()));
             }
         }
         self.queue(Work::Records, wanted);
