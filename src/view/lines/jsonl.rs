@@ -11,8 +11,7 @@
 //! | `headers` | `[[name, value], ..]`: each of them bytes, only the value can be null |
 //!
 //! Bytes are a string, `{"base64":".."}` (RFC 4648, with padding), `{"hex":".."}` (digits of either case), or a number as in
-//! `{"long":2}`. Members come in any order.
-//! No other member is possible and none twice: a name with a typing error must not lose data.
+//! `{"long":2}`. Members come in any order. No other member is possible and none twice: a name with a typing error must not lose data.
 
 use std::borrow::Cow;
 use std::fmt;

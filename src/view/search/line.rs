@@ -4,8 +4,8 @@
 //! orders/3/by-offset/4711:2026-11-28T10:48:09.170Z:VALUE
 //! orders/3/by-offset/4712:2026-11-28T10:48:11.002Z:[key order-1] [header source=shop] VALUE
 //! ```
-//! A key, headers and bytes within the value are shown if they match and the value doesn't. A neighbour of a hit has `-` in place of `:`. Control characters and
-//! bytes that are not UTF-8 are escaped, so a record stays on its line and can't drive a terminal.
+//! A key, headers and bytes within the value are shown if they match and the value doesn't. A neighbour of a hit has `-` in place
+//! of `:`. Control characters and bytes that are not UTF-8 are escaped, so a record stays on its line and can't drive a terminal.
 
 use std::io::Write;
 use std::ops::Range;
