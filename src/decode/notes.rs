@@ -22,6 +22,7 @@ pub(super) enum Event {
     FailedRead(SchemaId),
     Fault(SchemaId, Fault),
     UnknownFields(SchemaId),
+    AmbiguousValue(SchemaId),
     UnknownType(SchemaId),
     Window(SchemaId),
     /// The schema is used, but may be the wrong one.
@@ -35,6 +36,7 @@ impl Event {
         | Self::FailedRead(id)
         | Self::Fault(id, _)
         | Self::UnknownFields(id)
+        | Self::AmbiguousValue(id)
         | Self::UnknownType(id)
         | Self::Window(id)
         | Self::Doubt(id)) = self;
@@ -43,7 +45,7 @@ impl Event {
 
     const fn effect(self) -> Effect {
         match self {
-            Self::Window(_) => Effect::Hint,
+            Self::Window(_) | Self::AmbiguousValue(_) => Effect::Hint,
             Self::UnknownType(_) | Self::Doubt(_) => Effect::Doubt,
             Self::NoSchema(_) | Self::Fault(..) | Self::UnknownFields(_) => Effect::Undecoded,
             Self::Outage(_) | Self::FailedRead(_) => Effect::Outage,

@@ -49,6 +49,25 @@ fn fields_come_by_number_and_maps_by_key() {
 }
 
 #[test]
+fn a_value_whose_json_means_another_kind_gets_a_warning() {
+    let unset = "0a00";
+    let [nan, infinity, one] = ["f87f", "f0ff", "f03f"].map(|high| format!("0a09 11000000000000{high}"));
+    let [null, text] = ["0a02 0800", "0a05 1a034e614e"];
+    for (payload, warns) in
+        [(unset, true), (&nan, true), (&infinity, true), (&one, false), (null, false), (text, false)]
+    {
+        let data = Data::new();
+        data.write(
+            "s/1.proto",
+            r#"syntax = "proto3"; import "google/protobuf/struct.proto"; message M { google.protobuf.Value v = 1; }"#,
+        );
+        data.partition("t-0", [value(hex(&format!("000000000100 {payload}")))]);
+        let (code, _, said) = data.run("cat -o schemas=s data t/0/log.jsonl");
+        assert_eq!((code, said.contains("unset or not finite")), (0, warns), "{payload}: {said}");
+    }
+}
+
+#[test]
 fn no_descriptor_ends_a_command() {
     let data = Data::new();
     let edition = b"\n\x071.proto\"\x13\n\x01O\x12\x0e\n\x02id\x18\x01 \x01(\tR\x02idb\x08editionsp\xe8\x07";

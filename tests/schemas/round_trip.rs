@@ -194,11 +194,11 @@ fn an_edit_keeps_each_branch_of_a_union_or_is_refused() {
         let schema = Schema::Avro(generator.avro_record(0));
         data.register(&[schema.version("t-value", 1, 1)]);
         data.partition("t-0", (0..6).map(|_| value(generator.framed(&schema, 1))).collect::<Vec<_>>());
-        for (topic, form) in [("a", "plain"), ("b", "tagged")] {
+        for (topic, form, dropped) in [("a", "plain", ""), ("b", "tagged", ""), ("c", "plain", "offset")] {
             data.partition(&format!("{topic}-0"), []);
             let without_bytes = |line: &str| {
                 let mut members: BTreeMap<String, Box<RawValue>> = serde_json::from_str(line).unwrap();
-                members.remove("value");
+                members.retain(|name, _| name != "value" && name != dropped);
                 // `jq` writes whole numbers without a fraction.
                 serde_json::to_string(&members).unwrap().replace(".0,", ",").replace(".0}", "}") + "\n"
             };
@@ -209,6 +209,13 @@ fn an_edit_keeps_each_branch_of_a_union_or_is_refused() {
                 .collect();
             let (code, said) = data.append(&format!("-o avro_json={form} data {topic}/0.jsonl"), lines);
             let stored = data.stored(&format!("{topic}-0"));
+            if dropped == "offset" {
+                assert!(
+                    stored == data.stored("t-0") || said.contains("to name a branch"),
+                    "seed {seed}: {said}"
+                );
+                continue;
+            }
             assert!(data.stored("t-0").starts_with(&stored), "seed {seed}, {form}");
             assert!(
                 code == 0 && stored.len() == 6 || form == "plain" && said.contains("to name a branch"),

@@ -204,6 +204,14 @@ fn two_records_that_fit_are_refused_until_one_is_named() {
 }
 
 #[test]
+fn a_whole_number_that_may_have_been_a_double_gets_a_warning() {
+    let data = with_records([]);
+    data.register(&[version("t-value", 1, 1, r#"["long","double"]"#, &json!({}))]);
+    let (stored, said) = appended(&data, "data t/0.jsonl", r#"{"value_json":1,"value_schema":1}"#);
+    assert!(stored == "-=00000000010002" && said.contains("is stored as long"), "{stored} {said}");
+}
+
+#[test]
 fn a_replay_warns_of_dead_letters_that_it_should_leave_out() {
     for (line, warning) in [
         (

@@ -307,7 +307,8 @@ impl Writer<'_> {
         json: &Json<'_>,
     ) -> Result<Option<String>, Misfit> {
         let Some(provenance) = self.provenance else { return Ok(None) };
-        let worst = if provenance == Provenance::Export { best.fit.max(Fit::Respelled) } else { best.fit };
+        // An edit may have dropped the offset that marks an export, and `jq` 1.6 writes 1.0 as 1.
+        let worst = best.fit.max(Fit::Respelled);
         let Some(rival) = others.first().filter(|rival| rival.fit <= worst) else { return Ok(None) };
         let types = [best.of, rival.of].map(|of| self.schema.get(of));
         let [first, second] = types.map(Type::name);
@@ -317,7 +318,7 @@ impl Writer<'_> {
             Provenance::Export => Err(Misfit::ambiguous(format!(
                 "{cause}; {advice}, or export with -o avro_json=tagged, which keeps it"
             ))),
-            _ if types.iter().all(|of| matches!(of, Type::Record { .. })) => {
+            _ if rival.fit == best.fit && types.iter().all(|of| matches!(of, Type::Record { .. })) => {
                 Err(Misfit::ambiguous(format!("{cause}; {advice}")))
             }
             _ => Ok(Some(format!("{cause}, and is stored as {first}; {advice}"))),

@@ -14,10 +14,12 @@ use crate::decode::protobuf::wire::{FieldIndex, MAX_DEPTH, Wire};
 use crate::decode::protobuf::{scalar, well_known};
 use crate::decode::style::Context;
 
-/// Says whether the JSON has all fields of the bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Says whether the JSON has all fields of the bytes. A later variant is the greater loss.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::decode) enum Fields {
     All,
+    /// A `google.protobuf.Value` is unset or not finite. Its JSON is that of a null or a string.
+    AmbiguousValue,
     /// The schema lacks some fields. JSON has no form for them.
     OnlyKnown,
 }
@@ -361,9 +363,18 @@ impl<'a> Printer<'a, '_> {
             self.drop_before(place, field, &mut own, replaced.get(&field.number).copied().unwrap_or(0))?;
             chosen = chosen.or((!own.is_empty()).then_some((field, own)));
         }
-        match chosen {
-            Some((field, own)) => self.field(place, field, own)?,
-            None => self.out.extend_from_slice(b"null"),
+        let is_ambiguous = match chosen {
+            Some((field, own)) => {
+                self.field(place, field, own)?;
+                matches!(field.kind, Kind::Double) && self.out.ends_with(b"\"")
+            }
+            None => {
+                self.out.extend_from_slice(b"null");
+                true
+            }
+        };
+        if is_ambiguous {
+            self.fields = self.fields.max(Fields::AmbiguousValue);
         }
         Ok(())
     }
