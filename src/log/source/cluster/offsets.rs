@@ -158,7 +158,7 @@ impl Shared {
         first.topic.note_question(None);
         let now = self.need_now();
         let need = Need { since: self.walks.current().map_or(now.since, |walk| walk.began), ..now };
-        self.ask_all(partitions.to_vec(), need, |state| {
+        self.ask_all(partitions.to_vec(), need, None, |state| {
             let mut questions = vec![Question::Bounds];
             questions
                 .extend((detail == Detail::Summary || needs_file_time(state)).then_some(Question::Largest));
@@ -194,7 +194,12 @@ impl Shared {
             partitions.push(partition.clone());
         }
         let (count, is_deep) = (partitions.len(), walk.is_some_and(|walk| walk.is_deep));
-        self.ask_all(partitions, need, |state| {
+        // Fetches renew the offsets of some partitions at a time. Each such group would take a round trip whenever it expires.
+        let has_expired =
+            partition.state.lock().bounds.is_some_and(|old| old.age.fresh_until <= Instant::now());
+        let renewed =
+            self.broker_for(Work::Offsets, partition).filter(|_| has_expired && question == Question::Bounds);
+        self.ask_all(partitions, need, renewed, |state| {
             let mut questions = vec![question];
             match question {
                 Question::Bounds if is_deep => questions.extend([Question::Largest, FIRST_RECORD]),
@@ -228,19 +233,23 @@ impl Shared {
     }
 
     /// Puts to each partition those of its `questions` whose answer isn't known, without waiting.
+    /// The broker `renewed` is asked for the bounds of its partitions in any case.
     fn ask_all(
         self: &Arc<Self>,
         partitions: Vec<Arc<ClusterPartition>>,
         need: Need,
+        renewed: Option<BrokerId>,
         questions: impl Fn(&State) -> Vec<Question>,
     ) {
         let timeout = self.cluster.settings().timeout;
         let has_new = |partition: &Arc<ClusterPartition>| {
+            let is_renewed = renewed.is_some() && renewed == self.broker_for(Work::Offsets, partition);
             let mut state = partition.state.lock();
             let mut open = questions(&state);
             open.retain(|open| {
                 state.answer(*open, need).is_none() && state.answers.refusal(*open, need).is_none()
             });
+            open.extend(is_renewed.then_some(Question::Bounds));
             open.into_iter().fold(false, |has_new, question| state.questions.add(question, timeout) | has_new)
         };
         self.queue(Work::Offsets, partitions.into_iter().filter(has_new));
