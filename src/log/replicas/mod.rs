@@ -201,8 +201,8 @@ fn choose_in_topic(all: &[Standing], id: CurrentId) -> Choice {
         if candidates.is_empty() && doubt.is_some() {
             candidates.extend(copies);
         }
-        let newest_epoch = candidates.iter().filter_map(|copy| copy.last?.leader_epoch).max();
-        candidates.sort_by_cached_key(|copy| Reverse(copy.rank(newest_epoch)));
+        let competing = candidates.clone();
+        candidates.sort_by_cached_key(|copy| Reverse(copy.rank(&competing)));
         let Some((best, others)) = candidates.split_first() else { continue };
         let gaps = doubt.iter().cloned().chain(others.iter().flat_map(|other| other.gaps_of(best))).collect();
         let rivals = others.iter().map(|other| (other.partition.origin.clone(), other.end)).collect();

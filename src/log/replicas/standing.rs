@@ -67,15 +67,30 @@ impl Standing {
         (self.source, PartitionInfo::clone(&self.partition))
     }
 
-    /// Returns a key that is highest for the copy to serve. `newest_epoch` is that of the last batches of all copies.
-    pub(super) fn rank(&self, newest_epoch: Option<LeaderEpoch>) -> impl Ord + use<> {
+    /// Returns a key that is highest for the copy to serve. `all` are the copies that compete.
+    pub(super) fn rank(&self, all: &[&Self]) -> impl Ord + use<> {
+        let newest_epoch = all.iter().filter_map(|copy| copy.last?.leader_epoch).max();
+        let is_deposed = all.iter().any(|other| other.has_deposed(self));
         // Retention may have emptied the newest copy. It competes by its end, unless its checkpoint shows that it is outdated.
         let without_batches = || self.checkpointed_epoch().or(newest_epoch).min(newest_epoch);
         let epoch = self.last.map_or_else(without_batches, |last| last.leader_epoch);
         // Among equals, a copy may have missed a DeleteRecords request, or have lost a segment.
         let deleted_below = self.partition.stored_log_start();
         let path = Reverse(files::real(self.partition.origin.path()));
-        (self.failure.is_none(), epoch, self.end, deleted_below, self.bytes, path)
+        (self.failure.is_none(), !is_deposed, epoch, self.end, deleted_below, self.bytes, path)
+    }
+
+    /// Whether this copy was elected without the last records of a longer one, and has written nothing since.
+    fn has_deposed(&self, longer: &Self) -> bool {
+        let Some(directory) = self.partition.origin.directory().filter(|_| self.end < longer.end) else {
+            return false;
+        };
+        let Some(written) = longer.last.and_then(|last| last.leader_epoch) else { return false };
+        read_epochs(directory).entries().last().is_some_and(|own| {
+            own.start_offset == self.end
+                && own.epoch > written
+                && Some(own.epoch) > longer.checkpointed_epoch()
+        })
     }
 
     /// Returns the gaps of the chosen copy that this one reveals.
