@@ -167,11 +167,15 @@ def mounting(directory: Path) -> None:
         print(f"  {count:7} {'objects, by rclone lsf':26} {listing:6.2f} s")
 
 
-def main(path: str, rounds: str = "5") -> None:
-    directory = Path(path).resolve()
+def use_own_keys() -> None:
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         del os.environ[name]
     os.environ.update(AWS_ACCESS_KEY_ID=KEY, AWS_SECRET_ACCESS_KEY=SECRET, AWS_REGION="us-east-1", AWS_EC2_METADATA_DISABLED="true", RCLONE_CONFIG=os.devnull)
+
+
+def main(path: str, rounds: str = "5") -> None:
+    directory = Path(path).resolve()
+    use_own_keys()
     with server(directory):
         if not (directory / "kib.tar").exists():
             timed("rclone", "-q", "copy", "--s3-upload-cutoff", "2G", directory / "data/kib-0", remote(NEAR, "bench/data/kib-0"))

@@ -8,7 +8,9 @@ pub mod printable;
 use std::fmt;
 
 /// A record's offset in its partition, as in Kafka. It is not a position in a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, serde::Serialize, serde::Deserialize,
+)]
 pub struct Offset(pub i64);
 
 impl Offset {
@@ -52,7 +54,7 @@ impl fmt::Display for Position {
 }
 
 /// Milliseconds since 1970-01-01T00:00:00Z; -1 is Kafka's "no timestamp".
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Timestamp(pub i64);
 
 impl Timestamp {

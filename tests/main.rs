@@ -11,6 +11,7 @@
 
 mod append;
 mod archives;
+mod backup;
 mod brokers;
 mod changes;
 mod cli;

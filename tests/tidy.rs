@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 13] = [
-    "cli", "reader", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "net", "format",
-    "units",
+const LAYERS: [&str; 14] = [
+    "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "view", "decode", "log", "client", "net",
+    "format", "units",
 ];
 
 /// Layers at the same level, which may not import from each other.
@@ -222,6 +222,7 @@ fn what_is_above_the_log_reads_any_source() {
 fn commands_leave_reading_to_the_reader_and_the_reader_never_prints() {
     let rules = [
         ("cli", &["Cursor", "announce", "take_gone", "makes_segments", "archives.gap"][..]),
+        ("jobs", &["println!", "clap", "Cursor", "announce"]),
         ("reader", &["println!", "clap", "anyhow"]),
     ];
     for (path, text) in sources() {

@@ -10,15 +10,14 @@ use anyhow::{anyhow, bail};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::args::AppendArgs;
-use super::destination::{Destination, NewTopic, check_topic};
 use super::messages::counted;
-use super::mount::LazySource;
 use super::{own, progress};
 use crate::decode::Encoder;
 use crate::format::names::PartitionDir;
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::names::grammar::append_format;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::jobs::destination::{Destination, LazySource, NewTopic, check_topic};
 use crate::log::append::now;
 use crate::log::append::sink::Sink;
 use crate::units::printable::Printable;
@@ -53,7 +52,7 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
     let target = Target::parse(&args.partition)?;
     config.options.check_schemas()?;
-    let summary = Destination::open(&source, &config, own::lock_and_recover)?.close_after(|destination| {
+    let summary = own::destination(&source, &config, own::lock_and_recover)?.close_after(|destination| {
         create_if_missing(destination, &target, args)?;
         let configs = destination.configs(target.topic);
         let options = LineOptions {
@@ -166,7 +165,13 @@ fn create_if_missing(
     // Without `--partitions`, the brokers choose everything.
     let chosen = TopicConfigs::of(&destination.config.options.chosen_for(topic), Default::default());
     let configs = args.layout.partitions.map(|_| chosen.for_new_topic()).unwrap_or_default();
-    destination.create(&NewTopic { name: topic, partitions, replicas: args.layout.replicas, configs })
+    destination.create(&NewTopic {
+        name: topic,
+        partitions,
+        replicas: args.layout.replicas,
+        configs,
+        copy_of: None,
+    })
 }
 
 fn missing_topic(&Target { topic, partition, .. }: &Target<'_>, is_live: bool) -> String {
@@ -191,7 +196,9 @@ fn open(
     configs: &TopicConfigs,
 ) -> anyhow::Result<Sink> {
     let topic = target.topic.to_owned();
-    destination.warn_about_replicas(&topic, target.partition.unwrap_or(0));
+    if let Some(warning) = destination.replicas_warning(&topic, target.partition.unwrap_or(0)) {
+        eprintln!("topicfs: {warning}");
+    }
     if let Some(partition) = target.partition {
         return destination.partition(&TopicPartition { topic, partition }, configs);
     }

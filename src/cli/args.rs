@@ -1,5 +1,6 @@
 //! Defines the commands and options of the command line. The doc comments of arguments are the help texts.
 
+mod backup;
 mod examples;
 mod grep;
 mod groups;
@@ -15,6 +16,7 @@ use clap::{Args, Parser, Subcommand};
 
 use super::logging::Level;
 
+pub use backup::{BackupArgs, RestoreArgs};
 use examples::{
     CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, MANIFEST_EXAMPLES,
     RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
@@ -77,6 +79,10 @@ pub enum Command {
     Append(AppendArgs),
     /// Copy the records of a topic to a cluster or a directory
     Copy(CopyArgs),
+    /// Save a snapshot of topics, groups and schemas in a directory or a bucket
+    Backup(BackupArgs),
+    /// Bring topics and their groups from a backup or any other source into a cluster
+    Restore(RestoreArgs),
     /// Repair logs after a crash; what is cut off is kept
     Recover(RecoverArgs),
     /// Delete or compact old records by the policies of their topics, or explain why not

@@ -10,9 +10,10 @@ use super::args::{DiffArgs, ReportFormat};
 use super::messages::counted;
 use super::named::{self, Partitions};
 use super::output::Stdout;
-use super::progress;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
+use super::{diff_records, progress};
 use crate::config::Caller;
+use crate::fs::options::Options;
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
 use crate::log::derived::epochs::Epochs;
@@ -20,6 +21,7 @@ use crate::log::diff::exchange::PredictedTruncation;
 use crate::log::diff::{Comparison, Copy, Count, Divergence};
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
+use crate::reader::opening;
 use crate::units::LeaderEpoch;
 use crate::units::printable::{Printable, escape_json};
 
@@ -31,12 +33,11 @@ const NAMES: [&str; 2] = ["A", "B"];
 /// # Errors
 /// If the command can't run.
 pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
-    let common = args.options.load(Caller::Person)?;
-    let open = |spec: &str| {
-        let (spec, config) = args.options.resolve(spec, &common)?;
-        anyhow::Ok(crate::reader::opening::open_catalog(&spec, &mut config.into_owned().options)?)
-    };
-    let sources = [open(&args.a)?, open(&args.b)?];
+    let sides = open_both(args)?;
+    if args.ignore_offsets {
+        return diff_records::run(args, &sides.map(|(source, options)| opening::uncached(source, options)));
+    }
+    let sources = sides.map(|(source, _)| source);
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
     let [a, b] = sources.each_ref().map(|source| partitions(source, &args.partitions));
     named::check(&args.partitions, &a.keys().chain(b.keys()))?;
@@ -67,6 +68,23 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     })?;
     bar.finish_and_clear();
     Ok(ExitCode::from(code))
+}
+
+/// `as_of` applies to each source that is a backup, and at least one must be.
+fn open_both(args: &DiffArgs) -> anyhow::Result<[(Catalog, Options); 2]> {
+    let common = args.options.load(Caller::Person)?;
+    let open = |spec: &str| {
+        let (spec, config) = args.options.resolve(spec, &common)?;
+        let mut options = config.into_owned().options;
+        let access = opening::archive_access(&options);
+        options.archives.as_of.take_if(|_| common.options.archives.as_of.is_some());
+        anyhow::Ok((options.open_source(&spec, &access)?, options))
+    };
+    let sides = [open(&args.a)?, open(&args.b)?];
+    if sides.iter().all(|(source, _)| source.backup().is_none()) {
+        common.options.archives.refuse_as_of()?;
+    }
+    Ok(sides)
 }
 
 /// Compares the copies of a partition. Returns the report, and whether they are equal.

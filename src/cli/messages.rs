@@ -4,10 +4,11 @@
 //! They return no errors, since a command that changes files must finish its work. If its output could not be
 //! written, it fails afterwards (see `output`).
 
-use std::fmt::{Arguments, Display};
+use std::fmt::Arguments;
 use std::io::{self, Write};
 
 use super::output::Stdout;
+pub(super) use crate::jobs::observer::{counted, with_causes};
 use crate::units::printable::{Printable, escape_lines};
 
 /// Prints one line of a command's result to stdout.
@@ -27,24 +28,10 @@ pub(super) fn side_line(text: Arguments<'_>) {
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
-/// Joins an error and its causes. Skips a cause whose text the message already contains.
-pub(super) fn with_causes(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |text, cause| match text.as_str() {
-        "" => cause,
-        _ if text.contains(&cause) => text,
-        _ => format!("{text}: {cause}"),
-    })
-}
-
 /// Prints several lines of a command's result to stdout. Names in `text` must be escaped already, since a
 /// newline always ends a line here.
 pub(super) fn result_text(text: Arguments<'_>) {
     result_bytes(escape_lines(&text.to_string()));
-}
-
-/// Returns a number with its noun, such as `1 segment` or `2 segments`.
-pub(super) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
 }
 
 /// Prints a help text, with its colours if the terminal and the environment allow them.

@@ -15,10 +15,11 @@
 //! | [`manifest`] | describes each file of a source |
 //! | [`salvage`] | copies undamaged data to clean data directories |
 //! | [`append`], [`recover`] | append lines to a topic; repair logs after an unclean shutdown |
-//! | `copy`, `destination` | copy a topic; open and create the topics that are written to |
+//! | `copy`, `backup`, `restore` | start the jobs of these names, and print their results |
+//! | `job` | warnings, progress and signals while a job runs |
 //! | [`clean`] | applies or explains retention and compaction |
 //! | [`reindex`] | rebuilds indexes from logs |
-//! | [`diff`] | compares two copies of partitions |
+//! | [`diff`], `diff_records` | compare two copies of partitions, with or without their offsets |
 //! | [`truncate`] | truncates a log at an offset |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
 //! | `own`, `named` | lock data directories for writing; select partitions by name |
@@ -50,6 +51,7 @@ macro_rules! eprintln {
 
 pub mod append;
 pub mod args;
+mod backup;
 pub mod cat;
 pub mod clean;
 mod closed;
@@ -58,13 +60,14 @@ mod completion;
 pub mod config;
 mod copy;
 pub mod demo;
-mod destination;
 pub mod diff;
+mod diff_records;
 pub mod documents;
 pub mod dump;
 mod grep;
 pub mod groups;
 pub mod index;
+mod job;
 mod local_time;
 pub mod logging;
 pub mod ls;
@@ -80,6 +83,7 @@ pub mod progress;
 mod readers;
 pub mod recover;
 pub mod reindex;
+mod restore;
 pub mod salvage;
 mod status;
 pub mod tail;
@@ -151,6 +155,9 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Salvage(args) => prepare_changes(level).and_then(|()| salvage::run(args)),
         Command::Append(args) => prepare_changes(level).and_then(|()| append::run(args)),
         Command::Copy(args) => prepare_changes(level).and_then(|()| copy::run(args)),
+        Command::Backup(args) if args.list => prepare_reading(level).and_then(|()| backup::list(args)),
+        Command::Backup(args) => prepare_changes(level).and_then(|()| backup::run(args)),
+        Command::Restore(args) => prepare_changes(level).and_then(|()| restore::run(args)),
         Command::Recover(args) => prepare_changes(level).and_then(|()| recover::run(args)),
         Command::Clean(args) => prepare_changes(level).and_then(|()| clean::run(args)),
         Command::Reindex(args) => prepare_changes(level).and_then(|()| reindex::run(args)),

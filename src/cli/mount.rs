@@ -137,24 +137,6 @@ pub(super) fn open_for(look: Look, source: &str, options: &OptionArgs) -> anyhow
     open(&source, &config)
 }
 
-/// The destination of a writing command, which is opened for reading when that is first needed.
-pub(super) struct LazySource {
-    spec: String,
-    config: Config,
-    /// It must stay open as long as its schemas are read.
-    opened: OnceLock<Result<Arc<Fs>, String>>,
-}
-
-impl LazySource {
-    pub(super) fn new(spec: &str, config: &Config) -> Arc<Self> {
-        Arc::new(Self { spec: spec.to_owned(), config: config.clone(), opened: OnceLock::new() })
-    }
-
-    pub(super) fn get(&self) -> Result<Arc<Fs>, String> {
-        self.opened.get_or_init(|| open(&self.spec, &self.config).map_err(|error| error.to_string())).clone()
-    }
-}
-
 fn log_file(named: Option<&Path>, config: &Config) -> anyhow::Result<Option<std::fs::File>> {
     named.or(config.mount.log_file.as_deref()).map(open_file).transpose()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::anyhow;
 
 use crate::format::names::PartitionDir;
+pub(super) use crate::jobs::observer::path_of as text;
 use crate::log::catalog::Catalog;
 use crate::log::partition::Partition;
 use crate::units::TopicPartition;
@@ -21,11 +22,6 @@ pub(super) fn parse(text: &str) -> anyhow::Result<TopicPartition> {
     let parsed =
         text.rsplit_once('/').and_then(|(topic, number)| PartitionDir::parse(&format!("{topic}-{number}")));
     Ok(parsed.ok_or_else(|| anyhow!("{text:?}: expected TOPIC/PARTITION"))?.partition)
-}
-
-/// Returns the name of a partition, as in `orders/0`.
-pub(super) fn text(name: &TopicPartition) -> String {
-    format!("{}/{}", name.topic, name.partition)
 }
 
 /// Returns the partitions of `source` that `selection` names, or all if it is empty. Leftovers such as

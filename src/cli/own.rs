@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::fs::appending::topics::cluster_of;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::jobs::destination::Destination;
 use crate::log::append::closing::close_before_exit;
 use crate::log::append::lock::DirectoryLock;
 use crate::log::append::owned::{OwnedDirectory, plan_recovery};
@@ -64,6 +65,19 @@ pub(super) fn brokers_for_appending(source: &str, config: &Config) -> anyhow::Re
         }
         None => Ok(settings),
     }
+}
+
+/// Opens a place that takes records. `lock` locks and recovers its data directories, unless it is a live cluster.
+pub(super) fn destination<'a>(
+    spec: &'a str,
+    config: &'a Config,
+    lock: fn(&str, &Config) -> anyhow::Result<Vec<OwnedDirectory>>,
+) -> anyhow::Result<Destination<'a>> {
+    let brokers = brokers_for_appending(spec, config)?;
+    let owned = if brokers.is_some() { Vec::new() } else { lock(spec, config)? };
+    owned.iter().for_each(warn_about_cluster);
+    crate::mount::sys::raise_open_files_limit();
+    Ok(Destination::new(spec, config, brokers, owned))
 }
 
 /// Closes all data directories that are still open. The process must end next. It does so even if a disk doesn't answer.

@@ -38,7 +38,7 @@ pub(super) fn line(fs: &Fs, point: &Path, access: Access) -> Option<String> {
         let who = match is_tar {
             true => "all who may read the tar file".to_owned(),
             false => format!(
-                "only {own}: allow_other works for directories or for tar files, and not for buckets or a mix"
+                "only {own}: allow_other works for directories or for tar files, and not for buckets or a mix, nor for a backup"
             ),
         };
         return access.allow_other.then(|| format!("{} can be read by {who}", point.display()));

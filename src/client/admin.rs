@@ -1,9 +1,10 @@
 //! Configurations of topics, sizes of replicas, and new topics.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::{
     CreateTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse, DescribeLogDirsRequest,
     DescribeLogDirsResponse,
@@ -12,11 +13,21 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorKind, check, check_explained, unanswered};
-use super::metadata::BrokerId;
+use super::metadata::{BrokerId, Metadata};
+use super::partial::Partial;
 use crate::units::TopicPartition;
 
 /// The number of topics among the resources of `DescribeConfigs`.
-const TOPIC: i8 = 2;
+pub(super) const TOPIC: i8 = 2;
+/// The configuration of a topic takes about 2 kB in an answer.
+const TOPICS_PER_REQUEST: usize = 1000;
+
+/// Whether a request changes the cluster, or only asks if it could.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Change,
+    Validate,
+}
 
 /// A value of a topic's configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,19 +78,36 @@ impl Cluster {
     pub fn configs(&self, topic: &str) -> Result<Vec<Config>, ClientError> {
         let request = DescribeConfigsRequest::default().with_resources(vec![resource(topic)]);
         let configs = |answer: DescribeConfigsResponse| {
-            let result = answer.results.into_iter().next().ok_or_else(unanswered)?;
-            // Every broker knows all topics, so a missing one isn't a matter of time.
-            check_explained(result.error_code, result.error_message.as_deref())
-                .map_err(ClientError::lasting)?;
-            let configs = result.configs.into_iter().map(|config| Config {
-                name: config.name.to_string(),
-                value: config.value.map(|value| value.to_string()),
-                source: ConfigSource::of(config.config_source),
-            });
-            Ok(configs.collect())
+            configs_in(answer.results.into_iter().next().ok_or_else(unanswered)?)
         };
         self.repeat(self.deadline(), |attempt| self.ask_any(&request, &attempt.limit, configs))
             .map_err(|error| error.in_request("DescribeConfigs", Some(&topic)))
+    }
+
+    /// Like [`Self::configs`], for many topics in one request.
+    pub(crate) fn configs_of_all(
+        &self,
+        topics: &[&str],
+    ) -> Result<HashMap<String, Result<Vec<Config>, ClientError>>, ClientError> {
+        let mut all = HashMap::new();
+        for topics in topics.chunks(TOPICS_PER_REQUEST) {
+            let request = DescribeConfigsRequest::default()
+                .with_resources(topics.iter().copied().map(resource).collect());
+            let answer = self.repeat(self.deadline(), |attempt| self.ask_any(&request, &attempt.limit, Ok));
+            let results = answer.map_err(|error| error.in_request("DescribeConfigs", None))?.results;
+            all.extend(
+                results.into_iter().map(|result| (result.resource_name.to_string(), configs_in(result))),
+            );
+        }
+        Ok(all)
+    }
+
+    /// Returns the configuration of a topic as each broker knows it. They learn of a change one by one.
+    pub(crate) fn configs_at_each_broker(&self, topic: &str) -> Result<Partial<Vec<Config>>, ClientError> {
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource(topic)]);
+        self.each_broker("DescribeConfigs", |attempt, broker| {
+            self.ask(attempt, broker, &request)?.results.into_iter().map(configs_in).collect()
+        })
     }
 
     /// Returns some configurations of many topics, by topic and name, in one request. Topics that the user may not ask about
@@ -130,6 +158,18 @@ impl Cluster {
         replicas: Option<i16>,
         configs: &[(&str, &str)],
     ) -> Result<(), ClientError> {
+        self.request_topic(topic, partitions, replicas, configs, Intent::Change).map(drop)
+    }
+
+    /// Like [`Self::create_topic`]. From Kafka 2.4 on, it returns the topic's whole configuration to a user who may see that.
+    pub(crate) fn request_topic(
+        &self,
+        topic: &str,
+        partitions: Option<i32>,
+        replicas: Option<i16>,
+        configs: &[(&str, &str)],
+        intent: Intent,
+    ) -> Result<BTreeMap<String, String>, ClientError> {
         let configs = configs.iter().map(|(name, value)| {
             CreatableTopicConfig::default()
                 .with_name(StrBytes::from_string((*name).to_owned()))
@@ -141,14 +181,20 @@ impl Cluster {
             .with_replication_factor(replicas.unwrap_or(-1))
             .with_configs(configs.collect());
         let timeout_ms = i32::try_from(self.timeout().as_millis()).unwrap_or(i32::MAX);
-        let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(timeout_ms);
+        let request = CreateTopicsRequest::default()
+            .with_topics(vec![wanted])
+            .with_timeout_ms(timeout_ms)
+            .with_validate_only(intent == Intent::Validate);
         let created = self.repeat(self.deadline(), |attempt| {
-            let any = attempt.metadata.brokers.first().map_or(-1, |broker| broker.id);
-            let answer = self.ask(attempt, attempt.metadata.controller.unwrap_or(any), &request)?;
+            let answer = self.ask(attempt, controller(&attempt.metadata), &request)?;
             let result = answer.topics.first().ok_or_else(unanswered)?;
             // After a time-out the controller goes on creating the topic, and would refuse a second request.
             check_explained(result.error_code, result.error_message.as_deref())
-                .map_err(|error| if error.kind() == ErrorKind::TimedOut { error.lasting() } else { error })
+                .map_err(|error| if error.kind() == ErrorKind::TimedOut { error.lasting() } else { error })?;
+            let configs = result.configs.iter().flatten();
+            Ok(configs
+                .filter_map(|one| Some((one.name.to_string(), one.value.as_ref()?.to_string())))
+                .collect())
         });
         created.map_err(|error| error.in_request("CreateTopics", Some(&topic)))
     }
@@ -165,6 +211,22 @@ impl ConfigSource {
             other => Self::Other(other),
         }
     }
+}
+
+/// Returns the broker that takes changes of topics.
+pub(super) fn controller(metadata: &Metadata) -> BrokerId {
+    metadata.controller.or(metadata.brokers.first().map(|broker| broker.id)).unwrap_or(-1)
+}
+
+fn configs_in(result: DescribeConfigsResult) -> Result<Vec<Config>, ClientError> {
+    // Every broker knows all topics, so a missing one isn't a matter of time.
+    check_explained(result.error_code, result.error_message.as_deref()).map_err(ClientError::lasting)?;
+    let configs = result.configs.into_iter().map(|config| Config {
+        name: config.name.to_string(),
+        value: config.value.map(|value| value.to_string()),
+        source: ConfigSource::of(config.config_source),
+    });
+    Ok(configs.collect())
 }
 
 /// Asks for all configurations of a topic.

@@ -8,11 +8,13 @@ use std::ops::RangeInclusive;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
-    CreateTopicsRequest, CreateTopicsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
-    DescribeGroupsRequest, DescribeGroupsResponse, DescribeLogDirsRequest, DescribeLogDirsResponse,
-    DescribeProducersRequest, DescribeProducersResponse, DescribeTransactionsRequest,
-    DescribeTransactionsResponse, FetchRequest, FetchResponse, InitProducerIdRequest, InitProducerIdResponse,
-    ListGroupsRequest, ListGroupsResponse, ListOffsetsRequest, ListOffsetsResponse, ListTransactionsRequest,
+    CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    DescribeConfigsRequest, DescribeConfigsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeProducersRequest, DescribeProducersResponse,
+    DescribeTransactionsRequest, DescribeTransactionsResponse, FetchRequest, FetchResponse,
+    FindCoordinatorRequest, FindCoordinatorResponse, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse, InitProducerIdRequest, InitProducerIdResponse, ListGroupsRequest,
+    ListGroupsResponse, ListOffsetsRequest, ListOffsetsResponse, ListTransactionsRequest,
     ListTransactionsResponse, MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetCommitResponse,
     OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     ProduceRequest, ProduceResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
@@ -92,6 +94,7 @@ apis! {
     MetadataRequest => MetadataResponse: "Metadata", 3, 4..=12, 6, cluster in cluster_id;
     OffsetCommitRequest => OffsetCommitResponse: "OffsetCommit", 8, 2..=9, 4;
     OffsetFetchRequest => OffsetFetchResponse: "OffsetFetch", 9, 2..=8, 4, versions by offset_fetch_versions;
+    FindCoordinatorRequest => FindCoordinatorResponse: "FindCoordinator", 10, 1..=3, 2;
     DescribeGroupsRequest => DescribeGroupsResponse: "DescribeGroups", 15, 0..=6, 2;
     ListGroupsRequest => ListGroupsResponse: "ListGroups", 16, 0..=5, 2;
     ApiVersionsRequest => ApiVersionsResponse: "ApiVersions", 18, 0..=3, 2;
@@ -101,6 +104,8 @@ apis! {
     OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse: "OffsetForLeaderEpoch", 23, 3..=4, 2;
     DescribeConfigsRequest => DescribeConfigsResponse: "DescribeConfigs", 32, 1..=4, 2;
     DescribeLogDirsRequest => DescribeLogDirsResponse: "DescribeLogDirs", 35, 1..=4, 1;
+    CreatePartitionsRequest => CreatePartitionsResponse: "CreatePartitions", 37, 0..=3, 1;
+    IncrementalAlterConfigsRequest => IncrementalAlterConfigsResponse: "IncrementalAlterConfigs", 44, 0..=1, 0;
     DescribeProducersRequest => DescribeProducersResponse: "DescribeProducers", 61, 0..=0, 0;
     DescribeTransactionsRequest => DescribeTransactionsResponse: "DescribeTransactions", 65, 0..=0, 0;
     ListTransactionsRequest => ListTransactionsResponse: "ListTransactions", 66, 0..=2, 0;
@@ -122,6 +127,8 @@ pub(super) const fn writes(api_key: i16) -> bool {
             | CreateTopicsRequest::KEY
             | InitProducerIdRequest::KEY
             | OffsetCommitRequest::KEY
+            | CreatePartitionsRequest::KEY
+            | IncrementalAlterConfigsRequest::KEY
     )
 }
 

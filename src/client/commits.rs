@@ -4,11 +4,11 @@ use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use kafka_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
+use kafka_protocol::messages::{FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use super::api::Api;
-use super::cluster::Cluster;
+use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorCode, check};
 use super::groups::{Group, id_lists};
 use super::metadata::BrokerId;
@@ -20,15 +20,22 @@ const UNSTABLE_OFFSET_COMMIT: ErrorCode = ErrorCode(88);
 impl Cluster {
     /// Commits offsets as a client outside the group. The coordinator refuses that while the group has members. The results have the
     /// order of the offsets.
+    ///
+    /// No leader epoch is sent: with one that the topic hasn't reached, Java's consumer would wait for ever. Without a `coordinator`
+    /// it is looked up, which creates `__consumer_offsets` in a new cluster.
     pub(crate) fn commit(
         &self,
-        coordinator: BrokerId,
+        mut coordinator: Option<BrokerId>,
         group: &str,
-        offsets: &[(&TopicPartition, Offset)],
+        offsets: &[(&TopicPartition, Offset, &str)],
     ) -> Result<Vec<Result<(), ClientError>>, ClientError> {
-        let parts = offsets.iter().map(|(name, offset)| {
+        let parts = offsets.iter().map(|(name, offset, metadata)| {
             let part = OffsetCommitRequestPartition::default().with_partition_index(name.partition);
-            (*name, part.with_committed_offset(offset.0))
+            (
+                *name,
+                part.with_committed_offset(offset.0)
+                    .with_committed_metadata(Some((*metadata).to_owned().into())),
+            )
         });
         let topic =
             |(name, parts)| OffsetCommitRequestTopic::default().with_name(name).with_partitions(parts);
@@ -36,15 +43,33 @@ impl Cluster {
             .with_group_id(StrBytes::from_string(group.to_owned()).into())
             .with_topics(by_topic(parts).into_iter().map(topic).collect());
         // A repetition commits the same offsets, so it does no harm.
-        let answer = self.repeat(self.deadline(), |attempt| self.ask(attempt, coordinator, &request));
-        let answer = answer.map_err(|error| error.in_request(OffsetCommitRequest::NAME, Some(&group)))?;
-        let parts = Parts::new(answer.topics.iter().map(|topic| (&topic.name, &topic.partitions)), |part| {
-            part.partition_index
+        let mut results = Vec::new();
+        let ended = self.repeat(self.deadline(), |attempt| {
+            results.clear();
+            let broker = coordinator.take().map_or_else(|| self.find_coordinator(attempt, group), Ok)?;
+            let answer = self.ask(attempt, broker, &request)?;
+            let topics = answer.topics.iter().map(|topic| (&topic.name, &topic.partitions));
+            let parts = Parts::new(topics, |part| part.partition_index);
+            results.extend(
+                offsets.iter().map(|(name, ..)| check(parts.get(name).ok_or_else(missing_part)?.error_code)),
+            );
+            results
+                .iter()
+                .find(|result| result.as_ref().is_err_and(ClientError::is_passing))
+                .cloned()
+                .unwrap_or(Ok(()))
         });
-        Ok(offsets
-            .iter()
-            .map(|(name, _)| check(parts.get(name).ok_or_else(missing_part)?.error_code))
-            .collect())
+        match ended {
+            Err(error) if results.is_empty() => {
+                Err(error.in_request(OffsetCommitRequest::NAME, Some(&group)))
+            }
+            _ => Ok(results),
+        }
+    }
+
+    fn find_coordinator(&self, attempt: &Attempt, group: &str) -> Result<BrokerId, ClientError> {
+        let request = FindCoordinatorRequest::default().with_key(group.to_owned().into());
+        self.ask_any(&request, &attempt.limit, |answer| check(answer.error_code).map(|()| answer.node_id.0))
     }
 
     /// Returns the partitions for which a commit of each group waits in an open transaction. Brokers tell that only for partitions with

@@ -23,7 +23,7 @@
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
 //! | `fetch`, `session` | record batches, and fetch sessions |
 //! | `targets` | requests about many partitions of one broker |
-//! | `admin` | configurations of topics, sizes of replicas, new topics |
+//! | `admin`, `altering` | configurations of topics, sizes of replicas, new topics; changes of topics |
 //! | `groups`, `descriptions`, `streams`, `transactions` | what the coordinators know |
 //! | `commits` | moves the offsets of a group |
 //! | `produce` | writes batches |
@@ -38,6 +38,7 @@
 //! | `frames`, `decode` | requests and answers as bytes; bounds on the lengths in answers |
 
 mod admin;
+mod altering;
 mod any_broker;
 mod api;
 mod buffers;
@@ -92,6 +93,8 @@ pub(crate) use time_limit::Pauses;
 pub use traffic::Traffic;
 pub use transactions::{ActiveProducer, Transaction};
 
+pub(crate) use admin::Intent;
+pub(crate) use altering::ConfigChanges;
 pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
 pub(crate) use produce::Produced;

@@ -23,6 +23,9 @@ const PRODUCER_ID: std::ops::Range<usize> = 43..51;
 /// All replicas in sync have to confirm the batch.
 const ALL: i16 = -1;
 
+/// A broker works on one request of a connection at a time. So a large load is spread over several, each with at least this share.
+const CONNECTION_BYTES: usize = 4 << 20;
+
 /// The offset of a batch's first record, or why it may not be written.
 pub(crate) type Produced = Result<Offset, ClientError>;
 
@@ -35,11 +38,6 @@ impl Cluster {
     /// # Errors
     /// If the batch isn't known to be written. It may be written all the same.
     pub fn produce(&self, partition: &TopicPartition, batch: Bytes) -> Result<Offset, ClientError> {
-        self.produce_with_doubt(partition, batch).0
-    }
-
-    /// Like [`Self::produce`]. Also returns whether an attempt that failed may have written the batch.
-    pub(crate) fn produce_with_doubt(&self, partition: &TopicPartition, batch: Bytes) -> (Produced, bool) {
         // The broker sets the offset, and refuses a batch that has another one than 0.
         let mut batch = BytesMut::from(batch);
         if let Some(base_offset) = batch.get_mut(BASE_OFFSET) {
@@ -61,7 +59,7 @@ impl Cluster {
         });
         self.count_produced();
         let written = written.map_err(|error| if is_in_doubt { error.in_doubt() } else { error });
-        (written.map_err(|error| error.in_request("Produce", Some(partition))), is_in_doubt)
+        written.map_err(|error| error.in_request("Produce", Some(partition)))
     }
 
     /// Sends the batches of many partitions to their leaders, in one round trip and without repeating anything. Returns the
@@ -74,29 +72,29 @@ impl Cluster {
     ) -> Vec<(PartitionId, Vec<Produced>)> {
         let name = |partition| TopicPartition { topic: topic.to_owned(), partition };
         let partitions: Vec<_> = batches.keys().copied().collect();
-        let answers = self.once(failed_at.or_else(oldest_for_routing), |attempt| {
-            let (mut answers, mut by_leader) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-            for (partition, batches) in batches {
-                match attempt.leader(&name(partition)) {
-                    Ok((_, leader)) => by_leader.entry(leader).or_default().push((partition, batches)),
-                    Err(error) => answers.push((partition, vec![Err(error)])),
+        let answers =
+            self.once(failed_at.or_else(oldest_for_routing), |attempt| {
+                let (mut answers, mut by_leader) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+                for (partition, batches) in batches {
+                    match attempt.leader(&name(partition)) {
+                        Ok((_, leader)) => by_leader.entry(leader).or_default().push((partition, batches)),
+                        Err(error) => answers.push((partition, vec![Err(error)])),
+                    }
                 }
-            }
-            let send =
-                |(leader, batches): (&BrokerId, &Vec<_>)| self.produce_at(attempt, *leader, topic, batches);
-            std::thread::scope(|scope| {
-                let mut leaders = by_leader.iter();
-                let first = leaders.next();
-                let others: Vec<_> = leaders.map(|leader| scope.spawn(move || send(leader))).collect();
-                answers.extend(first.into_iter().flat_map(send));
-                answers.extend(
-                    others.into_iter().flat_map(|other| {
+                let send = |(leader, batches)| self.produce_at(attempt, leader, topic, batches);
+                std::thread::scope(|scope| {
+                    let mut leaders = by_leader
+                        .iter()
+                        .flat_map(|(leader, all)| by_connection(all).map(|batches| (*leader, batches)));
+                    let first = leaders.next();
+                    let others: Vec<_> = leaders.map(|leader| scope.spawn(move || send(leader))).collect();
+                    answers.extend(first.into_iter().flat_map(send));
+                    answers.extend(others.into_iter().flat_map(|other| {
                         other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-                    }),
-                );
+                    }));
+                });
+                Ok(answers)
             });
-            Ok(answers)
-        });
         self.count_produced();
         let failed = |error: ClientError| {
             partitions.iter().map(|partition| (*partition, vec![Err(error.clone())])).collect()
@@ -154,6 +152,11 @@ impl Cluster {
         });
         given.map_err(|error| error.in_request("InitProducerId", None))
     }
+}
+
+fn by_connection(all: &[(PartitionId, Vec<Bytes>)]) -> impl Iterator<Item = &[(PartitionId, Vec<Bytes>)]> {
+    let bytes: usize = all.iter().flat_map(|(_, batches)| batches).map(Bytes::len).sum();
+    all.chunks(all.len().div_ceil((bytes / CONNECTION_BYTES).max(1)))
 }
 
 fn request<'a>(

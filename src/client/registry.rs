@@ -1,4 +1,4 @@
-//! Sends requests to a schema registry. It only reads, and takes the same tunnel as the connections to brokers.
+//! Sends requests to a schema registry. It takes the same tunnel as the connections to brokers.
 
 use std::fmt;
 use std::io::ErrorKind;
@@ -27,7 +27,8 @@ pub(crate) struct Registry {
 }
 
 /// Apicurio numbers each version, and each distinct text. Its API for Confluent's clients takes only the second kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum ApicurioId {
     Global,
     Content,
@@ -71,6 +72,17 @@ impl Registry {
     /// # Errors
     /// If no server answers. The message names the last one.
     pub(crate) fn get(&self, api: Api, path: &str, timeout: Duration) -> Result<(u16, Vec<u8>), String> {
+        self.request(api, path, None, timeout)
+    }
+
+    /// Like [`Self::get`], but posts `json` if there is one. The request must do no harm if it is repeated.
+    pub(crate) fn request(
+        &self,
+        api: Api,
+        path: &str,
+        json: Option<&str>,
+        timeout: Duration,
+    ) -> Result<(u16, Vec<u8>), String> {
         let (deadline, count) = (Instant::now() + timeout, self.servers.len());
         let headers = self.request_headers(deadline).map_err(|cause| format!("{self}: {cause}"))?;
         let (first, mut last) = (self.preferred.load(Ordering::Relaxed), String::new());
@@ -78,18 +90,22 @@ impl Registry {
             let mut may_pass = false;
             for (index, server) in self.servers.iter().enumerate().cycle().skip(first).take(count) {
                 let share = timeout / u32::try_from(count).unwrap_or(u32::MAX);
-                let (cause, passes) =
-                    match server.root(api).get(path, &headers, deadline.min(Instant::now() + share)) {
-                        Ok((status @ (429 | 500..), _)) => (format!("HTTP status {status}"), true),
-                        Ok(answer) => {
-                            self.preferred.store(index, Ordering::Relaxed);
-                            return Ok(answer);
-                        }
-                        Err(HttpError::Io(error)) => {
-                            (error.to_string(), error.kind() != ErrorKind::ConnectionRefused)
-                        }
-                        Err(HttpError::Lasting(cause)) => (cause.to_owned(), false),
-                    };
+                let (cause, passes) = match server.root(api).request(
+                    path,
+                    &headers,
+                    json,
+                    deadline.min(Instant::now() + share),
+                ) {
+                    Ok((status @ (429 | 500..), _)) => (format!("HTTP status {status}"), true),
+                    Ok(answer) => {
+                        self.preferred.store(index, Ordering::Relaxed);
+                        return Ok(answer);
+                    }
+                    Err(HttpError::Io(error)) => {
+                        (error.to_string(), error.kind() != ErrorKind::ConnectionRefused)
+                    }
+                    Err(HttpError::Lasting(cause)) => (cause.to_owned(), false),
+                };
                 (last, may_pass) = (format!("the registry {}: {cause}", server.confluent), may_pass | passes);
             }
             match pause.filter(|pause| may_pass && Instant::now() + *pause < deadline) {

@@ -1,9 +1,12 @@
-//! The options for buckets and for encrypted segments.
+//! The options for buckets, backups and encrypted segments.
 
 use std::path::PathBuf;
 
+use jiff::tz::TimeZone;
+
 use super::Config;
 use super::kind::Texts;
+use crate::fs::names::time_names::{Clock, argument};
 
 pub(super) const ENDPOINT: Texts<Config> = Texts {
     syntax: "=URL",
@@ -54,6 +57,19 @@ pub(super) const TIERED_KEY: Texts<Config> = Texts {
             Some(path) => keys.push(PathBuf::from(path)),
             None => keys.clear(),
         }
+        Ok(())
+    },
+};
+
+pub(super) const AS_OF: Texts<Config> = Texts {
+    syntax: "=TIME",
+    is_list: false,
+    show: |config| config.options.archives.as_of.iter().cloned().collect(),
+    set: |config, time| {
+        if time.is_some_and(|time| argument(time, &Clock::now(TimeZone::UTC)).is_none()) {
+            return Err("expected a time such as 2026-11-28T10:05, yesterday, last-1h or @1795391861".into());
+        }
+        config.options.archives.as_of = time.map(str::to_owned);
         Ok(())
     },
 };

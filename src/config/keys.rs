@@ -322,6 +322,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "a private key for Aiven's encrypted segments; can be repeated",
         Kind::Texts(archives::TIERED_KEY),
     ),
+    key("as_of", "show a backup as its last run before this time has saved it", Kind::Texts(archives::AS_OF)),
     key(
         "schema_registry",
         "a schema registry; else schema.registry.url of the client's file",
@@ -415,7 +416,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         &["client_config", "client_property", "token_command", "connect_to", "proxy", "ssh"],
     ),
     (
-        "Buckets and tiered storage",
+        "Buckets, tiered storage and backups",
         &[
             "s3.endpoint",
             "s3.region",
@@ -424,6 +425,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "s3.addressing_style",
             "s3.list_interval",
             "tiered_key",
+            "as_of",
         ],
     ),
     (

@@ -144,7 +144,7 @@ fn parse_size(text: &str) -> Option<u64> {
 }
 
 /// Parses `500ms`, `10s`, `2m`, `1h` or `1d`.
-fn parse_duration(text: &str) -> Option<Duration> {
+pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     parse_with_unit(text, DURATIONS).map(Duration::from_millis)
 }
 

@@ -153,6 +153,28 @@ impl<'a> Frame<'a> {
     }
 }
 
+/// Puts another id into the prefix or the header by which a value names its schema. The length of the id stays.
+pub(super) fn replace_id(
+    id: u32,
+    kind: IdKind,
+    layout: Layout<'_>,
+    value: &mut [u8],
+    headers: &mut [(&[u8], Option<Vec<u8>>)],
+) -> Option<()> {
+    let header = |wanted: &[u8]| headers.iter().rposition(|(name, _)| *name == wanted);
+    let place = match (layout, kind) {
+        (Layout::Prefix, IdKind::Registry) => value.get_mut(..5)?,
+        (Layout::Prefix, IdKind::Global) => value.get_mut(..9)?,
+        (Layout::ConfluentHeader(_), IdKind::Registry) => {
+            headers[header(ID_HEADERS[1])?].1.as_mut()?.get_mut(..5)?
+        }
+        (_, IdKind::ContentHeader) => headers[header(b"apicurio.value.contentId")?].1.as_mut()?,
+        _ => return None,
+    };
+    *place.last_chunk_mut()? = id.to_be_bytes();
+    Some(())
+}
+
 fn confluent_id(part: Part, bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
     let (kind, (number, rest)) = match bytes {
         [0, rest @ ..] => (IdKind::Registry, rest.split_at_checked(4).filter(|_| rest < &[0x80][..])?),

@@ -13,6 +13,7 @@ use std::fmt;
 
 use md5::{Digest, Md5};
 
+use crate::client::ApicurioId;
 use crate::decode::json::{parse_uuid, push_integer, push_text, uuid_text};
 use crate::format::record::Record;
 
@@ -89,6 +90,17 @@ pub enum IdKind {
     Fingerprint,
     /// A hash of the type that a Protobuf `Any` names.
     TypeName,
+}
+
+impl IdKind {
+    /// Whether such ids are Apicurio's global ones. A prefix has the kind that its producer's settings choose.
+    pub(super) fn is_global(self, in_prefix: Option<ApicurioId>) -> bool {
+        match self {
+            Self::Registry => in_prefix == Some(ApicurioId::Global),
+            Self::Global => in_prefix != Some(ApicurioId::Content),
+            _ => self == Self::GlobalHeader,
+        }
+    }
 }
 
 impl SchemaId {

@@ -22,6 +22,7 @@
 //! | `logical`, `decimal`, `time` | decimals, dates and times as text |
 //! | `fault`, `varint` | limits and errors; integers of variable length |
 //! | `json`, `json_string`, `tree` | writes JSON's tokens; escapes strings; reads JSON without losing digits |
+//! | `migration` | finds the ids that a restore has to register, and rewrites them |
 //! | `trial` | one schema for the fuzz targets |
 //! | [`java`], [`jackson`] | text as Java prints it; values as Kafka's JSON |
 
@@ -42,6 +43,7 @@ pub(crate) mod json;
 pub(crate) mod json_string;
 mod logical;
 mod meanings;
+mod migration;
 mod notes;
 pub(crate) mod places;
 mod plain;
@@ -75,6 +77,7 @@ pub(crate) use framing::{
     Encoded, may_be_compressed, may_be_framed, may_have_framed_key, may_have_id, may_have_prefix,
 };
 pub(crate) use meanings::Meanings;
+pub(crate) use migration::{Conflict, NewIds, UsedIds};
 pub(crate) use notes::{Effect, Note};
 pub(crate) use plain::PlainType;
 pub(crate) use style::{Provenance, Style};

@@ -43,6 +43,10 @@ pub const TIERED_STORE: &str = "kafka-tiered-storage";
 pub const REMOTE_INDEX_CACHE: &str = "remote-log-index-cache";
 /// The directory that marks the output of a `topicfs salvage` that has not finished.
 pub(crate) const UNFINISHED: &str = "UNFINISHED";
+/// The notes of `topicfs copy` in a data directory. A broker ignores files that it doesn't know there.
+pub(crate) const NOTES: &str = "topicfs-notes.json";
+/// The file that marks a backup. Its capitals put it first in a bucket's listing.
+pub(crate) const BACKUP_MARK: &str = "TOPICFS-BACKUP";
 
 /// In a partition directory: the leader epochs and their start offsets.
 pub const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";

@@ -41,6 +41,12 @@ impl NewBatch {
         Ok(Self { bytes: bytes.into(), count, max_timestamp })
     }
 
+    /// Completes the batch of a builder, which keeps its records.
+    pub(crate) fn finish(builder: &mut BatchBuilder) -> io::Result<Self> {
+        let bytes = Bytes::copy_from_slice(builder.finish(Offset(0), LeaderEpoch(-1))?);
+        Ok(Self { bytes, count: builder.len(), max_timestamp: builder.max_timestamp() })
+    }
+
     /// Copies a stored batch without compressing it again. `None` unless it is such a batch, and `records` are all of its own.
     pub(crate) fn copy<'a>(batch: &Batch<'_>, records: impl Iterator<Item = Record<'a>>) -> Option<Self> {
         let header = &batch.header;

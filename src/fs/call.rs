@@ -80,7 +80,7 @@ impl Call<'_> {
     }
 
     /// Returns the topics and partitions.
-    pub(super) fn tree(&self) -> Arc<Tree> {
+    pub(crate) fn tree(&self) -> Arc<Tree> {
         let list = || {
             let tree = self.source.tree();
             self.views.schema_places.topic.notice(&tree);
@@ -104,7 +104,7 @@ impl Call<'_> {
     }
 
     /// Returns the lasting states of a topic's partitions, in order. There are none if the topic doesn't exist.
-    pub(super) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
+    pub(crate) fn views_of(&self, topic: &str) -> Result<Vec<Arc<PartitionView>>, FsError> {
         let tree = self.tree();
         tree.check_listed(topic)?;
         tree.numbered(topic).map(|partition| self.view_of(partition)).collect()

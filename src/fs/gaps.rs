@@ -179,7 +179,8 @@ pub(crate) fn partition_count(call: &Call<'_>, topic: &str) -> PartitionId {
         true => Some(call.cluster.now()),
         false => None,
     };
-    let stated = configs.and_then(|configs| configs.partitions(topic));
+    let noted = || tree.numbered(topic).next()?.noted(|note| Some(note.description.partitions));
+    let stated = configs.and_then(|configs| configs.partitions(topic)).or_else(noted);
     stated.max(last.map(|last| last.saturating_add(1))).unwrap_or(0)
 }
 

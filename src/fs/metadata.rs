@@ -24,7 +24,8 @@ pub(super) fn configs_of(call: &Call<'_>, topic: &str) -> TopicConfigs {
 /// Returns the configs of a topic for display. The cluster's configs are missing while its metadata doesn't answer.
 pub(super) fn configs_to_show(call: &Call<'_>, topic: &str) -> TopicConfigs {
     let name = topic.to_owned();
-    let known = ask(call, TIMEOUT, move |cluster| cluster.of_topic(&name));
+    let tree = call.source.tree();
+    let known = ask(call, TIMEOUT, move |cluster| tree.described(cluster, &name));
     TopicConfigs::of(&call.options.chosen_for(topic), known.unwrap_or_default())
 }
 

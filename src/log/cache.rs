@@ -18,7 +18,7 @@ use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -59,6 +59,7 @@ pub(in crate::log) struct DiskCache {
     unchecked: AtomicU64,
     /// The bytes of the named entries that this process has saved or loaded, if it may use only a share of the cache.
     used_share: OnceLock<AtomicU64>,
+    is_bypassed: AtomicBool,
     open: Mutex<Places>,
     nameless: Mutex<Places>,
     /// The temporary file, and its first unused position.
@@ -115,15 +116,28 @@ impl DiskCache {
         self.used_share.get_or_init(AtomicU64::default);
     }
 
+    /// Neither finds nor leaves named entries from now on.
+    pub(in crate::log) fn bypass(&self) {
+        self.is_bypassed.store(true, Ordering::Relaxed);
+        self.trim();
+    }
+
     /// Counts an entry towards the share. Returns whether there is room to save it under a name.
     pub(in crate::log) fn take_share(&self, len: u64) -> bool {
         let add = |used: &AtomicU64| used.fetch_add(len.max(MIN_SHARE_BYTES), Ordering::Relaxed) + len;
-        self.used_share.get().is_none_or(|used| add(used) <= self.capacity() / SCAN_SHARE)
+        !self.is_bypassed.load(Ordering::Relaxed)
+            && self.used_share.get().is_none_or(|used| add(used) <= self.capacity() / SCAN_SHARE)
     }
 
     /// Returns the directory of named entries. The one for temporary files is shared with other users, so it has none.
     fn root(&self) -> Option<PathBuf> {
-        let first = self.room.lock().directories.first().cloned();
+        let first = self
+            .room
+            .lock()
+            .directories
+            .first()
+            .filter(|_| !self.is_bypassed.load(Ordering::Relaxed))
+            .cloned();
         match self.content {
             Content::Measurements => first,
             Content::Batches => {

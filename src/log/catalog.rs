@@ -2,7 +2,7 @@
 
 mod tree;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +17,7 @@ use crate::format::batch::Limits;
 use crate::format::names;
 use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
+use crate::log::backup::runs::OpenRun;
 use crate::log::files::pool::FilePool;
 use crate::log::files::real;
 use crate::log::files::tiered::keys::Keys;
@@ -148,8 +149,14 @@ impl Catalog {
         }
         let (mut parts, mut archives) = (Vec::new(), Archives::default());
         for part in split_spec(spec) {
-            archives.attach(Path::new(&part), access)?;
+            let part = archives.attach_source(part, access)?;
             parts.extend(parts_in(part, &archives)?);
+        }
+        if !archives.backups.is_empty() && parts.len() > 1 {
+            return Err(not_a_source(
+                Path::new(spec),
+                "a backup can't be one of several sources; name it alone",
+            ));
         }
         let paths = paths_of(&parts)?;
         // An archive may have loose segments beside data directories.
@@ -300,6 +307,18 @@ impl Catalog {
     /// See [`OnDemand::begin_scan`].
     pub(crate) fn begin_scan(&self) {
         self.on_demand().inspect(|source| source.begin_scan());
+    }
+
+    /// The run that is read, if SOURCE is a backup.
+    pub(crate) fn backup(&self) -> Option<&Arc<OpenRun>> {
+        self.archives.backups.first()
+    }
+
+    /// Returns the ids of the clusters that the source's data is from.
+    pub(crate) fn cluster_ids(&self) -> BTreeSet<String> {
+        let live = self.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone());
+        let saved = self.backup().and_then(|run| run.holder.cluster_id.clone());
+        self.data_directories().filter_map(cluster_id).chain(live).chain(saved).collect()
     }
 
     /// How much memory one batch may cost.

@@ -7,7 +7,8 @@
 //! | module | content |
 //! |---|---|
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
-//! | [`archive`] | opens tar files and buckets |
+//! | [`archive`] | opens tar files, buckets and backups |
+//! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
 //! | [`catalog`] | the topics and partitions of all sources that the user named |
 //! | `replicas` | chooses among several copies of a partition |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
@@ -42,6 +43,7 @@
 pub mod append;
 pub mod archive;
 pub(crate) mod background;
+pub(crate) mod backup;
 pub mod batches;
 pub mod bounded;
 mod cache;
@@ -58,6 +60,7 @@ pub(crate) mod known_partitions;
 pub mod listed;
 pub mod manifest;
 pub mod metadata;
+pub(crate) mod notes;
 pub mod partition;
 pub mod problem;
 pub mod quick_summary;

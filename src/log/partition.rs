@@ -4,6 +4,7 @@ mod by_time;
 mod fetching;
 mod lineage;
 mod losses;
+mod noted;
 mod witnesses;
 
 pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, look_at_all};

@@ -92,10 +92,11 @@ kinds! {
     Overflow = "overflow", Note, "Offsets more than 2^31-1 above the segment's base offset. A broker splits such a segment.";
     Cluster = "cluster", Note, "Data directories of different clusters.";
     Foreign = "foreign", Note, "A file or directory that doesn't belong in a data directory. It is not read.";
-    Unfinished = "unfinished", Problem, "The output of a salvage that has not finished.";
+    Unfinished = "unfinished", Problem, "The output of a salvage or a copy that has not finished.";
     Remark = "remark", Note, "A warning about input that was appended, or about a key that was looked up.";
     NotText = "not-text", Note, "A record that makes a `.csv` or `.tsv` file unreadable for databases.";
     NotDecoded = "not-decoded", Note, "Keys or values that name a schema, but are not shown as JSON.";
+    Backup = "backup", Problem, "A file of a backup that is missing or was changed.";
 }
 
 impl Kind {

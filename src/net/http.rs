@@ -95,17 +95,22 @@ impl Endpoint {
         Ok((answer.status().as_u16(), answer.into_body()))
     }
 
-    /// Requests a path below this URL. Returns the status and the body of the answer.
-    pub(crate) fn get(
+    /// Requests a path below this URL, or posts JSON to it. Returns the status and the body of the answer.
+    pub(crate) fn request(
         &self,
         path: &str,
         headers: &[(&str, Secret)],
+        json: Option<&str>,
         deadline: Instant,
     ) -> Result<(u16, Vec<u8>), HttpError> {
-        let request = Request::get(format!("{}/{path}", self.uri.to_string().trim_end_matches('/')));
+        let url = format!("{}/{path}", self.uri.to_string().trim_end_matches('/'));
+        let request = match json {
+            Some(_) => Request::post(url).header(header::CONTENT_TYPE, "application/json"),
+            None => Request::get(url),
+        };
         let request =
             headers.iter().fold(request, |request, (name, value)| request.header(*name, value.reveal()));
-        let request = request.header(header::ACCEPT, "*/*").body(Vec::new());
+        let request = request.header(header::ACCEPT, "*/*").body(json.unwrap_or_default().into());
         let request = request.map_err(|_| {
             HttpError::Lasting("the URL or the login has a character that HTTP doesn't allow")
         })?;
@@ -170,7 +175,7 @@ impl Endpoint {
 
 impl Session {
     /// Returns as soon as the headers of the answer have arrived.
-    pub(super) fn send(&self, request: Request<()>) -> Result<Response<Body>, HttpError> {
+    pub(super) fn send(&self, request: Request<impl ureq::AsSendBody>) -> Result<Response<Body>, HttpError> {
         Ok(self.0.run(request)?)
     }
 }

@@ -1,6 +1,6 @@
 //! The arguments `--from` and `--to`, and the offsets that they mean in each partition.
 
-use crate::fs::names::time_names::{Clock, end_of_range, instant};
+use crate::fs::names::time_names::{Clock, argument, end_of_range};
 use crate::log::LogError;
 use crate::log::source::on_demand::Detail;
 use crate::reader::error::Error;
@@ -41,7 +41,7 @@ impl Bound {
             _ if text.bytes().all(|byte| byte.is_ascii_digit()) => {
                 text.parse().ok().map(Offset).map(Self::Offset)
             }
-            _ => instant(text.strip_prefix('@').unwrap_or(text), clock).map(Self::Time),
+            _ => argument(text, clock).map(Self::Time),
         };
         bound.ok_or_else(|| {
             Error::argument(format!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861"))

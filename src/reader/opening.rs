@@ -20,6 +20,22 @@ pub(crate) fn open(source: &str, config: &Config) -> Result<Arc<Fs>, LogError> {
     Ok(Arc::new(Fs::of(catalog, config.options, text)))
 }
 
+/// Opens a SOURCE for one scan. The cache may have records that are compacted since, or old answers of a registry, so it is not used.
+pub(crate) fn open_uncached(source: &str, config: &Config) -> Result<Arc<Fs>, LogError> {
+    let mut options = config.options.clone();
+    let catalog = open_catalog(source, &mut options)?;
+    Ok(uncached(catalog, options))
+}
+
+/// Like [`open_uncached`], for a source that is open.
+pub(crate) fn uncached(catalog: Catalog, mut options: Options) -> Arc<Fs> {
+    catalog.unpack_in(archive_access(&options).room);
+    catalog.begin_scan();
+    catalog.on_demand().inspect(|source| source.bypass_cache());
+    options.cache_dir = None;
+    Arc::new(Fs::of(catalog, options, String::new()))
+}
+
 /// Opens a SOURCE for a command that needs no file system.
 pub(crate) fn open_catalog(source: &str, options: &mut Options) -> Result<Catalog, LogError> {
     options.open_source(source, &archive_access(options))

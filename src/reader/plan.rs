@@ -21,6 +21,8 @@ use crate::view::scope::Isolation;
 pub(crate) struct Wanted {
     pub(crate) view: Arc<PartitionView>,
     pub(crate) isolation: Isolation,
+    /// See [`Snapshot::past_open_transactions`].
+    pub(crate) passes_open_transactions: bool,
     pub(crate) from: Option<Bound>,
     pub(crate) to: Option<Bound>,
 }
@@ -65,8 +67,18 @@ pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
 }
 
 impl Wanted {
-    fn plan(&self, tree: &Tree) -> Result<Plan, LogError> {
+    /// All records of a partition.
+    pub(crate) const fn all(view: Arc<PartitionView>, isolation: Isolation) -> Self {
+        Self { view, isolation, passes_open_transactions: false, from: None, to: None }
+    }
+
+    pub(crate) fn snapshot(&self) -> Result<Snapshot, LogError> {
         let snapshot = self.view.snapshot(self.isolation)?;
+        Ok(if self.passes_open_transactions { snapshot.past_open_transactions() } else { snapshot })
+    }
+
+    fn plan(&self, tree: &Tree) -> Result<Plan, LogError> {
+        let snapshot = self.snapshot()?;
         let from = self.from.map_or(Ok(Offset(0)), |from| from.offset(&snapshot))?;
         let limit = match self.to {
             // Lost records behind the log may be older than a time that no record reaches.
@@ -98,6 +110,17 @@ impl Wanted {
 }
 
 impl Plan {
+    /// Names the wanted offsets that `read_committed` can't show yet.
+    pub(crate) fn behind_open_transaction(&self) -> Option<Gap> {
+        let end = Snapshot::new(self.snapshot.view().clone()).end().ok()?.min(self.limit);
+        let text = format!(
+            "the offsets from {} on lie behind an open transaction, or were just written",
+            self.offsets.end
+        );
+        (self.offsets.end < end)
+            .then(|| Gap::at(self.snapshot.partition.origin.path(), Cause::Unexplained, text))
+    }
+
     /// Returns the piece that reads the offsets; `None` if there are none.
     pub(crate) fn into_piece(self, lane: usize) -> Option<Piece> {
         (!self.offsets.is_empty()).then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit))
@@ -107,4 +130,9 @@ impl Plan {
     pub(crate) fn into_endless_piece(self, lane: usize) -> Piece {
         Piece::new(lane, self.snapshot, self.offsets.start..NO_END, NO_END)
     }
+}
+
+/// Returns the number of offsets in a range.
+pub(crate) fn count(offsets: &Range<Offset>) -> u64 {
+    offsets.end.max(offsets.start).0.abs_diff(offsets.start.0)
 }

@@ -151,7 +151,7 @@ impl Selection<'_> {
                 continue;
             }
             let isolation = fs.of_topic(&view.partition.name.topic).options.isolation;
-            wanted.push(Wanted { view, isolation, from: self.from, to: self.to });
+            wanted.push(Wanted { from: self.from, to: self.to, ..Wanted::all(view, isolation) });
         }
         let mut pieces = Vec::new();
         for (lane, plan) in plan::plan(fs, &wanted).into_iter().enumerate() {

@@ -153,11 +153,15 @@ fn resume_compares_the_records_behind_its_state() {
         0,
         "topicfs copy --create --to 100 data orders b; cp -r state early; topicfs copy --resume --to 777 data orders b",
     );
-    run(&data, 0, "rm -r state; cp -r early state; topicfs copy --resume --to 1000 data orders b");
     run(
         &data,
         0,
-        "rm -r state; topicfs copy --resume data orders b; same 'data orders/*/log.jsonl' 'b orders/*/log.jsonl'",
+        "rm -r state b/topicfs-notes.json; cp -r early state; topicfs copy --resume --to 1000 data orders b",
+    );
+    run(
+        &data,
+        0,
+        "rm -r state b/topicfs-notes.json; topicfs copy --resume data orders b; same 'data orders/*/log.jsonl' 'b orders/*/log.jsonl'",
     );
     let said = run(&data, 2, "echo other | topicfs append b orders/1; topicfs copy --resume data orders b");
     assert!(
@@ -173,7 +177,7 @@ fn resume_does_not_take_damage_in_the_copy_for_compaction() {
     run(
         &data,
         0,
-        "topicfs copy --create --to 500 data orders c; topicfs copy --resume data orders c; rm -r state",
+        "topicfs copy --create --to 500 data orders c; topicfs copy --resume data orders c; rm -r state c/topicfs-notes.json",
     );
     run(
         &data,

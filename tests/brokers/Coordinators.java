@@ -63,11 +63,11 @@ class Coordinators {
         return "{}";
     }
 
-    /** Takes all rights for a group from all users, and waits until the broker knows that. */
-    static String denyGroup(String boot, String group) throws Exception {
+    /** Adds a rule for all users, and waits until the broker knows it. */
+    static String addAcl(String boot, String permission, String operation, String type, String name) throws Exception {
         try (var admin = Driver.admin(boot)) {
-            var entry = new AccessControlEntry("User:*", "*", AclOperation.ALL, AclPermissionType.DENY);
-            var binding = new AclBinding(new ResourcePattern(ResourceType.GROUP, group, PatternType.LITERAL), entry);
+            var entry = new AccessControlEntry("User:*", "*", AclOperation.valueOf(operation), AclPermissionType.valueOf(permission));
+            var binding = new AclBinding(new ResourcePattern(ResourceType.valueOf(type), name, PatternType.LITERAL), entry);
             admin.createAcls(List.of(binding)).all().get();
             while (admin.describeAcls(binding.toFilter()).values().get().isEmpty()) Thread.sleep(20);
         }

@@ -36,7 +36,8 @@
 //   transact BOOT TOPIC COUNT [KEYS]    runs three transactions of COUNT records each: committed, aborted, committed
 //   fill BOOT TOPIC COUNT WORD KEYS     appends the records "WORD 0", "WORD 1" .. in batches of one, with KEYS different keys
 //   scatter BOOT TOPIC COUNT SEED CODEC IN_TRANSACTIONS  appends random records to all partitions
-//   consume BOOT TOPIC                  returns the committed records of all partitions
+//   consume BOOT TOPIC [GROUP]          returns the committed records of all partitions, or those that a group has not read yet
+//   acl BOOT PERMISSION OPERATION TYPE NAME  adds a rule for all users, such as ALLOW READ TOPIC orders
 //   offsets BOOT TOPIC                  returns the earliest and the latest offset, the leader, the in-sync replicas and their sizes
 //   abort BOOT TOPIC                    aborts open transactions like kafka-transactions.sh, and returns their number
 //   reassign BOOT TOPIC REPLICAS        moves the partition to other replicas and waits until they are in sync
@@ -134,7 +135,7 @@ public class Driver {
             case "produce" -> produce(w[1], w[2], Integer.parseInt(w[3]));
             case "transact" -> transact(w[1], w[2], Integer.parseInt(w[3]), w.length > 4 ? Integer.parseInt(w[4]) : 0);
             case "scatter" -> Topics.scatter(w[1], w[2], Integer.parseInt(w[3]), Long.parseLong(w[4]), w[5], Boolean.parseBoolean(w[6]));
-            case "consume" -> Topics.consume(w[1], w[2]);
+            case "consume" -> Topics.consume(w[1], w[2], w.length > 3 ? w[3] : null);
             case "offsets" -> offsets(w[1], w[2]);
             case "abort" -> abort(w[1], w[2]);
             case "reassign" -> reassign(w[1], w[2], w[3]);
@@ -157,7 +158,7 @@ public class Driver {
             case "groups-tool" -> printed(() -> org.apache.kafka.tools.consumer.group.ConsumerGroupCommand.main(Arrays.copyOfRange(w, 1, w.length)));
             case "spread-groups" -> Coordinators.spreadGroups(w[1], w[2], Integer.parseInt(w[3]));
             case "commit-in-transaction" -> Coordinators.commitInTransaction(w[1], w[2], w[3], Long.parseLong(w[4]));
-            case "deny-group" -> Coordinators.denyGroup(w[1], w[2]);
+            case "acl" -> Coordinators.addAcl(w[1], w[2], w[3], w[4], w[5]);
             case "console" -> Coordinators.format(w[1], w[2]);
             case "connect" -> Logins.connect(w[1]);
             case "delegation-token" -> Logins.delegationToken(w[1]);

@@ -39,13 +39,16 @@ class Topics {
     }
 
     /** Returns the committed records of each partition: [key, value, timestamp, [[name, value], ..]]. */
-    static String consume(String boot, String topic) {
-        Map<String, Object> config = Map.of("bootstrap.servers", boot, "isolation.level", "read_committed", "max.poll.records", 100_000);
+    static String consume(String boot, String topic, String group) {
+        var config = new HashMap<String, Object>(Map.of("bootstrap.servers", boot, "isolation.level", "read_committed", "max.poll.records", 100_000));
+        // A consumer waits for its last fetch when it is closed.
+        config.put("fetch.max.wait.ms", 10);
+        if (group != null) config.putAll(Map.of("group.id", group, "enable.auto.commit", false, "auto.offset.reset", "earliest"));
         try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             var partitions = IntStream.range(0, consumer.partitionsFor(topic).size()).mapToObj(n -> new TopicPartition(topic, n)).toList();
             var got = partitions.stream().map(partition -> new StringJoiner(",", "[", "]")).toList();
             consumer.assign(partitions);
-            consumer.seekToBeginning(partitions);
+            if (group == null) consumer.seekToBeginning(partitions);
             var ends = consumer.endOffsets(partitions);
             long until = System.currentTimeMillis() + Driver.PATIENCE_MS;
             while (partitions.stream().anyMatch(partition -> consumer.position(partition) < ends.get(partition))) {

@@ -169,7 +169,6 @@ fn the_documents_restore_topics_from_a_bucket() {
     broker.start(&mut kafka);
     let (data, aiven) = (sample::data(), fixtures::dir().join("aiven"));
     store.upload(&aiven.join("compressed-encrypted/remote"), "tiered");
-    store.upload(&data.path().join("data"), "kafka");
     std::fs::copy(aiven.join("keys/private.pem"), data.path().join("private.pem")).unwrap();
     let run = |script: &str| {
         let script = script
@@ -204,9 +203,9 @@ fn the_documents_restore_topics_from_a_bucket() {
     for part in [r#""key":"order-5511""#, "orders/0/by-offset/1504:", "\n18.3\n"] {
         assert!(printed.contains(part), "{part}: {printed:.2000}");
     }
-    let logs = consume(&mut kafka, &broker.boot, "app-logs");
-    let original = run("topicfs cat data app-logs/0/log");
-    assert_eq!(super::topics::values(&logs)[0].join("\n"), original.trim_end());
+    let orders = consume(&mut kafka, &broker.boot, "orders");
+    let saved = run("topicfs cat s3://backups/kafka orders/0/log");
+    assert_eq!(super::topics::values(&orders)[0].join("\n"), saved.trim_end());
     broker.stop(&mut kafka);
 }
 

@@ -19,5 +19,5 @@ mod recover;
 mod replicas;
 mod salvage;
 mod stuck_groups;
-mod topics;
+pub mod topics;
 mod truncate;

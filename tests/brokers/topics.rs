@@ -12,7 +12,7 @@ use crate::common::mounted::{Mounted, has};
 use crate::common::script::bash;
 
 /// Returns the committed records of each partition: key, value, timestamp and headers.
-pub(super) fn consume(kafka: &mut Kafka, boot: &str, topic: &str) -> Vec<Vec<Value>> {
+pub fn consume(kafka: &mut Kafka, boot: &str, topic: &str) -> Vec<Vec<Value>> {
     serde_json::from_value(kafka.run(&["consume", boot, topic])).unwrap()
 }
 

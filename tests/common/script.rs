@@ -10,7 +10,7 @@ use super::process::Run;
 use super::users;
 
 /// Prepares a script to run in `directory`, where `topicfs` is the binary and has a cache of its own.
-fn shell(program: &str, directory: &Path, script: &str) -> Command {
+pub fn shell(program: &str, directory: &Path, script: &str) -> Command {
     let is_fixture = directory.iter().any(|part| part.as_encoded_bytes().starts_with(b"fixtures-"));
     assert!(!is_fixture, "the cache of an ordinary user would change fixtures that other tests read");
     let binaries = Path::new(env!("CARGO_BIN_EXE_topicfs")).parent().expect("a directory");

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -58,6 +58,7 @@ impl Store {
             ("MINIO_ROOT_USER", KEY),
             ("MINIO_ROOT_PASSWORD", SECRET),
             ("MINIO_SITE_REGION", REGION),
+            ("MINIO_KMS_SECRET_KEY", &format!("test:{}=", "A".repeat(43))),
         ]);
         server.envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off")));
         // Syncing each of thousands of small objects would take most of the tests' time.
@@ -109,6 +110,11 @@ impl Store {
         self.sh(tempfile::tempdir().unwrap().path(), &script).succeed();
     }
 
+    /// The directory in which the server keeps the bucket.
+    pub fn files(&self) -> PathBuf {
+        self.directory.path().join("data/logs")
+    }
+
     pub fn mount(&self, source: &str, options: &str) -> Option<Mounted> {
         let mut command = mounted::topicfs();
         self.log_in(&mut command);
@@ -132,10 +138,13 @@ impl Front {
 
     /// Serves one request on each connection, so that the end of an answer needs no parser.
     fn serve(&self, mut client: TcpStream, server: &str) -> std::io::Result<()> {
-        let lines = BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+        let mut request = BufReader::new(&client);
+        let lines = request.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty());
         let head: String = lines.map(|line| line + "\r\n").collect();
         let (mut server, mut answer) = (TcpStream::connect(server)?, Vec::new());
         server.write_all(format!("{head}Connection: close\r\n\r\n").as_bytes())?;
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+        std::io::copy(&mut request.take(length.unwrap_or(0)), &mut server)?;
         server.read_to_end(&mut answer)?;
         let mut state = self.state.lock().unwrap();
         state.requests.push((head.lines().next().unwrap_or_default().to_owned(), answer.len()));

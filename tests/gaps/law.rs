@@ -6,6 +6,7 @@ use std::path::Path;
 use super::disks;
 use super::history::{COMMITS, History, LOGS, Log, committed_position};
 use super::readers::{Answer, ON_DAMAGE, READERS, Source};
+use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::{has, topicfs};
 use crate::common::process::{Run, lossy};
 use crate::common::salvaged::scratch;
@@ -25,6 +26,8 @@ const JUDGES: [(&str, &str); 3] = [
         "topicfs salvage --dry-run --option $O $S --out out > report; ! grep -E 'are missing|is lost|log begins' report",
     ),
 ];
+/// The reader that needs a broker.
+const RESTORE: &str = "restore";
 /// The commands that describe single files, change a source, or need none.
 const NO_READERS: &str =
     "ls index manifest dump append recover clean reindex truncate umount demo config completions man help";
@@ -38,6 +41,8 @@ enum Medium<'a> {
     Directories,
     Tar,
     Bucket(&'a Store),
+    /// Directories that are restored into the broker with this address.
+    Restored(&'a str),
 }
 
 struct Case {
@@ -60,7 +65,8 @@ fn each_command_is_held_to_the_law_or_reads_no_topic() {
         .map(|(name, _)| name)
         .into_iter()
         .chain(REPORTS.map(|(name, _)| name))
-        .chain(JUDGES.map(|(name, _)| name));
+        .chain(JUDGES.map(|(name, _)| name))
+        .chain([RESTORE]);
     let known: BTreeSet<_> = checked.chain(NO_READERS.split(' ')).collect();
     assert!(commands.contains("grep") && commands.is_subset(&known), "{:?}", commands.difference(&known));
 }
@@ -82,6 +88,16 @@ fn tar_files_give_the_model_or_name_their_gaps() {
 fn buckets_give_the_model_or_name_their_gaps() {
     let Some(store) = Store::start() else { return };
     (0..scaled(4)).for_each(|seed| check(2000 + seed, Medium::Bucket(&store)));
+}
+
+#[test]
+#[ignore = "needs a JVM"]
+fn restores_give_the_model_or_name_their_gaps() {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
+    let broker = Broker::new(&mut kafka);
+    broker.start(&mut kafka);
+    (0..scaled(10)).for_each(|seed| check(3000 + seed, Medium::Restored(&broker.boot)));
+    broker.stop(&mut kafka);
 }
 
 fn check(seed: u64, medium: Medium<'_>) {
@@ -115,7 +131,7 @@ impl Medium<'_> {
     /// Returns the path below which the three directories are found.
     fn publish(self, directory: &Path, name: &str) -> String {
         match self {
-            Self::Directories => format!("{}/disks", directory.display()),
+            Self::Directories | Self::Restored(_) => format!("{}/disks", directory.display()),
             Self::Tar => {
                 super::run(directory, 0, &format!("tar -cf {name}.tar disks"));
                 format!("{}/{name}.tar/disks", directory.display())
@@ -137,6 +153,9 @@ impl Case {
             Source { spec: paths.join(","), directory, store }
         };
         let mut order = [0, 1, 2];
+        if let Medium::Restored(boot) = medium {
+            return self.check_restore(&source(&order), boot);
+        }
         let mut first = None;
         for (turn, (reader, statuses)) in READERS.into_iter().enumerate() {
             for (on_damage, status) in ON_DAMAGE.into_iter().zip(statuses) {
@@ -184,6 +203,16 @@ impl Case {
         let names_divergence = answer.messages.iter().any(|message| message.contains(NOTES[0]));
         assert!(self.has_lost || names_divergence == self.has_diverged(), "{context}");
         Some(by_partition)
+    }
+
+    fn check_restore(&self, source: &Source<'_>, boot: &str) {
+        let script = format!(
+            "new={}-{}; topicfs {RESTORE} --execute --no-groups -o $O,retention.ms=-1 $S kafka://{boot} --rename t=$new >/dev/null 2>said; s=$?
+            grep -Ev '^restored|the configuration of|replicas, and gets' said >&2; kcat -C -e -q -X fetch.wait.max.ms=10 -b {boot} -t $new; exit $s",
+            self.seed, self.has_lost
+        );
+        let answer = source.run(&script, "skip");
+        self.check_records(&answer, 1, &format!("seed {}: {answer:#?}", self.seed));
     }
 
     fn check_groups(&self, source: &Source<'_>) {

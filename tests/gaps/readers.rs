@@ -14,7 +14,7 @@ use crate::common::store::Store;
 /// A reader's name, and its exit status at a fault: by default, and with `on_damage=error`.
 pub type Reader = (&'static str, [i32; 2]);
 
-pub const READERS: [Reader; 10] = [
+pub const READERS: [Reader; 11] = [
     ("cat", [0, 1]),
     ("cat of each partition", [0, 1]),
     ("cat of a period", [0, 1]),
@@ -22,11 +22,17 @@ pub const READERS: [Reader; 10] = [
     ("grep", [2, 2]),
     ("grep backwards", [2, 2]),
     ("copy", [1, 2]),
+    ("backup", [1, 1]),
     ("mount", [0, 1]),
     ("api", [0, 1]),
     ("example", [1, 1]),
 ];
 pub const ON_DAMAGE: [&str; 2] = ["skip", "error"];
+
+/// Both the run and its readers have to tell of a fault. The run's remarks about groups and configurations are left out.
+const BACKUP: &str = "rm -rf backup; topicfs backup -o $O $S backup t >/dev/null 2>said; saved=$?
+    grep -Ev 'onsumer_offsets|the configuration of|Groups' said >&2; topicfs cat -o $O backup 't/?/log'
+    topicfs cat -o $O,on_damage=error backup t >/dev/null 2>&1 || exit $saved";
 
 /// A SOURCE, and the directory in which commands run.
 pub struct Source<'a> {
@@ -57,6 +63,7 @@ impl Source<'_> {
             "copy" => {
                 "rm -rf copy state; topicfs copy -o $O --create $S t copy >/dev/null; s=$?; topicfs cat copy 't/?/log' 2>/dev/null; exit $s"
             }
+            "backup" => BACKUP,
             "example" => &format!("{} $S t > rows; s=$?; cut -f3 rows; exit $s", example()?.display()),
             "mount" => return self.read_mount(on_damage),
             // The keys of a bucket are in the environment, so only the example reads one.

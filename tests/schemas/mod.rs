@@ -12,6 +12,7 @@ mod protobuf;
 mod random;
 mod real;
 mod registry;
+mod restoring;
 mod round_trip;
 mod typed;
 mod writing;

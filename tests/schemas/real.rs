@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::fixture::{Data, ORDER, ORDER_JSON, json_lines, serialized, version};
@@ -16,7 +17,9 @@ use crate::common::process::{Process, Run};
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schemas/apicurio");
 
 /// Returns Maven's `target` with the registry and the serializers. The first call builds them.
-fn built() -> Option<PathBuf> {
+pub(super) fn built() -> Option<PathBuf> {
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _one_at_a_time = BUILDING.lock();
     let pom = fs::read(Path::new(SOURCES).join("pom.xml")).unwrap();
     let directory =
         crate::common::downloads::directory().join(format!("apicurio-{:08x}", crc32c::crc32c(&pom)));
@@ -35,7 +38,7 @@ fn built() -> Option<PathBuf> {
     Some(directory.join("target"))
 }
 
-fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
+pub(super) fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
     let mut java = Command::new("java");
     java.args(JVM_OPTIONS).args([
         "-Dquarkus.http.host=127.0.0.1",
@@ -51,7 +54,7 @@ fn start_registry(target: &Path, port: u16, log: &Path) -> Process {
     registry
 }
 
-fn java(target: &Path, class: &str, url: &str) -> Command {
+pub(super) fn java(target: &Path, class: &str, url: &str) -> Command {
     let mut java = Command::new("java");
     java.args(JVM_OPTIONS).args(["-Dfile.encoding=UTF-8", "-cp"]).arg(target.join("dependency/*"));
     java.args([format!("{SOURCES}/{class}.java"), format!("{url}/registry/v2")]);

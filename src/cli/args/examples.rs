@@ -27,11 +27,32 @@ Examples:
   topicfs copy --create --from last-1h prod.properties orders test.properties
   topicfs copy --resume --follow prod.properties orders saved
 
-Partitions, order, keys, headers and timestamps stay. A copy is no full backup: offsets differ, groups and schemas are left out, \
-and a directory keeps no configuration. Only committed records are copied, unless you set -o isolation=read_uncommitted.
+Partitions, order, keys, headers and timestamps stay. Offsets differ, and groups and schemas are left out: `topicfs backup` keeps them. \
+Only committed records are copied, unless you set -o isolation=read_uncommitted.
 
-The exit status is 1 if the copy is known to lack records. It doesn't notice missing segment files, so run `topicfs verify` on \
-a directory or an archive first.";
+The exit status is 1 if the copy is known to lack records.";
+
+pub(super) const BACKUP_EXAMPLES: &str = "\
+Examples:
+  topicfs backup kafka://localhost:9092 /srv/backup
+  topicfs backup --keep 30d --exclude '*-repartition' prod.properties s3://backups/prod
+  topicfs backup --list /srv/backup
+  topicfs cat -o as_of=last-2h /srv/backup orders         a backup is a SOURCE
+
+Each run is a snapshot of records, configurations, groups and schemas, and fetches only what is new.
+
+The exit status is 1 if the run is committed but incomplete, and 2 if it has failed.";
+
+pub(super) const RESTORE_EXAMPLES: &str = "\
+Examples:
+  topicfs restore /srv/backup kafka://localhost:9092                print the plan
+  topicfs restore --execute /srv/backup kafka://localhost:9092
+  topicfs restore --execute -o as_of=last-2h --rename orders=old --no-groups /srv/backup @ orders
+
+Topics get their partitions and configuration, which options such as -o retention.ms=-1 override. Records get new offsets, and each \
+group goes on at the record that it would have read next.
+
+The exit status is 1 if records or groups are missing, and 2 if the restore is refused or has failed.";
 
 pub(super) const APPEND_EXAMPLES: &str = "\
 Examples:

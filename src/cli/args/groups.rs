@@ -53,6 +53,9 @@ pub(crate) struct ResetArgs {
     /// Move the group to the offsets in a file with lines of TOPIC,PARTITION,OFFSET
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
+    /// Create the group if it does not exist; --to then needs --topic
+    #[arg(long, requires = "goal")]
+    pub(crate) create: bool,
     /// Print the old offsets for --from-file, and commit the new ones. The group must have no members
     #[arg(long, requires = "goal")]
     pub(crate) execute: bool,

@@ -17,6 +17,9 @@ pub struct DiffArgs {
     /// Partitions such as orders/0, or whole topics; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
     pub partitions: Vec<String>,
+    /// Compare only the committed records in their order, as after a restore or a copy
+    #[arg(long)]
+    pub ignore_offsets: bool,
     /// How the report is printed; json has one line per partition
     #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
     pub format: ReportFormat,
@@ -35,6 +38,7 @@ Examples:
   topicfs diff data-1 data-2 orders payments/0
   topicfs diff old/orders-0 new/orders-0
   topicfs diff kafka://host:9092/broker-1 kafka://host:9092/broker-2 orders
+  topicfs diff --ignore-offsets /srv/backup kafka://host:9092
   topicfs diff --format json data-1 data-2 | jq 'select(.parts)'";
 
 /// `topicfs truncate`

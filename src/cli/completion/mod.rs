@@ -124,7 +124,7 @@ fn of_argument(command: &Command, matches: &ArgMatches, arg: &Arg, typed: &str) 
         }
         ("grep", "others") => ("second", Names::Partitions),
         ("ls" | "cat" | "tail", "paths") => ("source", Names::Paths),
-        ("topics", "topic") => ("source", Names::Topics),
+        ("topics", "topic") | ("backup" | "restore", "topics" | "exclude") => ("source", Names::Topics),
         ("copy", "new_topic") => ("destination", Names::Topics),
         ("groups", "group") => ("source", Names::Groups),
         _ if arg

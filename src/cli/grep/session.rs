@@ -101,7 +101,11 @@ impl<'a> Session<'a> {
                 .push(self.request.search.query.key.as_ref().is_some_and(|key| one.is_named_by(key)));
             self.report.lock().add_lane(view.clone());
             self.printer.add_lane(report::name(&view.partition));
-            wanted.push(Wanted { view, isolation: options.isolation, from: from.filter(|_| !is_later), to });
+            wanted.push(Wanted {
+                from: from.filter(|_| !is_later),
+                to,
+                ..Wanted::all(view, options.isolation)
+            });
         }
         Ok(wanted)
     }

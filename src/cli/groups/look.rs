@@ -9,7 +9,9 @@ use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{CoordinatorNode, Node};
 use crate::log::coordinators::OFFSETS_TOPIC;
+use crate::log::coordinators::groups::{Group, GroupType};
 use crate::view::reports::coordinators::gaps;
+use crate::view::reports::coordinators::lag::GroupLag;
 
 /// If the result lacks the one group that the user has named, that group doesn't exist.
 pub(super) fn look(fs: &Fs, args: &GroupsArgs, depth: Depth) -> anyhow::Result<GroupsNow> {
@@ -23,6 +25,11 @@ pub(super) fn look(fs: &Fs, args: &GroupsArgs, depth: Depth) -> anyhow::Result<G
     missing.and_then(|name| why_unknown(name, &groups.spread)).map_or(Ok(groups), |error| Err(error.into()))
 }
 
+/// Returns a group without members and offsets.
+pub(super) fn new_group(name: &str) -> GroupLag {
+    GroupLag::without_partitions(Group::without_records(name.to_owned(), GroupType::Classic))
+}
+
 /// Says why groups are missing, or may be outdated.
 pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
     let mut notes = gaps("Groups", OFFSETS_TOPIC, &groups.spread);
@@ -33,7 +40,8 @@ pub(super) fn print_gaps(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
             .filter_map(|lag| lag.group.partition)
             .filter(|own| groups.spread.damaged.contains(own));
         notes = own.map(|own| format!("damage in {OFFSETS_TOPIC}-{own} may hide newer commits")).collect();
-        notes.extend(groups.groups.is_empty().then(|| format!("there is no group {name}")));
+        let advice = if args.reset.is_wanted() { "; --create makes it" } else { "" };
+        notes.extend(groups.groups.is_empty().then(|| format!("there is no group {name}{advice}")));
     } else if groups.groups.is_empty() && notes.is_empty() {
         notes.extend(fs.why_empty(&Node::Coordinator(CoordinatorNode::Groups)));
     }

@@ -30,7 +30,7 @@ use crate::log::coordinators::next_records::NextRecords;
 use crate::view::reports::coordinators::lag::GroupLag;
 use crate::view::reports::coordinators::standing::GroupStanding;
 use crate::view::reports::coordinators::table;
-use look::{look, print_gaps};
+use look::{look, new_group, print_gaps};
 
 /// Runs `topicfs groups`. By default it prints the tables of Kafka's tools.
 ///
@@ -41,7 +41,10 @@ pub fn run(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
     let is_reset = args.reset.is_wanted();
     let is_table = !(args.summary || args.watch || args.json);
     let groups = look(&fs, args, if is_table || is_reset { Depth::Commits } else { Depth::PendingCommits })?;
-    if args.group.is_some() && groups.groups.is_empty() {
+    if let Some(name) = args.group.as_ref().filter(|_| groups.groups.is_empty()) {
+        if args.reset.create {
+            return reset::run(&fs, args, &new_group(name));
+        }
         print_gaps(&fs, args, &groups);
         return Ok(ExitCode::from(FOUND_WRONG));
     }

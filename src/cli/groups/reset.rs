@@ -43,13 +43,13 @@ pub(super) fn run(fs: &Fs, args: &GroupsArgs, lag: &GroupLag) -> anyhow::Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the broker that takes the group's commits, or the reason why none does.
-fn coordinator<'a>(fs: &'a Fs, group: &Group) -> anyhow::Result<(&'a Cluster, BrokerId)> {
-    let Some(coordinator) = fs.source.services().coordinators.zip(group.coordinator) else {
+/// Returns the broker that takes the group's commits, or the reason why none does. That of a new group is not known yet.
+fn coordinator<'a>(fs: &'a Fs, group: &Group) -> anyhow::Result<(&'a Cluster, Option<BrokerId>)> {
+    let Some(cluster) = fs.source.services().coordinators else {
         bail!("--execute needs a live cluster as SOURCE")
     };
     match group.member_count() {
-        Some(0) => Ok(coordinator),
+        Some(0) => Ok((cluster, group.coordinator)),
         Some(count) => bail!(
             "--execute needs a group without members, but {} has {}: stop them first",
             group.name,
@@ -61,7 +61,7 @@ fn coordinator<'a>(fs: &'a Fs, group: &Group) -> anyhow::Result<(&'a Cluster, Br
 
 /// Standard output gets only the old offsets, so that it can be saved for `--from-file`.
 fn execute(
-    (cluster, broker): (&Cluster, BrokerId),
+    (cluster, broker): (&Cluster, Option<BrokerId>),
     group: &Group,
     changes: &[Change],
     args: &GroupsArgs,
@@ -89,7 +89,7 @@ fn execute(
             );
         }
     }
-    let wanted: Vec<_> = names.iter().zip(offsets).collect();
+    let wanted: Vec<_> = names.iter().zip(offsets).map(|(name, offset)| (name, offset, "")).collect();
     let results =
         if wanted.is_empty() { Ok(Vec::new()) } else { cluster.commit(broker, &group.name, &wanted) };
     let results = results.context("the offsets may or may not be committed")?;

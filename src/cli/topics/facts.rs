@@ -157,7 +157,7 @@ fn is_offline(replication: Option<&Replication>) -> bool {
 /// Kafka's defaults only count if the source has both the topic's metadata and `server.properties`, which could override them.
 fn configs_on_disk(fs: &Fs, topic: &str) -> Configs {
     let cluster = fs.cluster.now();
-    let configs = TopicConfigs::of(&TopicChoices::default(), cluster.of_topic(topic));
+    let configs = TopicConfigs::of(&TopicChoices::default(), fs.source.tree().described(&fs.cluster, topic));
     let known = |name: &str| {
         let row = configs
             .rows()

@@ -5,14 +5,18 @@
 //! | `folder`, `rivals` | the files of `-o schemas=DIR`; files that have the same id or type |
 //! | `registry` | a registry over HTTP, and its answers in the cache |
 //! | `topic`, `history` | the registry's own topic in the source, usually `_schemas`; its versions over time |
-//! | `version` | the JSON in which the last two describe a schema |
+//! | `export` | the copy of a registry in a backup |
+//! | `version` | the JSON in which the last three describe a schema |
+//! | `registering` | brings schemas into another registry |
 //! | `content` | finds schemas by a type or a fingerprint |
 //! | `miss` | why a place has no answer, and callers that must not wait |
 
 mod content;
+mod export;
 mod folder;
 mod history;
 mod miss;
+pub(crate) mod registering;
 mod registry;
 mod rivals;
 mod topic;
@@ -23,6 +27,7 @@ use std::sync::Arc;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::rule::{Rule, Target};
 use crate::decode::schema::{Definition, Schema};
+pub(crate) use export::{Export, SavedPlace};
 pub(crate) use folder::Folder;
 pub(super) use folder::reference_file;
 pub(super) use miss::Miss;
@@ -42,6 +47,7 @@ type Place<'a, T> = &'a dyn Fn() -> Option<Result<T, Miss>>;
 pub(crate) struct Places {
     /// An error says why the folder can't be listed.
     pub(crate) folder: Option<Result<Folder, String>>,
+    pub(crate) saved: Option<SavedPlace>,
     pub(crate) registry: Option<RegistryPlace>,
     pub(crate) topic: SchemasTopic,
 }
@@ -58,8 +64,29 @@ pub(super) struct Question<'a> {
 
 impl Places {
     /// Whether a registry or its topic can say which ids exist.
-    pub(super) fn know_ids(&self) -> bool {
-        self.registry.is_some() || self.topic.exists()
+    pub(crate) fn know_ids(&self) -> bool {
+        self.saved.is_some() || self.registry.is_some() || self.topic.exists()
+    }
+
+    /// Stops asking the registry of a restore's destination, if the source has schemas of its own. An option names it for both sides.
+    pub(crate) fn leave_registry_to(&mut self, destination: &Self) {
+        if (self.saved.is_some() || self.topic.exists()) && self.shares_registry(destination) {
+            self.registry = None;
+        }
+    }
+
+    pub(crate) fn shares_registry(&self, other: &Self) -> bool {
+        self.registry.as_ref().zip(other.registry.as_ref()).is_some_and(|(own, other)| own.is_same(other))
+    }
+
+    /// Returns all schemas of the first place that knows ids.
+    pub(crate) fn export(&self) -> Result<Export, String> {
+        let export = match (&self.saved, &self.registry) {
+            (Some(saved), _) => saved.load().map(Arc::unwrap_or_clone),
+            (None, Some(registry)) => registry.export(),
+            (None, None) => self.topic.versions().map(|versions| Export { versions, ..Export::default() }),
+        };
+        export.map_err(|miss| format!("the list of schemas can't be read: {miss}"))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -92,6 +119,9 @@ impl Places {
                 definition
             })
         };
+        // A backup's schemas come first, since today's registry may have given their ids to others.
+        let saved = self.saved.as_ref().map(SavedPlace::load).transpose()?;
+        let in_backup = || Some(saved.as_ref()?.find(question.id, question.subject));
         let in_registry = || Some(with_doubt(registry?.find(question)));
         let has_topic = kind != IdKind::Glue && !is_of_apicurio && self.topic.exists();
         let in_topic = || has_topic.then(|| with_doubt(self.topic.find(question)));
@@ -101,7 +131,8 @@ impl Places {
                 "there is no topic of schemas that you may read; -o schema_registry=URL or -o schemas=DIR says where they are"
             }
         };
-        Schema::new(&first_answer(&[first, &in_registry, &in_topic], nowhere)?).map_err(Miss::Unusable)
+        Schema::new(&first_answer(&[first, &in_backup, &in_registry, &in_topic], nowhere)?)
+            .map_err(Miss::Unusable)
     }
 
     pub(super) fn has_apicurio(&self) -> bool {

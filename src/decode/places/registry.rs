@@ -3,7 +3,9 @@
 //! Answers are saved in the cache. A saved answer is used as it is for a minute. After that it only stands in for a registry that is down
 //! or has deleted the schema, since a registry for tests gives its ids again after a restart.
 
-use std::cell::{Cell, RefCell};
+mod transfer;
+
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -13,7 +15,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::{Api, ApicurioId, Registry};
+use crate::client::{Api, Registry};
 use crate::decode::avro;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::places::Question;
@@ -69,14 +71,9 @@ impl RegistryPlace {
         self.registry.as_ref().is_ok_and(Registry::is_apicurio)
     }
 
-    /// Whether ids of this kind are Apicurio's global ids. A prefix has the kind that its producer's settings choose.
+    /// Whether ids of this kind are Apicurio's global ids.
     pub(super) fn is_global(&self, kind: IdKind) -> bool {
-        let in_prefix = self.registry.as_ref().ok().and_then(|registry| registry.id_in_prefix);
-        match kind {
-            IdKind::Registry => in_prefix == Some(ApicurioId::Global),
-            IdKind::Global => in_prefix != Some(ApicurioId::Content),
-            _ => kind == IdKind::GlobalHeader,
-        }
+        kind.is_global(self.registry.as_ref().ok().and_then(|registry| registry.id_in_prefix))
     }
 
     pub(super) fn find(&self, question: Question<'_>) -> Result<Definition, Miss> {
@@ -147,23 +144,12 @@ impl Asking<'_> {
         Ok(serde_json::from_slice(&self.get_for(Api::Confluent, path, owner, is_sound)?).unwrap_or_default())
     }
 
-    /// A registry tells only what a reference is now. After its subject was deleted for good, that is another schema with a newer id.
     fn resolve(&self, version: Version, id: Option<u64>) -> Result<Definition, Miss> {
-        let doubts = RefCell::new(Vec::new());
         let owner = format!(" of {:x}", version.hash());
-        let mut definition = version.resolve(id, |subject, number, referrer| {
+        version.resolve_by_ids(id, |subject, number, _| {
             let path = format!("subjects/{}/versions/{number}?deleted=true", escaped(subject));
-            let found = with_language(self.json(&path, &owner)?);
-            if referrer.zip(found.id).is_some_and(|(referrer, id)| id > referrer) {
-                doubts.borrow_mut().push(format!(
-                    "its reference to version {number} of {subject} has a newer id than itself, so it may have been deleted and registered again"
-                ));
-            }
-            let id = found.id;
-            Ok((found, id))
-        })?;
-        definition.doubts = doubts.take();
-        Ok(definition)
+            self.json(&path, &owner).map(with_language)
+        })
     }
 
     fn by_content(&self) -> Result<Definition, Miss> {

@@ -3,7 +3,7 @@
 //! Old records need deleted schemas too, so the index has each version that is still in the log. It has only their offsets, and a
 //! schema is read again when a record needs it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::decode::places::Question;
 use crate::decode::places::content::numbers_of;
 use crate::decode::places::history::{Change, History, State, valid_for};
 use crate::decode::places::miss::{Miss, Outage};
-use crate::decode::places::version::{Version, split_context};
+use crate::decode::places::version::{Version, choose, split_context};
 use crate::decode::schema::Definition;
 use crate::format::batch::{Batch, Decoder};
 use crate::format::record::Record;
@@ -97,6 +97,20 @@ impl SchemasTopic {
             let id = index.history.latest(&normal(question.subject)).ok_or_else(|| self.unknown(&index))?;
             Ok(SchemaId { kind: IdKind::Registry, number: id.into(), ..question.id })
         })
+    }
+
+    /// Returns all versions that the log has, also the deleted ones.
+    pub(super) fn versions(&self) -> Result<Vec<Version>, Miss> {
+        let Some(partition) = self.partition.lock().clone() else { return Ok(Vec::new()) };
+        let mut index = self.index.lock();
+        index.read_on(&partition).map_err(|error| miss_of(&error))?;
+        let with_last_state = |offset: &Offset| {
+            let (version, _) = self.version(&index, &partition, Some(*offset))?;
+            let deleted =
+                index.registrations(&version, *offset).last().map(|last| last.state != State::Registered);
+            Ok(Version { deleted, ..version })
+        };
+        index.offsets.iter().map(with_last_state).collect()
     }
 
     fn open(&self, question: Question<'_>) -> Result<Arc<Partition>, Miss> {
@@ -203,21 +217,6 @@ impl SchemasTopic {
         let doubt = if index.has_unreadable { ", or in a part of it that can't be read" } else { "" };
         Miss::Unknown(format!("it is not in {}{doubt}", self.name))
     }
-}
-
-/// Ids are unique only within a context. Like the registry, this prefers the topic's own subject, and then the default context.
-fn choose(subjects: &BTreeMap<Box<str>, Offset>, wanted: &str) -> Result<Offset, Miss> {
-    let rank = |subject: &str| {
-        let (context, name) = split_context(subject);
-        (name == wanted, context.is_empty())
-    };
-    let best = subjects.keys().map(|subject| rank(subject)).max();
-    let candidates = || subjects.iter().filter(|(subject, _)| Some(rank(subject)) == best);
-    let contexts: BTreeSet<_> = candidates().map(|(subject, _)| split_context(subject).0).collect();
-    let newest = candidates().map(|(_, offset)| *offset).max().filter(|_| contexts.len() == 1);
-    newest.ok_or_else(|| {
-        Miss::Unusable(format!("several contexts have this id: {}", Vec::from_iter(contexts).join(" ")))
-    })
 }
 
 fn normal(subject: &str) -> Box<str> {

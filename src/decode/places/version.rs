@@ -1,9 +1,10 @@
 //! One version of a subject, as Confluent's API and the registry's topic describe it.
 
-use std::collections::VecDeque;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use md5::{Digest, Md5};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::decode::places::miss::Miss;
@@ -14,7 +15,7 @@ pub(super) const MAX_REFERENCES: usize = 1000;
 /// The longest text of one schema with all its references.
 pub(super) const MAX_TEXT_BYTES: usize = 16 << 20;
 
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Version {
     pub(super) schema: String,
@@ -23,13 +24,15 @@ pub(super) struct Version {
     pub(super) subject: Option<String>,
     pub(super) version: Option<i32>,
     pub(super) id: Option<u64>,
+    /// Apicurio's second id.
+    pub(super) global_id: Option<u64>,
     pub(super) deleted: Option<bool>,
     pub(super) guid: Option<String>,
     pub(super) metadata: Option<Value>,
     pub(super) rule_set: Option<Value>,
 }
 
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reference {
     pub(super) name: String,
     pub(super) subject: String,
@@ -70,8 +73,30 @@ impl Version {
         Ok(definition)
     }
 
+    /// Like [`Self::resolve`], for a place that tells only what a reference is now. After its subject was deleted for good, that is
+    /// another schema with a newer id.
+    pub(super) fn resolve_by_ids(
+        self,
+        id: Option<u64>,
+        get: impl Fn(&str, i32, Option<u64>) -> Result<Self, Miss>,
+    ) -> Result<Definition, Miss> {
+        let doubts = RefCell::new(Vec::new());
+        let mut definition = self.resolve(id, |subject, number, referrer| {
+            let found = get(subject, number, referrer)?;
+            if referrer.zip(found.id).is_some_and(|(referrer, id)| id > referrer) {
+                doubts.borrow_mut().push(format!(
+                    "its reference to version {number} of {subject} has a newer id than itself, so it may have been deleted and registered again"
+                ));
+            }
+            let id = found.id;
+            Ok((found, id))
+        })?;
+        definition.doubts = doubts.take();
+        Ok(definition)
+    }
+
     /// A reference without a context is in that of its schema.
-    fn qualified_references(&self) -> impl Iterator<Item = Reference> {
+    pub(super) fn qualified_references(&self) -> impl Iterator<Item = Reference> {
         let (context, _) = split_context(self.subject.as_deref().unwrap_or_default());
         self.references.iter().flatten().cloned().map(move |mut reference| {
             if !reference.subject.starts_with(":.") {
@@ -147,4 +172,19 @@ pub(super) fn split_context(subject: &str) -> (&str, &str) {
         Some((_, rest)) => subject.split_at(subject.len() - rest.len()),
         None => ("", subject),
     }
+}
+
+/// Ids are unique only within a context. Like the registry, this prefers the topic's own subject, and then the default context.
+pub(super) fn choose<P: Ord + Copy>(subjects: &BTreeMap<Box<str>, P>, wanted: &str) -> Result<P, Miss> {
+    let rank = |subject: &str| {
+        let (context, name) = split_context(subject);
+        (name == wanted, context.is_empty())
+    };
+    let best = subjects.keys().map(|subject| rank(subject)).max();
+    let candidates = || subjects.iter().filter(|(subject, _)| Some(rank(subject)) == best);
+    let contexts: BTreeSet<_> = candidates().map(|(subject, _)| split_context(subject).0).collect();
+    let newest = candidates().map(|(_, place)| *place).max().filter(|_| contexts.len() == 1);
+    newest.ok_or_else(|| {
+        Miss::Unusable(format!("several contexts have this id: {}", Vec::from_iter(contexts).join(" ")))
+    })
 }

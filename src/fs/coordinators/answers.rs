@@ -189,6 +189,12 @@ fn groups_of(call: &Call<'_>, wanted: GroupFilter<'_>) -> Result<CoordinatorEntr
     call.coordinators.groups(&call.source.tree(), only, &partition_count(call))?.ok_or(FsError::NotFound)
 }
 
+/// Returns all groups without the ends of their logs, and obeys `on_damage`.
+pub(crate) fn all_groups(call: &Call<'_>) -> Result<CoordinatorEntries<Group>, FsError> {
+    let groups = groups_of(call, GroupFilter::All)?;
+    gaps::check_state_topic(call, OFFSETS_TOPIC, None, &groups.spread).map(|()| groups)
+}
+
 pub(crate) fn groups_now(
     call: &Call<'_>,
     wanted: GroupFilter<'_>,

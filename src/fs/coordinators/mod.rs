@@ -39,10 +39,10 @@ pub(super) const IN_ROOT: [(&str, CoordinatorNode); 3] = [
     ("transactions.tsv", CoordinatorNode::Transactions),
 ];
 
-/// Returns the files of a group by name. A live cluster has no history of commits.
+/// Returns the files of a group by name. A live cluster and a backup have no history of commits.
 fn group_files(call: &Call<'_>) -> impl Iterator<Item = (&'static str, GroupFile)> {
-    let commits =
-        call.source.services().coordinators.is_none().then_some((answers::COMMITS, GroupFile::Commits));
+    let has_history = call.source.services().coordinators.is_none() && call.source.backup().is_none();
+    let commits = has_history.then_some((answers::COMMITS, GroupFile::Commits));
     commits.into_iter().chain([
         ("info.json", GroupFile::Info),
         ("members.tsv", GroupFile::Members),

@@ -28,9 +28,17 @@ impl Fs {
         let meant = as_on_disk(self, &names).or_else(|| below_the_only_partition(self, &names));
         match meant {
             Some(meant) => Some(did_you_mean(&meant)),
-            None => nearest(self, &names),
+            None => in_earlier_run(self, &names).or_else(|| nearest(self, &names)),
         }
     }
+}
+
+/// Names the run of a backup that has the last state of a vanished topic.
+fn in_earlier_run(fs: &Fs, names: &[&str]) -> Option<String> {
+    let run = fs.source.backup()?;
+    let topic = names.first().filter(|topic| !run.topics.current.contains_key(**topic))?;
+    let former = run.topics.former.iter().rfind(|former| former.name == *topic)?;
+    Some(format!("its last state is in the SOURCE {}", run.address_of(former.last_run)))
 }
 
 /// Turns `orders-0/log` into `orders/0/log`, since data directories use the first form.

@@ -118,6 +118,11 @@ pub fn instant(text: &str, clock: &Clock) -> Option<Timestamp> {
     ago(text, clock).or_else(|| named(text, clock).map(|named| named.period.from))
 }
 
+/// Like [`instant`], for the command line. There, seconds since 1970 may have an `@` before them.
+pub(crate) fn argument(text: &str, clock: &Clock) -> Option<Timestamp> {
+    instant(text.strip_prefix('@').unwrap_or(text), clock)
+}
+
 /// Parses the end of a range that begins with `from`. A time without a date has the date and the offset from UTC of the
 /// beginning, or the next date if it is earlier in the day.
 pub(crate) fn end_of_range(from: &str, to: &str, clock: &Clock) -> Option<Timestamp> {

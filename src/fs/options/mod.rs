@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use crate::client::{ClientOptions, Settings};
 use crate::format::batch::Limits;
+use crate::fs::names::time_names::{Clock, argument};
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::log::LogError;
 use crate::log::archive::{self, ArchiveOptions};
@@ -24,6 +25,7 @@ use crate::log::files::unpacked::Room;
 use crate::log::keys::KeySpace;
 use crate::log::source::cluster::settings_with;
 use crate::log::upkeep::compaction;
+use crate::units::Timestamp;
 use crate::view::formats::format::Formats;
 pub use crate::view::snapshot::Isolation;
 pub use choices::{
@@ -147,13 +149,20 @@ impl Options {
         if cluster.as_ref().is_some_and(|settings| settings.reads_committed) {
             self.topic.isolation.get_or_insert(Isolation::ReadCommitted);
         }
-        Catalog::open_with(spec, cluster, self.of_source(), archives)
+        let source = Catalog::open_with(spec, cluster, self.of_source(), archives)?;
+        if source.backup().is_none() {
+            self.archives.refuse_as_of()?;
+        }
+        Ok(source)
     }
 
     /// Returns the options that matter for opening tar files and buckets.
     pub(crate) fn archive_access(&self) -> archive::Access {
         let (options, route) = (self.archives.clone(), self.client.route.clone());
-        archive::Access { options, route, timeout: self.cluster_timeout, room: self.unpack_room() }
+        let clock = Clock::now(self.of_topic("").timezone);
+        // A time that the timezone lacks chooses no run, rather than the newest.
+        let as_of = options.as_of.as_ref().map(|text| argument(text, &clock).unwrap_or(Timestamp::NONE));
+        archive::Access { as_of, options, route, timeout: self.cluster_timeout, room: self.unpack_room() }
     }
 
     /// Returns where segments may be unpacked: in the cache's directory, or in the system's temporary directory.

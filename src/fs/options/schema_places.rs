@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::decode::places::{Folder, Places, RegistryPlace, SchemasTopic};
+use crate::decode::places::{Folder, Places, RegistryPlace, SavedPlace, SchemasTopic};
 use crate::fs::options::Options;
 use crate::log::LogError;
+use crate::log::catalog::Catalog;
 use crate::log::sidecar::Sidecars;
 use crate::log::source::cluster::registry_of;
 
@@ -15,9 +16,11 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Options {
     /// Returns the places for a SOURCE. Asks no registry.
-    pub(in crate::fs) fn schema_places(&self, spec: &str) -> Places {
-        let registry =
-            registry_of(spec, &self.client).map_err(|error| error.to_string()).transpose().map(|registry| {
+    pub(crate) fn schema_places(&self, source: &Catalog) -> Places {
+        let registry = registry_of(&source.spec, &self.client)
+            .map_err(|error| error.to_string())
+            .transpose()
+            .map(|registry| {
                 let cache = self
                     .cache_dir
                     .as_deref()
@@ -26,6 +29,7 @@ impl Options {
             });
         Places {
             folder: self.schemas.as_deref().map(Folder::open),
+            saved: source.backup().and_then(|run| SavedPlace::of(run)),
             registry,
             topic: SchemasTopic::new(&self.schemas_topic),
         }

@@ -25,6 +25,17 @@ pub(crate) struct Stored {
     pub(crate) partitions: BTreeMap<PartitionId, StoredPart>,
     /// The first error. Without one, all records are stored.
     pub(crate) error: Option<AppendError>,
+    /// The partition of that error, if it has one.
+    pub(crate) failed_partition: Option<PartitionId>,
+}
+
+impl Stored {
+    pub(super) fn fail(&mut self, partition: PartitionId, error: AppendError) {
+        if self.error.is_none() {
+            self.error = Some(error);
+            self.failed_partition = Some(partition);
+        }
+    }
 }
 
 /// The result for one partition.
@@ -158,10 +169,15 @@ impl Packer {
     }
 }
 
-/// Halves the first batch, which is too large, and the others that probably are.
-pub(super) fn split_large(batches: &mut VecDeque<NewBatch>, limit: usize) -> Result<(), AppendError> {
+/// Halves the first batch, which is too large, and the others that probably are. A batch of the size `taken` was stored.
+pub(super) fn split_large(
+    batches: &mut VecDeque<NewBatch>,
+    limit: usize,
+    taken: usize,
+) -> Result<(), AppendError> {
     for (index, batch) in std::mem::take(batches).into_iter().enumerate() {
-        match (batch.count > 1 && batch.len() > limit - limit / 8).then(|| batch.halves()) {
+        let is_large = index == 0 || batch.len() > taken.max(limit - limit / 8);
+        match (batch.count > 1 && is_large).then(|| batch.halves()) {
             Some(Ok(halves)) => batches.extend(halves),
             _ if index == 0 => return Err(AppendError::TooLarge { limit }),
             _ => batches.push_back(batch),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::{At, ClientError, Cluster, ErrorKind, Pauses};
+use crate::client::{At, ClientError, Cluster, ErrorKind, Intent, Pauses};
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
 use crate::log::append::producer::{ChosenConfig, PartitionProducer};
@@ -90,8 +90,18 @@ impl RemoteCluster {
         configs: &[(&str, &str)],
     ) -> Result<(), ClientError> {
         self.cluster.create_topic(topic, partitions, replicas, configs)?;
+        self.wait_for_leaders(topic, partitions.unwrap_or(1))
+    }
+
+    /// Adds partitions until the topic has `count`. Returns when all have a leader.
+    pub(crate) fn add_partitions(&self, topic: &str, count: PartitionId) -> Result<(), ClientError> {
+        self.cluster.add_partitions(topic, count, Intent::Change)?;
+        self.wait_for_leaders(topic, count)
+    }
+
+    fn wait_for_leaders(&self, topic: &str, partitions: PartitionId) -> Result<(), ClientError> {
         let name = |partition| TopicPartition { topic: topic.to_owned(), partition };
-        let names: Vec<_> = (0..partitions.unwrap_or(1)).map(name).collect();
+        let names: Vec<_> = (0..partitions).map(name).collect();
         let (deadline, mut pauses) = (Instant::now() + MAX_CREATION_WAIT, Pauses::new());
         loop {
             // A broker learns of the topic a moment after the controller has created it.

@@ -101,7 +101,9 @@ impl TopicLog {
         let mut stored = Stored::default();
         for (partition, batches) in load {
             let written = self.write(partition, batches, stored.partitions.entry(partition).or_default());
-            stored.error = stored.error.or(written.err());
+            if let Err(error) = written {
+                stored.fail(partition, error);
+            }
         }
         stored
     }
@@ -129,7 +131,7 @@ impl TopicLog {
         let mut write_all = || {
             while let Some(batch) = batches.front_mut() {
                 if batch.len() > limit {
-                    split_large(&mut batches, limit)?;
+                    split_large(&mut batches, limit, 0)?;
                     continue;
                 }
                 appending.push_batch(batch)?;

@@ -3,42 +3,66 @@
 //! A round trip carries up to five batches of each partition. A broker recognises that many if they are sent again, and
 //! refuses a batch whose predecessor it lacks. So the records of a partition keep their order. A caller that can find out what
 //! is stored needs no such recognition, and has all its batches under way at once.
+//!
+//! A sequence number is never used for two different batches: after a failure, a partition goes on in another epoch or with
+//! another id. With `enable.idempotence=false` there is no id, and a batch whose answer was lost is not sent again.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Instant;
 
 use bytes::Bytes;
 
-use crate::client::{ClientError, Cluster, ErrorKind, Pauses, Produced};
+use crate::client::{ClientError, Cluster, ErrorCode, ErrorKind, Pauses, Produced};
 use crate::format::batch_builder::BatchProducer;
 use crate::format::new_batch::NewBatch;
 use crate::log::append::appender::AppendError;
 use crate::log::append::load::{Load, Stored, StoredPart, split_large};
-use crate::log::append::producer::{code, is_sequence_refused};
 use crate::log::append::repetition;
-use crate::units::{Offset, PartitionId, ProducerId};
+use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
 /// How many batches of a producer a broker remembers.
 const MAX_IN_FLIGHT: usize = 5;
+
+/// Codes of Kafka's answer to a batch.
+pub(crate) mod code {
+    use super::ErrorCode;
+
+    pub(super) const CORRUPT_MESSAGE: ErrorCode = ErrorCode(2);
+    pub(super) const NOT_LEADER_OR_FOLLOWER: ErrorCode = ErrorCode(6);
+    pub(super) const MESSAGE_TOO_LARGE: ErrorCode = ErrorCode(10);
+    pub(super) const INVALID_TOPIC: ErrorCode = ErrorCode(17);
+    pub(super) const RECORD_LIST_TOO_LARGE: ErrorCode = ErrorCode(18);
+    pub(crate) const INVALID_TIMESTAMP: ErrorCode = ErrorCode(32);
+    pub(super) const POLICY_VIOLATION: ErrorCode = ErrorCode(44);
+    pub(super) const OUT_OF_ORDER_SEQUENCE_NUMBER: ErrorCode = ErrorCode(45);
+    pub(super) const DUPLICATE_SEQUENCE_NUMBER: ErrorCode = ErrorCode(46);
+    pub(crate) const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
+    pub(super) const INVALID_RECORD: ErrorCode = ErrorCode(87);
+}
 
 /// A topic of a cluster that is open for appending.
 #[derive(Debug)]
 pub(crate) struct TopicProducer {
     cluster: Cluster,
     topic: String,
-    /// The id and its first epoch. `None` until the cluster has given them.
+    /// The id and the epoch for partitions that have none. `None` until the cluster has given them.
     identity: Option<(ProducerId, i16)>,
     sequences: HashMap<PartitionId, Sequence>,
+    /// The state of the last partition that has failed, before that failure.
+    abandoned: Option<Sequence>,
     /// Whether the caller finds out what is stored after a failure, see [`Self::continuing`].
     is_checked: bool,
+    /// The most batches of a partition that are under way at once.
+    window: usize,
+    /// The size of the largest batch that a broker has confirmed.
+    largest_taken: usize,
     pub(super) is_closed: bool,
 }
 
 /// The state of one partition.
 #[derive(Debug, Clone, Copy, Default)]
 struct Sequence {
-    /// The number of epochs since the first one.
-    epochs: i16,
+    identity: Option<(ProducerId, i16)>,
     next: i32,
     /// Whether the last batch was confirmed. A broker that doesn't know the producer takes any sequence number, so until
     /// then batches go one at a time.
@@ -57,7 +81,17 @@ struct Pending<'a> {
 impl TopicProducer {
     pub(crate) fn new(cluster: Cluster, topic: &str) -> Self {
         let (topic, sequences) = (topic.to_owned(), HashMap::new());
-        Self { cluster, topic, identity: None, sequences, is_checked: false, is_closed: false }
+        Self {
+            cluster,
+            topic,
+            identity: None,
+            sequences,
+            abandoned: None,
+            is_checked: false,
+            window: MAX_IN_FLIGHT,
+            largest_taken: 0,
+            is_closed: false,
+        }
     }
 
     /// Goes on as an earlier producer. `written` has the number of its records in each partition, and the offset behind them.
@@ -72,18 +106,41 @@ impl TopicProducer {
     ) -> Self {
         let sequence = |count, end| Sequence { next: after(0, count), end: Some(end), ..Sequence::default() };
         let sequences = written.map(|(partition, count, end)| (partition, sequence(count, end))).collect();
-        Self { identity, sequences, is_checked: true, ..self }
+        Self { identity, sequences, is_checked: true, window: usize::MAX, ..self }
+    }
+
+    /// Waits for each batch. So no broker stores a record behind a refused one, even if it has forgotten the producer.
+    pub(super) fn one_by_one(self) -> Self {
+        Self { window: 1, ..self }
     }
 
     /// Sends batches until all replicas in sync have them. A partition that fails doesn't stop the others.
-    pub(crate) fn store(&mut self, mut load: Load) -> Stored {
+    pub(crate) fn store(&mut self, load: Load) -> Stored {
+        self.send(load, Stored::default())
+    }
+
+    /// Sends the records of the last call again, which were all left in doubt. They keep their sequence numbers.
+    pub(super) fn store_again(&mut self, partition: PartitionId, batch: NewBatch) -> Stored {
         let mut stored = Stored::default();
-        if let Err(error) = self.prepare() {
-            return Stored { error: Some(error), ..stored };
+        if let Some(sequence) = self.abandoned.take().filter(|sequence| sequence.identity.is_some()) {
+            self.sequences.insert(partition, sequence);
+            stored.partitions.entry(partition).or_default().in_doubt = count(&batch);
+        }
+        self.send(Load::from([(partition, [batch].into())]), stored)
+    }
+
+    fn send(&mut self, mut load: Load, mut stored: Stored) -> Stored {
+        if self.is_closed {
+            return Stored { error: Some(AppendError::Closed { path: self.topic.clone().into() }), ..stored };
         }
         let timeout = self.cluster.settings().timeout;
         let (mut deadline, mut pauses, mut failed_at) = (Instant::now() + timeout, Pauses::new(), None);
         while !load.is_empty() {
+            if let Err(error) = self.identify(&load) {
+                load.keys().for_each(|partition| self.begin_epoch(*partition));
+                stored.error.get_or_insert(error.into());
+                break;
+            }
             let sent = self.next_batches(&mut load);
             let cluster = self.cluster.with_timeout(deadline.saturating_duration_since(Instant::now()));
             let answers = cluster.produce_all(&self.topic, sent, failed_at.take());
@@ -95,7 +152,11 @@ impl TopicProducer {
                     Pending { partition, batches, stored: stored.partitions.entry(partition).or_default() };
                 match self.note_answers(&mut pending, answers) {
                     Ok(error) => passing = passing.or(error),
-                    Err(error) => self.give_up(&mut pending, error, &mut stored.error),
+                    Err(error) => {
+                        batches.clear();
+                        self.begin_epoch(partition);
+                        stored.fail(partition, error);
+                    }
                 }
             }
             load.retain(|_, batches| !batches.is_empty());
@@ -107,29 +168,24 @@ impl TopicProducer {
             // New metadata may name other leaders for all partitions.
             self.sequences.values_mut().for_each(|sequence| sequence.is_confirmed = false);
             if !has_progress && !pauses.sleep_before(deadline) {
-                for (partition, mut batches) in std::mem::take(&mut load) {
-                    let part = stored.partitions.entry(partition).or_default();
-                    let error = failure(error.clone(), part);
-                    self.give_up(
-                        &mut Pending { partition, batches: &mut batches, stored: part },
-                        error,
-                        &mut stored.error,
-                    );
+                for partition in std::mem::take(&mut load).into_keys() {
+                    let error = failure(error.clone(), stored.partitions.entry(partition).or_default());
+                    self.begin_epoch(partition);
+                    stored.fail(partition, error);
                 }
             }
         }
         stored
     }
 
-    /// Gets a producer id, if one is needed.
-    fn prepare(&mut self) -> Result<(), AppendError> {
-        if self.is_closed {
-            return Err(AppendError::Closed { path: self.topic.clone().into() });
-        }
-        let is_used_up = self.sequences.values().any(|sequence| sequence.epochs > i16::MAX / 2);
-        if self.cluster.settings().is_idempotent && (self.identity.is_none() || is_used_up) {
-            self.identity = Some(self.cluster.init_producer_id()?);
-            self.sequences.clear();
+    /// Gives a producer id to the partitions that need one.
+    fn identify(&mut self, load: &Load) -> Result<(), ClientError> {
+        for partition in load.keys().filter(|_| self.cluster.settings().is_idempotent) {
+            let sequence = self.sequences.entry(*partition).or_default();
+            if sequence.identity.or(self.identity).is_none() {
+                self.identity = Some(self.cluster.init_producer_id()?);
+            }
+            sequence.identity = sequence.identity.or(self.identity);
         }
         Ok(())
     }
@@ -137,22 +193,14 @@ impl TopicProducer {
     /// Returns the batches of the next round trip.
     fn next_batches(&mut self, load: &mut Load) -> BTreeMap<PartitionId, Vec<Bytes>> {
         let of_partition = |(partition, batches): (&PartitionId, &mut VecDeque<NewBatch>)| {
-            let Sequence { epochs, mut next, is_confirmed, .. } =
+            let Sequence { identity, mut next, is_confirmed, .. } =
                 *self.sequences.entry(*partition).or_default();
-            let window = match is_confirmed && self.identity.is_some() {
-                true if self.is_checked => usize::MAX,
-                true => MAX_IN_FLIGHT,
-                false => 1,
-            };
+            let window = if is_confirmed && identity.is_some() { self.window } else { 1 };
             let stamped = batches.iter_mut().take(window).map(|batch| {
                 let base_sequence = next;
                 next = after(next, count(batch));
-                let producer = |(id, epoch): (_, i16)| BatchProducer {
-                    id,
-                    epoch: epoch.saturating_add(epochs),
-                    base_sequence,
-                };
-                batch.for_broker(self.identity.map_or(BatchProducer::NONE, producer))
+                let producer = |(id, epoch)| BatchProducer { id, epoch, base_sequence };
+                batch.for_broker(identity.map_or(BatchProducer::NONE, producer))
             });
             (*partition, stamped.collect())
         };
@@ -197,6 +245,7 @@ impl TopicProducer {
 
     fn confirm(&mut self, pending: &mut Pending<'_>, first: Option<Offset>) -> Result<(), AppendError> {
         let Some(batch) = pending.batches.pop_front() else { return Ok(()) };
+        self.largest_taken = self.largest_taken.max(batch.len());
         let sequence = self.sequences.entry(pending.partition).or_default();
         if let (Some(got), Some(expected), true) = (first, sequence.end, self.is_checked)
             && got < expected
@@ -225,21 +274,37 @@ impl TopicProducer {
             let limit = pending.batches.front().map_or(0, |batch| batch.len() - 1);
             // The same batch was too large in an earlier attempt too.
             pending.stored.in_doubt = 0;
-            return split_large(pending.batches, limit).map(|()| None);
+            return split_large(pending.batches, limit, self.largest_taken).map(|()| None);
         }
         if is_sequence_refused(&error) {
-            if is_in_doubt || self.is_checked {
-                return Err(AppendError::Unconfirmed { error });
-            }
-            // The log has forgotten this producer, or has lost its last batches in an unclean election.
-            self.begin_epoch(pending.partition);
+            return self.note_refused_sequence(pending, error);
+        }
+        // A copy names the record that is refused, so it has to find it.
+        let is_one_record = matches!(error.code(), Some(code::INVALID_TIMESTAMP | code::INVALID_RECORD));
+        let divisible = pending
+            .batches
+            .front()
+            .filter(|batch| is_one_record && self.is_checked && !is_in_doubt && batch.count > 1);
+        if let Some(Ok([first, second])) = divisible.map(NewBatch::halves) {
+            pending.batches[0] = second;
+            pending.batches.push_front(first);
+            return Ok(None);
+        }
+        let is_idempotent = self.cluster.settings().is_idempotent;
+        // Nearly always, the broker had lost the partition before the batch arrived.
+        if error.code() == Some(code::NOT_LEADER_OR_FOLLOWER) && !is_idempotent && !self.is_checked {
+            tracing::warn!(
+                "{}/{}: a batch is sent to a new leader. Without idempotence, the log may get it twice",
+                self.topic,
+                pending.partition
+            );
             return Ok(Some(error));
         }
         let is_old = |batch: &NewBatch| repetition::may_be_forgotten(batch.max_timestamp);
         let recent = || pending.batches.iter().take(MAX_IN_FLIGHT);
         let may_be_forgotten = self.is_checked
             && (recent().any(is_old) || recent().map(count).sum::<u64>() < pending.stored.in_doubt);
-        let is_recognised = self.identity.is_some() && !may_be_forgotten;
+        let is_recognised = is_idempotent && !may_be_forgotten;
         if error.is_passing() && (is_recognised || !is_in_doubt) {
             Ok(Some(error))
         } else {
@@ -247,27 +312,72 @@ impl TopicProducer {
         }
     }
 
-    fn give_up(
+    /// The log has forgotten this producer, or has lost its last batches in an unclean election.
+    fn note_refused_sequence(
         &mut self,
         pending: &mut Pending<'_>,
-        error: AppendError,
-        first_error: &mut Option<AppendError>,
-    ) {
-        pending.batches.clear();
-        self.begin_epoch(pending.partition);
-        first_error.get_or_insert(error);
+        error: ClientError,
+    ) -> Result<Option<ClientError>, AppendError> {
+        let is_stored = match pending.stored.in_doubt {
+            _ if self.is_checked => None,
+            0 => Some(false),
+            _ => self.has_first_batch(pending),
+        };
+        if is_stored == Some(true) {
+            return self.confirm(pending, None).map(|()| None);
+        }
+        self.sequences.remove(&pending.partition);
+        self.identity = None;
+        if is_stored.is_none() {
+            return Err(AppendError::Unconfirmed { error });
+        }
+        pending.stored.in_doubt = 0;
+        Ok(Some(error))
+    }
+
+    /// Asks the leader about the only batch in doubt. `None` if it doesn't know the producer, or is older than Kafka 2.8.
+    fn has_first_batch(&self, pending: &Pending<'_>) -> Option<bool> {
+        let records = pending.batches.front().map(count).filter(|count| *count == pending.stored.in_doubt)?;
+        let sequence = self.sequences.get(&pending.partition)?;
+        let (id, epoch) = sequence.identity?;
+        let name = TopicPartition { topic: self.topic.clone(), partition: pending.partition };
+        let known = self.cluster.producers(&name).ok()?.into_iter().find(|known| known.id == id)?;
+        Some(known.epoch == i32::from(epoch) && known.last_sequence == after(sequence.next, records - 1))
     }
 
     /// Counts from 0 again. From then on the broker refuses batches that are still on their way.
     fn begin_epoch(&mut self, partition: PartitionId) {
-        let sequence = self.sequences.entry(partition).or_default();
-        *sequence = Sequence { epochs: sequence.epochs.saturating_add(1), ..Sequence::default() };
+        self.abandoned = self.sequences.remove(&partition);
+        let Some((id, epoch)) = self.abandoned.and_then(|sequence| sequence.identity) else { return };
+        match epoch.checked_add(1) {
+            Some(next) => self.sequences.entry(partition).or_default().identity = Some((id, next)),
+            None => self.identity = None,
+        }
     }
 }
 
 fn failure(error: ClientError, stored: &StoredPart) -> AppendError {
     let is_clear = stored.in_doubt == 0 || error.kind() == ErrorKind::Gone;
     if is_clear { AppendError::Cluster(error) } else { AppendError::Unconfirmed { error } }
+}
+
+/// Whether the broker expects another sequence number.
+fn is_sequence_refused(error: &ClientError) -> bool {
+    matches!(error.code(), Some(code::OUT_OF_ORDER_SEQUENCE_NUMBER | code::UNKNOWN_PRODUCER_ID))
+}
+
+/// Whether the broker refuses the records themselves, so that it can't have taken them in an earlier attempt.
+pub fn is_content_refused(error: &ClientError) -> bool {
+    matches!(
+        error.code(),
+        Some(
+            code::CORRUPT_MESSAGE
+                | code::INVALID_TOPIC
+                | code::INVALID_TIMESTAMP
+                | code::POLICY_VIOLATION
+                | code::INVALID_RECORD
+        )
+    )
 }
 
 fn count(batch: &NewBatch) -> u64 {

@@ -114,7 +114,7 @@ impl TopicAppending<'_> {
         }
     }
 
-    fn outcome(&self, Stored { partitions, error }: Stored) -> (u64, Result<(), AppendError>) {
+    fn outcome(&self, Stored { partitions, error, .. }: Stored) -> (u64, Result<(), AppendError>) {
         let Some(cause) = error else { return (self.chosen.len() as u64, Ok(())) };
         let (mut missing, mut in_doubt, mut seen) = (Vec::new(), Vec::new(), BTreeMap::new());
         for (index, partition) in (0_u64..).zip(&self.chosen) {

@@ -1,4 +1,4 @@
-//! Opens tar files and buckets, so that they can be read like directories. Nothing writes to them.
+//! Opens tar files, buckets and backups, so that they can be read like directories. Nothing writes to them.
 //!
 //! | module | content |
 //! |---|---|
@@ -6,7 +6,9 @@
 //! | `unpacking` | unpacks a compressed tar file into the cache |
 //! | `prefix` | the listing of a bucket, and its renewal |
 //! | `object` | the bytes of an object: ranges, the cache and reading ahead |
+//! | `backup` | a run of a backup as a data directory |
 
+mod backup;
 mod object;
 mod prefix;
 mod sparse;
@@ -18,11 +20,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::format::names::Packing;
+use crate::format::names::{BACKUP_MARK, Packing};
 use crate::log::LogError;
 use crate::log::archive::object::Remote;
 use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
+use crate::log::backup::names::parse_shown_run;
+use crate::log::backup::runs::{OpenRun, Runs, Wanted};
+use crate::log::backup::store::{RemoteStore, Store};
 use crate::log::cache::DiskCache;
 use crate::log::cache::room::Room;
 use crate::log::files::attached::tree::{Fault, hash};
@@ -32,7 +37,7 @@ use crate::log::problem::{Kind, Problem};
 use crate::log::side_by_side::Crew;
 use crate::net::route::Route;
 use crate::net::s3::{Bucket, BucketTraffic, S3Options, SCHEME};
-use crate::units::Position;
+use crate::units::{Position, Timestamp};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// In a bucket only such names are taken for tar files, since a look at the content costs a request.
@@ -52,6 +57,8 @@ pub struct ArchiveOptions {
     pub(crate) list_interval: Duration,
     /// The PEM files with the private keys of encrypted segments.
     pub(crate) keys: Vec<PathBuf>,
+    /// The time that chooses the run of a backup, as the user wrote it.
+    pub(crate) as_of: Option<String>,
 }
 
 /// Everything that is needed to open an archive.
@@ -61,18 +68,35 @@ pub(crate) struct Access {
     pub(crate) route: Route,
     pub(crate) timeout: Option<Duration>,
     pub(crate) room: Room,
+    pub(crate) as_of: Option<Timestamp>,
 }
 
 /// Open archives. They stay [`attached`] while this value lives.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Archives {
+    /// Also the backups on this machine.
     tars: Vec<Arc<Archive>>,
     buckets: Vec<(Arc<Archive>, Arc<Remote>)>,
+    /// Each is in one of the lists above, too.
+    pub(crate) backups: Vec<Arc<OpenRun>>,
 }
 
 impl Default for ArchiveOptions {
     fn default() -> Self {
-        Self { s3: S3Options::default(), list_interval: Duration::from_secs(60), keys: Vec::new() }
+        Self {
+            s3: S3Options::default(),
+            list_interval: Duration::from_secs(60),
+            keys: Vec::new(),
+            as_of: None,
+        }
+    }
+}
+
+impl ArchiveOptions {
+    /// Call this for a source that is no backup.
+    pub(crate) fn refuse_as_of(&self) -> Result<(), LogError> {
+        let reason = "it chooses the run of a backup, and SOURCE is none".to_owned();
+        self.as_of.as_ref().map_or(Ok(()), |_| Err(LogError::NotASource { path: "-o as_of".into(), reason }))
     }
 }
 
@@ -107,11 +131,71 @@ impl Archives {
     /// # Errors
     /// If the archive can't be opened. A path that doesn't exist in it is no error.
     pub(crate) fn attach(&mut self, path: &Path, access: &Access) -> Result<(), LogError> {
+        if self.attach_named_run(path, access)? { Ok(()) } else { self.attach_files(path, access, None) }
+    }
+
+    /// Like [`Self::attach`], for a part of SOURCE. Returns the path to read, which for a backup is one of its runs.
+    pub(in crate::log) fn attach_source(
+        &mut self,
+        part: String,
+        access: &Access,
+    ) -> Result<String, LogError> {
+        let path = Path::new(&part);
+        if self.attach_named_run(path, access)? {
+            return Ok(part);
+        }
+        // A backup may have millions of objects, and is read without a listing.
+        self.attach_files(path, access, Some(BACKUP_MARK))?;
+        if !files::is_file(&path.join(BACKUP_MARK)) {
+            return Ok(part);
+        }
+        self.attach_run(access.store(path)?, access.as_of.map_or(Wanted::Newest, Wanted::AsOf), access)
+    }
+
+    /// Opens `BACKUP/run-N`, if `path` is or lies in such a run.
+    fn attach_named_run(&mut self, path: &Path, access: &Access) -> Result<bool, LogError> {
+        let named = path.ancestors().find_map(|run| run.parent().zip(parse_shown_run(files::name_of(run))));
+        let Some((root, number)) = named.filter(|_| !files::exists(path)) else { return Ok(false) };
+        if !is_bucket(root) || root.ancestors().any(is_called_tar) {
+            self.attach_files(root, access, None)?;
+        }
+        // Another prefix may have such a name, and its user no right above it.
+        let Some(store) = access.store(root).ok().filter(|store| store.is_backup().unwrap_or(false)) else {
+            return Ok(false);
+        };
+        if access.as_of.is_some() {
+            return Err(store.fault("", "both as_of and the path choose a run; leave one of them out"));
+        }
+        self.attach_run(store, Wanted::Number(number), access).map(|_| true)
+    }
+
+    fn attach_run(&mut self, store: Store, wanted: Wanted, access: &Access) -> Result<String, LogError> {
+        let remote = store
+            .remote
+            .as_ref()
+            .map(|remote| Arc::new(Remote::new(remote.bucket.clone(), cache_in(&access.room))));
+        let run = Arc::new(Runs::open_existing(&Arc::new(store))?.choose(wanted)?);
+        let archive = backup::open(&run, remote.as_ref())?.attach();
+        problems_of(&archive).iter().for_each(|problem| tracing::warn!("{}", problem.cause));
+        match remote {
+            Some(remote) => self.buckets.push((archive, remote)),
+            None => self.tars.push(archive),
+        }
+        self.backups.push(run.clone());
+        Ok(run.address_of(run.stamp))
+    }
+
+    fn attach_files(
+        &mut self,
+        path: &Path,
+        access: &Access,
+        last_name: Option<&str>,
+    ) -> Result<(), LogError> {
         if self.tars.iter().any(|tar| has_all_of(tar, path)) {
             return Ok(());
         }
         if let Some(address) = path.to_str().filter(|_| is_bucket(path) && !self.has(path)) {
-            self.buckets.push(open_bucket(address, access).map_err(refused(shown(path)))?);
+            self.buckets.push(open_bucket(address, access, last_name).map_err(refused(shown(path)))?);
         }
         let in_bucket = || path.ancestors().find(|above| is_called_tar(above) && files::is_file(above));
         let found = match is_bucket(path) {
@@ -185,12 +269,42 @@ fn cache_in(room: &Room) -> DiskCache {
     cache
 }
 
-fn open_bucket(address: &str, access: &Access) -> io::Result<(Arc<Archive>, Arc<Remote>)> {
-    let Access { options, route, timeout, room } = access;
+impl Access {
+    /// Returns the place of a backup. Sends no request.
+    pub(crate) fn store(&self, root: &Path) -> Result<Store, LogError> {
+        let is_in_tar = root.ancestors().any(|above| is_called_tar(above) && files::is_file(above));
+        let remote = root.to_str().filter(|_| is_bucket(root) && !is_in_tar).map(|address| {
+            let (name, key) = split_address(address);
+            let prefix = prefix::with_slash(key.trim_end_matches('/'));
+            Ok(RemoteStore {
+                bucket: self.bucket(name)?,
+                prefix,
+                staging: self.room.directories.clone(),
+                encryption: None,
+            })
+        });
+        Ok(Store { root: root.to_owned(), remote: remote.transpose().map_err(refused(shown(root)))? })
+    }
+
+    fn bucket(&self, name: &str) -> io::Result<Arc<Bucket>> {
+        let timeout = self.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        Bucket::new(name, &self.options.s3, &self.route, timeout).map(Arc::new).map_err(io::Error::other)
+    }
+}
+
+/// Returns the name of a bucket, and the key in it.
+fn split_address(address: &str) -> (&str, &str) {
     let rest = address.strip_prefix(SCHEME).unwrap_or(address);
-    let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
-    let bucket = Bucket::new(name, &options.s3, route, timeout.unwrap_or(DEFAULT_TIMEOUT));
-    let remote = Arc::new(Remote::new(bucket.map_err(io::Error::other)?, cache_in(room)));
+    rest.split_once('/').unwrap_or((rest, ""))
+}
+
+fn open_bucket(
+    address: &str,
+    access: &Access,
+    last_name: Option<&str>,
+) -> io::Result<(Arc<Archive>, Arc<Remote>)> {
+    let (name, key) = split_address(address);
+    let remote = Arc::new(Remote::new(access.bucket(name)?, cache_in(&access.room)));
     let tar_end = key.match_indices('/').map(|(at, _)| at).find(|at| is_called_tar(Path::new(&key[..*at])));
     let key = key[..tar_end.unwrap_or(key.len())].trim_end_matches('/');
     let (root, scope) =
@@ -203,9 +317,9 @@ fn open_bucket(address: &str, access: &Access) -> io::Result<(Arc<Archive>, Arc<
     if attached::locate(Path::new(address)).is_some_and(is_rival) {
         return Err(io::Error::other("another source has this address on another server: mount one of them"));
     }
-    let prefix = Prefix::open(remote.clone(), key, options.list_interval)?;
+    let prefix = Prefix::open(remote.clone(), key, access.options.list_interval, last_name)?;
     let (bucket, tree) = (Some(remote.id), Box::new(move || prefix.tree()));
-    Ok((Archive { real_root: root.clone(), root, scope, bucket, tree }.attach(), remote))
+    Ok((Archive { real_root: root.clone(), root, scope, bucket, is_backup: false, tree }.attach(), remote))
 }
 
 /// Opens the regular file that `path` is, or that stands in the place of one of its directories.
@@ -258,5 +372,12 @@ fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option
     };
     let (tree, bucket) = (Arc::new(tree), attached::locate(root).and_then(|place| place.archive.bucket));
     let (real_root, tree) = (files::canonical(root)?, Box::new(move || tree.clone()));
-    Ok(Some(Archive { root: root.to_owned(), real_root, scope: PathBuf::new(), bucket, tree }))
+    Ok(Some(Archive {
+        root: root.to_owned(),
+        real_root,
+        scope: PathBuf::new(),
+        bucket,
+        is_backup: false,
+        tree,
+    }))
 }

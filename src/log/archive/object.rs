@@ -40,7 +40,7 @@ const FETCHING: Kind = Kind { threads: 16, linger: Duration::from_secs(1), ..Kin
 
 /// The parts that all objects of a bucket share.
 pub(super) struct Remote {
-    pub(super) bucket: Bucket,
+    pub(super) bucket: Arc<Bucket>,
     pub(super) cache: DiskCache,
     /// Tells this bucket from others, also in later runs.
     pub(super) id: u64,
@@ -84,7 +84,7 @@ struct Part {
 }
 
 impl Remote {
-    pub(super) fn new(bucket: Bucket, cache: DiskCache) -> Self {
+    pub(super) fn new(bucket: Arc<Bucket>, cache: DiskCache) -> Self {
         Self { id: hash(bucket.identity()), bucket, cache, on_replaced: OnceLock::new() }
     }
 }

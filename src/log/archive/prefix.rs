@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -26,6 +27,8 @@ const LISTING_SHARE: u32 = 20;
 pub(super) struct Prefix {
     remote: Arc<Remote>,
     interval: Duration,
+    /// The listing ends at this key.
+    last_key: Option<String>,
     /// The listing, and when it is due again.
     current: RwLock<(Arc<Tree>, Instant)>,
     /// Locked during a listing.
@@ -59,12 +62,19 @@ struct Found<'a> {
 }
 
 impl Prefix {
-    /// Lists `key`, which is a directory or one object, and the files around it that belong to it.
-    pub(super) fn open(remote: Arc<Remote>, key: &str, interval: Duration) -> io::Result<Arc<Self>> {
+    /// Lists `key`, which is a directory or one object, and the files around it that belong to it. The listing ends at
+    /// the file `last_name` in that directory.
+    pub(super) fn open(
+        remote: Arc<Remote>,
+        key: &str,
+        interval: Duration,
+        last_name: Option<&str>,
+    ) -> io::Result<Arc<Self>> {
         let begun = Instant::now();
         let prefix = Arc::new(Self {
             remote,
             interval,
+            last_key: last_name.map(|name| with_slash(key) + name),
             current: RwLock::new((Arc::default(), begun)),
             known: Mutex::default(),
             is_renewing: AtomicBool::new(false),
@@ -170,7 +180,8 @@ impl<'a> Found<'a> {
                 }
                 _ => listed.key.clone(),
             };
-            self.add(&name, listed)
+            self.add(&name, listed)?;
+            Ok(if Some(name) == prefix.last_key { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
         self.known.queries.push(query);
         Ok(count)
@@ -215,6 +226,6 @@ fn split(key: &str) -> (&str, &str) {
     key.rsplit_once('/').unwrap_or(("", key))
 }
 
-fn with_slash(key: &str) -> String {
+pub(super) fn with_slash(key: &str) -> String {
     if key.is_empty() { String::new() } else { format!("{key}/") }
 }

@@ -9,6 +9,7 @@ use crate::format::names::{Kind, PartitionDir};
 use crate::log::LogError;
 use crate::log::files::name_of;
 use crate::log::gap::{Cause, Gap};
+use crate::log::metadata::{Cluster, TopicInCluster};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::replicas::labels::FIRST_COPY;
@@ -115,6 +116,13 @@ impl Tree {
     pub(crate) fn numbered(&self, topic: &str) -> impl Iterator<Item = &Arc<Partition>> {
         let partitions = self.topics.get(topic).into_iter().flatten();
         partitions.filter(|partition| partition.label.parse::<PartitionId>().is_ok())
+    }
+
+    /// Returns the configuration of a topic in its cluster, or else the one that a copy or a backup has noted.
+    pub(crate) fn described(&self, cluster: &Cluster, topic: &str) -> TopicInCluster {
+        let known = cluster.of_topic(topic);
+        let first = self.numbered(topic).next().filter(|_| known.id.is_none());
+        first.and_then(|first| first.noted_configs()).unwrap_or(known)
     }
 
     /// Names the source that holds a partition. A partition on a remote file system of its own counts as a source.

@@ -150,7 +150,7 @@ impl Group {
         }
     }
 
-    pub(super) fn without_records(name: String, kind: GroupType) -> Self {
+    pub(crate) fn without_records(name: String, kind: GroupType) -> Self {
         Self {
             name,
             partition: None,

@@ -5,6 +5,7 @@
 //! | `entries` | the names of the topics, and the form of the answers |
 //! | `written` | reads the topics in which coordinators write everything down |
 //! | `reported` | asks the coordinators of a live cluster |
+//! | `saved` | the groups in a backup |
 //! | [`last_records`] | the last record of each key in one partition |
 //! | [`state_topic`] | all partitions of an internal topic in the source |
 //! | [`spread`] | how many partitions the topic has, and which names belong to missing partitions |
@@ -21,6 +22,7 @@ pub mod members;
 pub(crate) mod next_records;
 pub mod open_transactions;
 mod reported;
+mod saved;
 pub mod share_state;
 pub mod spread;
 pub mod state_topic;
@@ -38,6 +40,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::log::LogError;
+use crate::log::backup::runs::OpenRun;
 use crate::log::catalog::{Catalog, Tree};
 use crate::log::coordinators::groups::{Group, GroupType};
 use crate::log::coordinators::next_records::{NextRecords, Positions};
@@ -57,6 +60,7 @@ pub struct Coordinators {
     written: StateTopics,
     /// The coordinators themselves, if the source is a live cluster.
     live: Option<Reporters>,
+    backup: Option<Arc<OpenRun>>,
     /// See [`Self::recent_group`].
     recent: Mutex<Option<(Instant, Arc<Group>)>>,
 }
@@ -65,12 +69,17 @@ impl Coordinators {
     /// Creates the coordinators of a source.
     pub fn of(source: &Catalog) -> Self {
         let live = source.coordinators().map(|(cluster, path)| Reporters::new(cluster.clone(), path.clone()));
-        Self { written: StateTopics::default(), live, recent: Mutex::default() }
+        Self {
+            written: StateTopics::default(),
+            live,
+            backup: source.backup().cloned(),
+            recent: Mutex::default(),
+        }
     }
 
     /// Whether the source has information about groups.
     pub fn have_groups(&self, tree: &Tree) -> bool {
-        self.live.is_some() || self.written.offsets.is_in(tree)
+        self.live.is_some() || self.backup.is_some() || self.written.offsets.is_in(tree)
     }
 
     /// Whether the source has information about transactions.
@@ -80,7 +89,7 @@ impl Coordinators {
 
     /// Whether finding the groups takes no more than reading `bytes`.
     pub fn are_groups_near(&self, tree: &Tree, bytes: u64) -> bool {
-        self.live.is_some() || self.written.offsets.is_near(tree, bytes)
+        self.live.is_some() || self.backup.is_some() || self.written.offsets.is_near(tree, bytes)
     }
 
     /// Whether finding the transactions takes no more than reading `bytes`.
@@ -107,9 +116,10 @@ impl Coordinators {
         only: Option<&[u8]>,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Arc<[u8]>>>, LogError> {
-        match &self.live {
-            Some(live) => live.group_names(only).map(Some),
-            None => self.written.group_names(tree, only, count),
+        match (&self.live, &self.backup) {
+            (Some(live), _) => live.group_names(only).map(Some),
+            (None, Some(run)) => Ok(Some(saved::group_names(&run.topics))),
+            (None, None) => self.written.group_names(tree, only, count),
         }
     }
 
@@ -157,6 +167,9 @@ impl Coordinators {
         only: Option<&[u8]>,
         count: PartitionCount<'_>,
     ) -> Result<Option<CoordinatorEntries<Group>>, LogError> {
+        if let Some(run) = &self.backup {
+            return Ok(Some(saved::groups(&run.topics, only)));
+        }
         let Some(live) = &self.live else { return self.written.groups(tree, only, count) };
         let mut known = live.groups(only)?;
         if known.found.iter().any(|group| group.kind == GroupType::Share) {

@@ -12,7 +12,7 @@ use crate::units::Offset;
 
 impl Partition {
     /// Returns the id of the topic; `None` before Kafka 2.8.
-    pub(in crate::log) fn topic_id(&self) -> Option<Uuid> {
+    pub(crate) fn topic_id(&self) -> Option<Uuid> {
         if let Some(cluster) = self.shared.source.services().brokers {
             return cluster.last_metadata().topic(&self.name.topic)?.id;
         }

@@ -330,7 +330,7 @@ impl Partition {
     }
 
     /// Whether a broker or another writer has locked the data directory.
-    pub(in crate::log) fn is_in_use(&self) -> bool {
+    pub(crate) fn is_in_use(&self) -> bool {
         let directory = self.checkpoints().and_then(|checkpoints| checkpoints.directory.as_deref());
         directory.or_else(|| self.origin.path().parent()).is_some_and(files::is_locked)
     }

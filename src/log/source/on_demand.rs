@@ -51,6 +51,9 @@ pub trait OnDemand {
     /// are known.
     fn begin_scan(&self) {}
 
+    /// Says that all records must come from the source itself, and that none may stay in the cache.
+    fn bypass_cache(&self) {}
+
     /// Forgets the fetched segments within these offsets, since their reader has passed them. The cache keeps their files.
     fn release(&self, _partition: &PartitionInfo, _offsets: Range<Offset>) {}
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use crate::client::{Cluster, ConfigSource, Traffic};
+use crate::client::{Cluster, Config, ConfigSource, Traffic};
 use crate::format::uuid::Uuid;
 
 /// The optional parts of a source. The default has none.
@@ -83,6 +83,12 @@ impl TopicConfigs for Cluster {
             tracing::debug!(topic, %error, "the topic's configurations are not known");
             Vec::new()
         });
+        TopicInCluster::reported(id, configs)
+    }
+}
+
+impl TopicInCluster {
+    pub(crate) fn reported(id: Option<Uuid>, configs: Vec<Config>) -> Self {
         let configs = configs.into_iter().filter_map(|config| {
             let layer = match config.source {
                 ConfigSource::Topic => Layer::Topic,
@@ -93,6 +99,6 @@ impl TopicConfigs for Cluster {
             };
             Some((config.name, (config.value?, layer)))
         });
-        TopicInCluster { id, configs: configs.collect::<BTreeMap<_, _>>() }
+        Self { id, configs: configs.collect::<BTreeMap<_, _>>() }
     }
 }

@@ -119,6 +119,15 @@ impl TransactionOutcomes {
         }
     }
 
+    /// Returns the outcomes for a log that will never get its missing markers.
+    pub(crate) fn with_open_ones_aborted(&self) -> Self {
+        let mut ended = self.clone();
+        for (producer, OpenTxn { first, .. }) in ended.open.drain() {
+            ended.aborted.entry(producer).or_default().push((first, self.scanned_to));
+        }
+        ended
+    }
+
     /// Applies the next event. Events of the same producer must come in order.
     pub fn apply(&mut self, event: &TxnEvent) {
         let TxnEvent { kind, producer, epoch, offset, timestamp } = *event;

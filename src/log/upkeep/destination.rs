@@ -43,6 +43,9 @@ pub fn check<P: AsRef<Path>>(path: &Path, sources: &[P]) -> Result<(), Destinati
             above.display()
         ));
     }
+    if let Some(above) = real.ancestors().find(|above| above.join(names::BACKUP_MARK).exists()) {
+        return refuse(format!("{} is a backup, which only `topicfs backup` writes to", above.display()));
+    }
     if let Some(there) = real.ancestors().find(|above| above.exists()).filter(|there| there.is_dir())
         && let Err(error @ (Errno::ACCESS | Errno::PERM | Errno::ROFS)) =
             accessat(CWD, there, Access::WRITE_OK | Access::EXEC_OK, AtFlags::EACCESS)

@@ -58,11 +58,13 @@ impl DataDirectory {
                 Ok(meta) => directory.has_directory_id = meta.directory_id.is_some(),
                 Err(problem) => problems.push(problem),
             },
-            Ok(None) if has_topic_ids(path) => problems.push(Problem::of_file(
-                &meta,
-                Kind::Missing,
-                "there is no such file; a KRaft broker refuses the directory until it is formatted",
-            )),
+            Ok(None) if has_topic_ids(path) && !files::attached::is_in_backup(path) => {
+                problems.push(Problem::of_file(
+                    &meta,
+                    Kind::Missing,
+                    "there is no such file; a KRaft broker refuses the directory until it is formatted",
+                ));
+            }
             Ok(None) => {}
             Err(problem) => problems.push(problem),
         }
@@ -99,6 +101,24 @@ impl DataDirectory {
             Problem::of_file(&self.path.join(name.to_string()), Kind::LostEnd, cause)
         };
         points.into_iter().flat_map(|points| &points.offsets).filter(is_lost).map(problem).collect()
+    }
+
+    /// Finds the first missing partition of each topic that `topicfs copy` has noted. A broker may hold only some of them.
+    pub(super) fn lost_copies(&self, tree: &Tree) -> Vec<Problem> {
+        if !files::exists(&self.path.join(names::NOTES))
+            || files::exists(&self.path.join(names::META_PROPERTIES))
+        {
+            return Vec::new();
+        }
+        let lost = |topic: &String| {
+            let count = tree.numbered(topic).next()?.noted(|note| Some(note.description.partitions))?;
+            let mut held = tree.numbered(topic).map(|one| one.name.partition);
+            let missing = (0..count).find(|number| held.next() != Some(*number))?;
+            let cause =
+                format!("there is no such partition, but {} says that the topic has {count}", names::NOTES);
+            Some(Problem::of_file(&self.path.join(format!("{topic}-{missing}")), Kind::LostEnd, cause))
+        };
+        tree.topics.keys().filter_map(lost).collect()
     }
 
     /// Whether compaction may have made gaps in a partition.

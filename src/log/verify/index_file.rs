@@ -127,9 +127,9 @@ pub(super) fn wrong_txn(path: &Path, len: u64, wrong: WrongTxn) -> Problem {
     Problem::of_file(path, Kind::TxnIndex, cause).at(Position(position), len).about(wrong.offset)
 }
 
-/// Whether the segment comes from a tiered store, which keeps all indexes in one file. That file is not read.
-pub(super) fn are_joined(log: &Path) -> bool {
-    files::is_file(&files::tiered::beside(log, TieredType::Indexes))
+/// Whether the segment needs no index files. A backup has none, and a tiered store keeps all in one file, which is not read.
+pub(super) fn are_optional(log: &Path) -> bool {
+    files::attached::is_in_backup(log) || files::is_file(&files::tiered::beside(log, TieredType::Indexes))
 }
 
 /// The log beside a segment's index.

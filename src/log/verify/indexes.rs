@@ -7,7 +7,7 @@ use crate::format::names::FileType;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
-use crate::log::verify::index_file::{IndexFile, are_joined, wrong_txn};
+use crate::log::verify::index_file::{IndexFile, are_optional, wrong_txn};
 use crate::log::verify::offset_index::OffsetIndexCheck;
 use crate::log::verify::report::ProblemList;
 use crate::log::verify::time_index::TimeIndexCheck;
@@ -21,8 +21,8 @@ pub(super) struct Indexes {
     offsets: Option<IndexFile>,
     times: Option<IndexFile>,
     transactions: Option<IndexFile>,
-    /// Whether the segment comes from a tiered store, which keeps all indexes in one file. That file is not read.
-    are_joined: bool,
+    /// See [`are_optional`].
+    are_optional: bool,
 }
 
 /// The results of reading the log that the index checks need.
@@ -58,7 +58,7 @@ impl Indexes {
             offsets: read(FileType::OffsetIndex),
             times: read(FileType::TimeIndex),
             transactions: read(FileType::TxnIndex),
-            are_joined: are_joined(&segment.path),
+            are_optional: are_optional(&segment.path),
         }
     }
 
@@ -154,7 +154,7 @@ impl Indexes {
         wrong: Vec<WrongTxn>,
         found: &mut ProblemList,
     ) {
-        if self.are_joined {
+        if self.are_optional {
             return;
         }
         let Some(index) = &self.transactions else {
@@ -175,7 +175,7 @@ impl Indexes {
 
     /// Reports missing and empty indexes.
     pub(super) fn report_missing(&self, log: &LogSummary<'_>, found: &mut ProblemList) {
-        if self.are_joined || !self.are_known() || !log.segment.has_files_beside() {
+        if self.are_optional || !self.are_known() || !log.segment.has_files_beside() {
             return;
         }
         let mut report = |file_type, cause| {

@@ -16,7 +16,7 @@ use crate::log::segment::beside::beside;
 use crate::log::verify::data_directory::{Compaction, DataDirectory};
 use crate::log::verify::directory::Listing;
 use crate::log::verify::epochs::{self, EpochRun};
-use crate::log::verify::index_file::{are_joined, wrong_txn};
+use crate::log::verify::index_file::{are_optional, wrong_txn};
 use crate::log::verify::report::{Counts, ProblemList, Progress, Report};
 use crate::log::verify::segment::{self, Gap, SegmentContext, SegmentReport};
 use crate::log::verify::txn_index::OpenTxns;
@@ -108,7 +108,7 @@ impl Job {
             let path = beside(&segment.path, FileType::TxnIndex);
             let len = files::stat(&path).map_or(0, |meta| meta.len());
             let wrong = open.pass(carried);
-            if !are_joined(&segment.path) {
+            if !are_optional(&segment.path) {
                 found.extend(wrong.into_iter().map(|wrong| wrong_txn(&path, len, wrong)));
             }
         }

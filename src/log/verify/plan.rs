@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use crate::log::LogError;
+use crate::log::backup::check;
+use crate::log::backup::runs::OpenRun;
 use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::real;
@@ -29,6 +31,7 @@ pub struct Plan {
     jobs: Vec<Job>,
     /// Numbers of jobs and their segments. A partition without segments, or of a live cluster, has one item.
     work: Vec<(usize, Option<usize>)>,
+    backups: Vec<Arc<OpenRun>>,
 }
 
 impl Plan {
@@ -41,11 +44,14 @@ impl Plan {
             let (directory, problems) = DataDirectory::read(path);
             top.extend(problems);
             top.extend(directory.lost_partitions(&tree));
+            top.extend(directory.lost_copies(&tree));
             top.extend(bootstrap(path, source));
             directories.insert(real(path), Arc::new(directory));
         }
         let partitions = sources::partitions(&tree);
         top.extend(topic_ids::check(source, &partitions));
+        top.extend(partitions.iter().flat_map(|partition| partition.noted_gaps()).map(|gap| gap.problem));
+        top.dedup();
         let mut jobs = Vec::new();
         for partition in partitions {
             let around = sources::data_directory_of(&partition);
@@ -64,7 +70,7 @@ impl Plan {
                 count => work.extend((0..count).map(|segment| (number, Some(segment)))),
             }
         }
-        Self { top, jobs, work }
+        Self { top, jobs, work, backups: source.archives.backups.clone() }
     }
 
     /// Bytes of logs to read.
@@ -78,6 +84,9 @@ impl Plan {
 
     /// Checks everything with `threads` threads, and calls `emit` with each partition's report in order.
     pub fn run(self, threads: usize, progress: Progress<'_>, emit: &mut (dyn FnMut(Report) + Send)) {
+        for run in &self.backups {
+            check::check(&run.runs).into_iter().for_each(|problem| emit(Report::of([problem])));
+        }
         emit(Report::of(self.top.iter().cloned()));
         let slots: Vec<PendingReports> =
             self.jobs.iter().map(|job| PendingReports::new(job.segments.len())).collect();

@@ -41,11 +41,16 @@ impl Sources {
         for (spec, cluster, access) in specs {
             let own_parts = split_spec(&spec);
             if own_parts.is_empty() || cluster.is_some() {
+                access.options.refuse_as_of()?;
                 sources.catalogs.push(Catalog::open_with(&spec, cluster, options, &access)?);
                 continue;
             }
             for part in own_parts {
-                sources.archives.attach(Path::new(&part), &access)?;
+                let backups = sources.archives.backups.len();
+                let part = sources.archives.attach_source(part, &access)?;
+                if sources.archives.backups.len() == backups {
+                    access.options.refuse_as_of()?;
+                }
                 if is_single_file(Path::new(&part)) {
                     sources.files.push(part.into());
                 } else {

@@ -1,17 +1,20 @@
-//! Lists and reads the objects of an S3 bucket. It sends only GET requests, so it can change nothing.
+//! Lists, reads, creates and deletes the objects of an S3 bucket.
 //!
 //! | module | content |
 //! |---|---|
 //! | `server` | the user's options, and the URL that follows from them |
 //! | `listing` | the pages of a listing |
+//! | `writing` | the only requests that change a bucket |
 //! | `refusal` | explains the server's errors |
 
 mod listing;
 mod refusal;
 mod server;
+pub(crate) mod writing;
 
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -60,6 +63,22 @@ pub(crate) struct BucketTraffic {
     pub(crate) read_bytes: u64,
 }
 
+/// A request, apart from its server and its signature.
+#[derive(Debug, Clone, Copy)]
+struct Request<'a> {
+    action: Action,
+    /// An escaped key, or a query with its `?`.
+    target: &'a str,
+    headers: &'a [(HeaderName, String)],
+    body: Option<&'a File>,
+}
+
+impl<'a> Request<'a> {
+    const fn new(action: Action, target: &'a str) -> Self {
+        Self { action, target, headers: &[], body: None }
+    }
+}
+
 /// The reason why one attempt has failed.
 #[derive(Debug)]
 enum Failure {
@@ -101,7 +120,7 @@ impl Bucket {
         *self.traffic.lock()
     }
 
-    /// Calls `add` for each object whose key begins with `prefix`.
+    /// Calls `add` for each object whose key begins with `prefix`, until it breaks.
     ///
     /// # Errors
     /// If a page can't be fetched, or `add` fails.
@@ -109,14 +128,18 @@ impl Bucket {
         &self,
         prefix: &str,
         depth: Depth,
-        mut add: impl FnMut(ListedObject) -> io::Result<()>,
+        mut add: impl FnMut(ListedObject) -> io::Result<ControlFlow<()>>,
     ) -> io::Result<()> {
         let mut token = None;
         loop {
             let target = format!("?{}", listing::query(prefix, depth, token.as_deref()));
-            let page = self.request(Action::List, &target, &[], |answer| Ok(document(answer)?))?;
+            let page = self.request(Request::new(Action::List, &target), |answer| Ok(document(answer)?))?;
             let (objects, next) = listing::parse(&page)?;
-            objects.into_iter().try_for_each(&mut add)?;
+            for object in objects {
+                if add(object)?.is_break() {
+                    return Ok(());
+                }
+            }
             match next {
                 None => return Ok(()),
                 next if next == token => {
@@ -136,7 +159,8 @@ impl Bucket {
         let mut headers =
             vec![(header::RANGE, format!("bytes={}-{}", range.start, range.end.saturating_sub(1)))];
         headers.extend(object.etag.as_ref().map(|etag| (header::IF_MATCH, format!("\"{etag}\""))));
-        self.request(Action::Read, &server::escaped(&object.key), &headers, |answer| {
+        let target = server::escaped(&object.key);
+        self.request(Request { headers: &headers, ..Request::new(Action::Read, &target) }, |answer| {
             check_range(&answer, object, &range).map_err(Failure::Lasting)?;
             let mut body = answer.into_body().into_reader();
             body.read_exact(buffer).map_err(ureq::Error::from)?;
@@ -147,18 +171,34 @@ impl Bucket {
         })
     }
 
+    /// Returns a whole object of at most `limit` bytes; `None` if there is none.
+    pub(crate) fn get(&self, key: &str, limit: u64) -> io::Result<Option<Vec<u8>>> {
+        let bytes = self.request(Request::new(Action::Read, &server::escaped(key)), |answer| {
+            match answer.into_body().with_config().limit(limit).read_to_vec() {
+                Err(ureq::Error::BodyExceedsLimit(_)) => {
+                    Err(Failure::Lasting(ErrorKind::FileTooLarge.into()))
+                }
+                bytes => Ok(bytes?),
+            }
+        });
+        match bytes {
+            Err(error) if error.kind() == ErrorKind::StaleNetworkFileHandle => Ok(None),
+            bytes => bytes.map(Some),
+        }
+    }
+
     /// Repeats a request, with growing pauses, until `receive` accepts an answer or the time is over.
     fn request<T>(
         &self,
-        action: Action,
-        target: &str,
-        headers: &[(HeaderName, String)],
+        request: Request<'_>,
         mut receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
     ) -> io::Result<T> {
-        let (deadline, mut pause) = (Instant::now() + self.timeout, FIRST_PAUSE);
+        // An upload on a slow link may take longer than the limit, so its time counts from the first failure.
+        let mut deadline = request.body.is_none().then(|| Instant::now() + self.timeout);
+        let mut pause = FIRST_PAUSE;
         loop {
             let server = self.server.read().clone();
-            let error = match self.attempt(&server, action, target, headers).and_then(&mut receive) {
+            let error = match self.attempt(&server, request).and_then(&mut receive) {
                 Ok(received) => return Ok(received),
                 Err(failure) => {
                     self.traffic.lock().failures += 1;
@@ -168,7 +208,7 @@ impl Bucket {
                     }
                 }
             };
-            if Instant::now() + pause >= deadline {
+            if Instant::now() + pause >= *deadline.get_or_insert(Instant::now() + self.timeout) {
                 let message = format!("{server} has given no usable answer for {:?}: {error}", self.timeout);
                 return Err(io::Error::new(ErrorKind::TimedOut, message));
             }
@@ -181,19 +221,18 @@ impl Bucket {
     fn attempt(
         &self,
         server: &Server,
-        action: Action,
-        target: &str,
-        headers: &[(HeaderName, String)],
+        Request { action, target, headers, body }: Request<'_>,
     ) -> Result<Response<Body>, Failure> {
-        let mut request = server.request(target, headers)?;
+        let mut request = server.request(action.method(), target, headers)?;
         if let Some(credentials) = self.credentials() {
             aws::sign_for_s3(&mut request, &credentials.get(Instant::now() + self.timeout)?, &server.region)?;
         }
         match action {
             Action::List => self.traffic.lock().listings += 1,
             Action::Read => self.traffic.lock().reads += 1,
+            Action::Create | Action::Delete => {}
         }
-        let answer = server.send(request).map_err(|error| self.unreached(server, error))?;
+        let answer = server.send(request, body).map_err(|error| self.unreached(server, error))?;
         self.has_answered.store(true, Ordering::Relaxed);
         if answer.status().is_success() {
             return Ok(answer);

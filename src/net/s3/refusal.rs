@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read};
 
 use serde::Deserialize;
 use ureq::Body;
-use ureq::http::{Response, StatusCode};
+use ureq::http::{Method, Response, StatusCode};
 
 use crate::net::aws::Credentials;
 
@@ -15,6 +15,18 @@ const MAX_ERROR_BYTES: u64 = 64 * 1024;
 pub(super) enum Action {
     List,
     Read,
+    Create,
+    Delete,
+}
+
+impl Action {
+    pub(super) const fn method(self) -> Method {
+        match self {
+            Self::List | Self::Read => Method::GET,
+            Self::Create => Method::PUT,
+            Self::Delete => Method::DELETE,
+        }
+    }
 }
 
 /// An answer that is no success.
@@ -59,7 +71,8 @@ impl Refusal {
     }
 
     pub(super) fn is_passing(&self) -> bool {
-        matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504) || self.code == "RequestTimeout"
+        matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504)
+            || ["RequestTimeout", "ConditionalRequestConflict"].contains(&self.code.as_str())
     }
 
     /// Whether other credentials may help.
@@ -73,6 +86,12 @@ impl Refusal {
         let (kind, cause) = match (self.code.as_str(), self.status.as_u16(), action) {
             ("NoSuchBucket", ..) => (Other, "there is no such bucket"),
             (_, 404 | 412 | 416, Action::Read) => return replaced(),
+            (_, 412, Action::Create) => (ErrorKind::AlreadyExists, "the object exists"),
+            (_, 404, Action::Delete) => (ErrorKind::NotFound, "there is no such object"),
+            (_, 501, Action::Create) => {
+                (Other, "the server doesn't offer this encryption, or no conditional writes")
+            }
+            (_, 507, _) => (ErrorKind::StorageFull, "the server has no space left"),
             ("ExpiredToken" | "TokenRefreshRequired", ..) => {
                 (PermissionDenied, "the credentials have expired: log in again, as with `aws sso login`")
             }
@@ -97,6 +116,11 @@ impl Refusal {
                 (PermissionDenied, "the user lacks the right s3:ListBucket for this prefix")
             }
             (_, 401 | 403, Action::Read) => (PermissionDenied, "the user lacks the right s3:GetObject"),
+            (_, 401 | 403, Action::Create) => (
+                PermissionDenied,
+                "the user lacks the right s3:PutObject, or the bucket demands another encryption",
+            ),
+            (_, 401 | 403, Action::Delete) => (PermissionDenied, "the user lacks the right s3:DeleteObject"),
             (_, 300..=399, _) => {
                 (Other, "the server redirects to another one: check s3.region and s3.endpoint")
             }

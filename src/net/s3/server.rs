@@ -1,13 +1,15 @@
 //! Finds the server of a bucket from the user's options, the environment and the AWS profile.
 
 use std::fmt;
+use std::fs::File;
+use std::io::Seek;
 use std::path::Path;
 use std::time::Duration;
 
 use percent_encoding::utf8_percent_encode;
 use ureq::Body;
 use ureq::http::request::Parts;
-use ureq::http::{HeaderName, Request, Response};
+use ureq::http::{HeaderName, Method, Request, Response};
 
 use crate::net::aws::{Credentials, RESERVED};
 use crate::net::http::{Endpoint, HttpError, Session};
@@ -148,16 +150,19 @@ impl Server {
     /// `target` is an escaped key, or a query with its `?`.
     pub(super) fn request(
         &self,
+        method: Method,
         target: &str,
         headers: &[(HeaderName, String)],
     ) -> Result<Parts, ureq::Error> {
-        let request = Request::get(format!("{}{target}", self.url));
+        let request = Request::builder().method(method).uri(format!("{}{target}", self.url));
         let request = headers.iter().fold(request, |request, (name, value)| request.header(name, value));
         Ok(request.body(())?.into_parts().0)
     }
 
-    pub(super) fn send(&self, request: Parts) -> Result<Response<Body>, HttpError> {
-        self.session.send(Request::from_parts(request, ()))
+    pub(super) fn send(&self, request: Parts, body: Option<&File>) -> Result<Response<Body>, HttpError> {
+        let Some(mut file) = body else { return self.session.send(Request::from_parts(request, ())) };
+        file.rewind().map_err(HttpError::Io)?;
+        self.session.send(Request::from_parts(request, file))
     }
 }
 

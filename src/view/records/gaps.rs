@@ -83,7 +83,8 @@ impl Snapshot {
         if partition.makes_segments() {
             return Ok(Vec::new());
         }
-        let mut gaps = Vec::from_iter(partition.unfinished());
+        let mut gaps = partition.noted_gaps();
+        gaps.extend(partition.unfinished());
         if !self.scope.from_first_segment {
             gaps.extend(partition.unreadable_bound(Bound::LogStart));
         }

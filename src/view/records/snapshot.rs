@@ -80,6 +80,16 @@ impl Snapshot {
         Ok(Self { transactions, ..self.clone() })
     }
 
+    /// Also shows the committed records behind open transactions, unless a broker may still end these.
+    pub(crate) fn past_open_transactions(mut self) -> Self {
+        if let TransactionState::Scanned(outcomes) = &mut self.transactions
+            && !self.view.partition.is_in_use()
+        {
+            *outcomes = Arc::new(outcomes.with_open_ones_aborted());
+        }
+        self
+    }
+
     /// Returns a snapshot that lists the segments again, but keeps what this one knows of transactions.
     pub(crate) fn listed_anew(&self) -> Self {
         Self { segments: OnceCell::new(), ..self.clone() }

@@ -35,6 +35,7 @@ pub(super) fn api_versions() -> ApiVersionsResponse {
         (ApiKey::DescribeLogDirs, 3, 4),
         (ApiKey::InitProducerId, 0, 5),
         (ApiKey::Produce, 3, 12),
+        (ApiKey::ListGroups, 0, 5),
     ])
 }
 

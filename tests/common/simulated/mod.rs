@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::{ApiKey, InitProducerIdResponse};
+use kafka_protocol::messages::{ApiKey, InitProducerIdResponse, ListGroupsResponse};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 pub use self::faults::{Damage, Fault};
@@ -147,6 +147,7 @@ impl Shared {
             ApiKey::OffsetForLeaderEpoch => request.encode(&state.ends_of_epochs(broker, &request.decode())),
             ApiKey::DescribeConfigs => request.encode(&answers::refused_configs(&request.decode())),
             ApiKey::DescribeLogDirs => request.encode(&answers::refused_log_dirs()),
+            ApiKey::ListGroups => request.encode(&ListGroupsResponse::default()),
             ApiKey::InitProducerId => {
                 request.encode(&InitProducerIdResponse::default().with_producer_id(7.into()))
             }

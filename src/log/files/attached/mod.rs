@@ -20,7 +20,7 @@ use crate::log::files::identity::Stat;
 /// The oldest is first. An archive is detached when its last owner drops it.
 static ATTACHED: RwLock<Vec<Weak<Archive>>> = RwLock::new(Vec::new());
 
-/// A tar file, or a prefix in a bucket.
+/// A tar file, a prefix in a bucket, or a run of a backup.
 pub(in crate::log) struct Archive {
     /// The tar file or `s3://BUCKET`, as the user wrote it.
     pub(in crate::log) root: PathBuf,
@@ -30,6 +30,7 @@ pub(in crate::log) struct Archive {
     pub(in crate::log) scope: PathBuf,
     /// Identifies the bucket that has the bytes. `None` if they are on this machine.
     pub(in crate::log) bucket: Option<u64>,
+    pub(in crate::log) is_backup: bool,
     /// Returns the current members without waiting.
     pub(in crate::log) tree: Box<dyn Fn() -> Arc<Tree> + Send + Sync>,
 }
@@ -57,9 +58,16 @@ pub(in crate::log) fn is_far(path: &Path) -> bool {
     locate(path).is_some_and(|place| place.archive.bucket.is_some())
 }
 
+/// Whether `path` lies in a run of a backup, which lacks the files that only a broker needs.
+pub(in crate::log) fn is_in_backup(path: &Path) -> bool {
+    locate(path).is_some_and(|place| place.archive.is_backup)
+}
+
 /// Returns the tar file on this machine that `path` lies in.
 pub(crate) fn tar_around(path: &Path) -> Option<PathBuf> {
-    locate(path).filter(|place| place.archive.bucket.is_none()).map(|place| place.archive.real_root.clone())
+    locate(path)
+        .filter(|place| place.archive.bucket.is_none() && !place.archive.is_backup)
+        .map(|place| place.archive.real_root.clone())
 }
 
 impl Archive {

@@ -95,10 +95,21 @@ impl Tree {
     /// # Errors
     /// If there are too many members.
     pub(in crate::log) fn add(&mut self, name: &Path, member: Member) -> io::Result<()> {
+        self.add_unlimited(name, member);
+        if self.count > MAX_MEMBERS {
+            return Err(io::Error::other(format!(
+                "it has more than {MAX_MEMBERS} files, which is the limit"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::add`], for a backup, which must open however large it has grown.
+    pub(in crate::log) fn add_unlimited(&mut self, name: &Path, member: Member) {
         let Some(path) = inside(name) else {
             let name = name.to_string_lossy().chars().take(200).collect::<String>();
             self.note(0, 0, format!("{name} is not shown: its name has `..`, or is too long or too deep"));
-            return Ok(());
+            return;
         };
         let (mut path, mut member) = (path.as_path(), member);
         while let Some((parent, name)) = path.parent().zip(path.file_name()) {
@@ -109,12 +120,6 @@ impl Tree {
             }
             (path, member) = (parent, Member::Folder);
         }
-        if self.count > MAX_MEMBERS {
-            return Err(io::Error::other(format!(
-                "it has more than {MAX_MEMBERS} files, which is the limit"
-            )));
-        }
-        Ok(())
     }
 
     /// A directory wins over a file of the same name. Tools that mount buckets mark directories with empty objects.

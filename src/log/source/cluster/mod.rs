@@ -344,6 +344,10 @@ impl OnDemand for ClusterSource {
         self.shared.cache.limit_to_share();
     }
 
+    fn bypass_cache(&self) {
+        self.shared.cache.bypass();
+    }
+
     fn release(&self, info: &PartitionInfo, offsets: Range<Offset>) {
         let partition = self.shared.partition(info);
         let mut state = partition.state.lock();

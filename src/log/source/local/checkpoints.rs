@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::format::{checkpoint, names};
 use crate::log::files::{self, FileId, FileState, attached};
+use crate::log::notes::CachedNotes;
 use crate::units::{Offset, TopicPartition};
 
 /// A bucket that has failed is asked again after this time. Every request needs the checkpoints, and must not wait each time.
@@ -27,6 +28,7 @@ pub struct Checkpoints {
     pub(in crate::log) high_watermark: Option<CheckpointFile>,
     pub(in crate::log) recovery_point: Option<CheckpointFile>,
     pub(in crate::log) cleaner: Option<CheckpointFile>,
+    pub(in crate::log) notes: CachedNotes,
 }
 
 /// One checkpoint file, such as `log-start-offset-checkpoint`.
@@ -61,6 +63,7 @@ impl Checkpoints {
             high_watermark: checkpoint(names::HIGH_WATERMARKS),
             recovery_point: checkpoint(names::RECOVERY_POINTS),
             cleaner: checkpoint(names::CLEANER_OFFSETS),
+            notes: CachedNotes::default(),
         }
     }
 

@@ -23,7 +23,13 @@ pub(in crate::log) fn roots_in(path: &Path) -> Result<Vec<PathBuf>, LogError> {
         return Ok(vec![path.to_owned()]);
     }
     let (mut roots, mut others, mut left) = (Vec::new(), Vec::new(), vec![path.to_owned()]);
+    let mut backups = Vec::new();
     while let Some(directory) = left.pop() {
+        if files::is_file(&directory.join(names::BACKUP_MARK)) {
+            backups
+                .push(format!("{} is a backup, which is read only if SOURCE names it", directory.display()));
+            continue;
+        }
         if is_of_store(&directory) {
             roots.push(directory);
             continue;
@@ -41,7 +47,11 @@ pub(in crate::log) fn roots_in(path: &Path) -> Result<Vec<PathBuf>, LogError> {
         others.extend(rest);
         left.extend(folders.into_iter().rev());
     }
-    if roots.is_empty() { Err(not_a_source(path, &refusal(&others))) } else { Ok(roots) }
+    if roots.is_empty() {
+        return Err(not_a_source(path, &backups.pop().unwrap_or_else(|| refusal(&others))));
+    }
+    backups.iter().for_each(|text| tracing::warn!("{text}"));
+    Ok(roots)
 }
 
 /// Returns the directories and the other entries of a directory.

@@ -16,6 +16,7 @@ use std::time::SystemTime;
 use crate::format::names::{self, Kind, PartitionDir, RemoteIndexFile, SegmentFile};
 use crate::log::LogError;
 use crate::log::archive;
+use crate::log::backup::names::{DATA, RUNS};
 use crate::log::batches::heads::{self, HEAD_LEN, looks_like_text};
 use crate::log::files::unpacked;
 use crate::log::files::{self, FileId, attached, real};
@@ -99,6 +100,9 @@ pub fn data_directories(spec: &str) -> Result<Vec<PathBuf>, LogError> {
             let reason =
                 "buckets and tar files can only be read. `topicfs salvage` makes a data directory of one";
             return Err(not_a_source(archive::shown(path), reason));
+        }
+        if files::real(path).ancestors().any(|above| above.join(names::BACKUP_MARK).exists()) {
+            return Err(not_a_source(path, "this is a backup, which only `topicfs backup` writes to"));
         }
         let listing = Listing::of(path)?;
         if listing.segments > 0 && listing.partitions == 0 {
@@ -189,6 +193,8 @@ impl Listing {
         }
         let reason = if redpanda::has_segments(path) {
             redpanda::REFUSAL
+        } else if [RUNS, DATA].iter().all(|name| path.join(name).is_dir()) {
+            "is no Kafka data directory. If it is a backup, its file TOPICFS-BACKUP is missing: an empty one will do"
         } else if self.cached_indexes > 0 {
             "holds a broker's copies of the indexes of tiered segments: name the store that has the segments"
         } else if self.logs > 0 {

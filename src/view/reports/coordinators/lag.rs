@@ -82,6 +82,10 @@ impl GroupPartition {
 }
 
 impl GroupLag {
+    pub(crate) const fn without_partitions(group: Group) -> Self {
+        Self { group, partitions: Vec::new(), only_pending: Vec::new() }
+    }
+
     /// Computes the lag of `group`.
     pub fn new(group: Group, context: &GroupContext<'_>) -> Self {
         let partitions = match group.kind {

@@ -1,0 +1,117 @@
+//! The arguments of `topicfs backup` and `topicfs restore`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::examples::{BACKUP_EXAMPLES, RESTORE_EXAMPLES};
+use super::shared::OptionArgs;
+use crate::config::parse_duration;
+
+/// `topicfs backup`
+#[derive(Debug, Args)]
+#[command(after_help = BACKUP_EXAMPLES)]
+pub struct BackupArgs {
+    /// As for `mount`; nothing in it is changed. With --list: the backup
+    pub(crate) source: String,
+    /// A directory or s3://BUCKET/PREFIX: a new one, or an earlier backup of the same cluster
+    #[arg(required_unless_present = "list")]
+    pub(crate) destination: Option<String>,
+    /// The arguments `TOPIC` and `--exclude`.
+    #[command(flatten)]
+    pub(crate) selection: SelectionArgs,
+    /// Remove the runs that are older, such as 30d, and the files that only they need
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) keep: Option<Duration>,
+    /// With --keep: how long those files stay for their readers. A later run deletes them
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "1d", requires = "keep")]
+    pub(crate) grace: Duration,
+    /// Stop keeping the last state of a topic that is deleted or left out; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub(crate) forget: Vec<String>,
+    /// Fetch all records again, as after `verify` has found a damaged file
+    #[arg(long)]
+    pub(crate) anew: bool,
+    /// Ask the bucket for server-side encryption
+    #[arg(long, value_name = "ALGORITHM", value_parser = ["AES256", "aws:kms", "aws:kms:dsse"])]
+    pub(crate) sse: Option<String>,
+    /// With --sse aws:kms: the key
+    #[arg(long, value_name = "ID", requires = "sse")]
+    pub(crate) sse_kms_key_id: Option<String>,
+    /// Show the runs of a backup
+    #[arg(long, conflicts_with_all = ["destination", "exclude", "keep", "forget", "anew", "sse"])]
+    pub(crate) list: bool,
+    /// Print a JSON object for each run
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// The arguments `-o` and `--config`.
+    #[command(flatten)]
+    pub(crate) options: OptionArgs,
+}
+
+/// `topicfs restore`
+#[derive(Debug, Args)]
+#[command(after_help = RESTORE_EXAMPLES)]
+pub struct RestoreArgs {
+    /// A backup, or any other source as for `mount`; -o as_of=TIME chooses a run
+    pub(crate) source: String,
+    /// A live cluster
+    pub(crate) destination: String,
+    /// The arguments `TOPIC` and `--exclude`.
+    #[command(flatten)]
+    pub(crate) selection: SelectionArgs,
+    /// Perform the plan. Without this, nothing is changed
+    #[arg(long)]
+    pub(crate) execute: bool,
+    /// Go on where an earlier restore has ended
+    #[arg(long)]
+    pub(crate) resume: bool,
+    /// Give a topic another name; may be repeated
+    #[arg(long, value_name = "OLD=NEW", value_parser = renaming)]
+    pub(crate) rename: Vec<(String, String)>,
+    /// End each partition before its first record of this time: 2026-11-28T10:05, @1795391861
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub(crate) to: Option<String>,
+    /// The number of replicas of new topics; by default that of the source
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    pub(crate) replicas: Option<i16>,
+    /// Leave the offsets of groups out
+    #[arg(long)]
+    pub(crate) no_groups: bool,
+    /// Write the map from old to new offsets, as CSV
+    #[arg(long, value_name = "FILE")]
+    pub(crate) offsets_file: Option<PathBuf>,
+    /// Register the schemas that the destination's registry lacks, and rewrite the ids in values
+    #[arg(long)]
+    pub(crate) register_schemas: bool,
+    /// Go on although retention will delete restored records
+    #[arg(long)]
+    pub(crate) allow_expired: bool,
+    /// The arguments `-o` and `--config`, which apply to both sides.
+    #[command(flatten)]
+    pub(crate) options: OptionArgs,
+}
+
+/// The topics of a backup or a restore.
+#[derive(Debug, Args)]
+pub(crate) struct SelectionArgs {
+    /// Names, or patterns such as 'pay*'; by default all topics but Kafka's own
+    #[arg(value_name = "TOPIC")]
+    pub(crate) topics: Vec<String>,
+    /// Leave out the topics with this name or pattern; may be repeated
+    #[arg(long, value_name = "TOPIC")]
+    pub(crate) exclude: Vec<String>,
+}
+
+/// Other backup tools take `6m` for six months. As minutes, it would remove nearly all runs.
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    parse_duration(text)
+        .filter(|_| !text.ends_with(['m', 'M']))
+        .ok_or("expected a number with s, min, h or d, such as 30d")
+}
+
+fn renaming(text: &str) -> Result<(String, String), &'static str> {
+    let (old, new) = text.split_once('=').ok_or("expected OLD=NEW")?;
+    Ok((old.to_owned(), new.to_owned()))
+}

@@ -1,0 +1,147 @@
+//! `topicfs backup`: takes a run of a backup, or lists its runs.
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::{Context as _, ensure};
+use serde::Serialize;
+
+use super::args::BackupArgs;
+use super::columns;
+use super::job::{Interruption, print_faults};
+use super::ls::human;
+use super::messages::{counted, result_bytes};
+use super::status::FOUND_WRONG;
+use crate::fs::mounted::Fs;
+use crate::jobs::backup::draft::Request;
+use crate::jobs::backup::listing::{self, Listing};
+use crate::jobs::backup::run::{self, Outcome};
+use crate::jobs::selection::Selection;
+use crate::log::backup::manifest::{Run, Summary};
+use crate::log::backup::names::{RunNumber, shown_run};
+use crate::log::backup::store::Store;
+use crate::log::files;
+use crate::mount::sys;
+use crate::net::s3::writing::Encryption;
+use crate::reader::opening::{archive_access, open_uncached};
+use crate::view::formats::record_json::iso;
+use crate::view::reports::coordinators::files::push_json_line;
+
+/// A run for `--json`.
+#[derive(Serialize)]
+struct Line<'a> {
+    run: RunNumber,
+    time: Option<String>,
+    time_ms: i64,
+    complete: bool,
+    #[serde(flatten)]
+    summary: &'a Summary,
+}
+
+pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
+    let selection = Selection::new(&args.selection.topics, &args.selection.exclude)?;
+    let request = Request {
+        selection,
+        anew: args.anew,
+        keep: args.keep,
+        grace: args.grace,
+        forget: args.forget.clone(),
+    };
+    let mut store = open_store(args, args.destination.as_deref().unwrap_or_default())?;
+    if let Some(algorithm) = args.sse.clone() {
+        let remote = store.remote.as_mut().context("--sse needs a bucket as DESTINATION")?;
+        remote.encryption = Some(Encryption { algorithm, kms_key: args.sse_kms_key_id.clone() });
+    }
+    sys::raise_open_files_limit();
+    let (source, config) = args.options.load_for(&args.source)?;
+    let fs = open_uncached(&source, &config)?;
+    check_apart(&fs, &store)?;
+    let store = Arc::new(store);
+    let Outcome { run, faults, removed_runs, deleted_files } =
+        Interruption::default().observe(|observer| run::take(&fs, &store, &request, observer))?;
+    print_faults("not saved", &faults);
+    print_runs(args, &[run]);
+    if removed_runs > 0 || deleted_files > 0 {
+        eprintln!(
+            "removed {}, and deleted {} whose grace period is over",
+            counted(removed_runs, "run"),
+            counted(deleted_files, "file")
+        );
+    }
+    if !faults.is_empty() && (args.keep.is_some() || !args.forget.is_empty()) {
+        eprintln!("topicfs: the run is incomplete, so it has removed nothing");
+    }
+    Ok(ExitCode::from(if faults.is_empty() { 0 } else { FOUND_WRONG }))
+}
+
+pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
+    let store = Arc::new(open_store(args, &args.source)?);
+    let Listing { runs, former, errors } = listing::list(&store)?;
+    print_runs(args, &runs);
+    for former in former.iter().filter(|_| !args.json) {
+        let time = columns::cell(iso(former.last_run.time_ms.0));
+        let source = store.root.join(shown_run(former.last_run.number));
+        eprintln!(
+            "the last state of the former topic {} is of {time}, in the SOURCE {}",
+            former.name,
+            source.display()
+        );
+    }
+    errors.iter().for_each(|error| eprintln!("topicfs: {error}"));
+    Ok(ExitCode::from(if errors.is_empty() { 0 } else { FOUND_WRONG }))
+}
+
+fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
+    let (place, config) = args.options.load_for(place)?;
+    let store = archive_access(&config.options).store(Path::new(&place))?;
+    let is_directory = !place.is_empty() && !place.contains(":/") && !store.root.is_file();
+    ensure!(store.remote.is_some() || is_directory, "a backup lies in a directory or at s3://BUCKET/PREFIX");
+    Ok(store)
+}
+
+/// A broker doesn't start with an unknown directory among its partitions.
+fn check_apart(source: &Fs, store: &Store) -> anyhow::Result<()> {
+    let root = std::path::absolute(&store.root)?;
+    let real = root.ancestors().find_map(|above| above.canonicalize().ok()).unwrap_or(root);
+    let is_inside = store.remote.is_none()
+        && source.source.directories().iter().any(|directory| real.starts_with(directory));
+    let is_same = source
+        .source
+        .backup()
+        .is_some_and(|run| files::real(&run.runs.store.root) == files::real(&store.root));
+    ensure!(!is_inside && !is_same, "{}: a backup can't lie in its source", store.root.display());
+    Ok(())
+}
+
+fn print_runs(args: &BackupArgs, runs: &[Run]) {
+    let lines = runs.iter().map(|Run { number, time_ms, summary, .. }| Line {
+        run: *number,
+        time: iso(time_ms.0),
+        time_ms: time_ms.0,
+        complete: summary.faults.is_empty(),
+        summary,
+    });
+    if args.json {
+        let mut out = Vec::new();
+        lines.for_each(|line| push_json_line(&line, &mut out));
+        return result_bytes(out);
+    }
+    let row = |Line { run, time, complete, summary, .. }| {
+        let Summary { topics, partitions, groups, new_bytes, .. } = summary;
+        let state = if complete { "complete" } else { "incomplete" };
+        vec![
+            run.to_string(),
+            columns::cell(time),
+            topics.to_string(),
+            partitions.to_string(),
+            groups.to_string(),
+            human(*new_bytes),
+            state.to_owned(),
+        ]
+    };
+    result_bytes(columns::table(
+        &["RUN", "TIME", "TOPICS", "PARTITIONS", "GROUPS", "ADDED", "STATE"],
+        lines.map(row),
+    ));
+}

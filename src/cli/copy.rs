@@ -1,0 +1,97 @@
+//! `topicfs copy`: copies a topic from any source to a cluster or a stopped directory.
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use super::args::CopyArgs;
+use super::job::{Interruption, load_sides};
+use super::messages::counted;
+use super::status::FOUND_WRONG;
+use super::{local_time, mount, named, own};
+use crate::config::Config;
+use crate::fs::names::time_names::Clock;
+use crate::jobs::copy;
+use crate::jobs::copy::request::Request;
+use crate::jobs::copy::source::Source;
+use crate::jobs::copy::state::{Place, State};
+use crate::jobs::destination::check_topic;
+use crate::log::source::data_directories;
+use crate::reader::bounds::Bound;
+
+/// Runs `topicfs copy`.
+pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
+    let interruption = Interruption::catch()?;
+    let begun = Instant::now();
+    let [(source_spec, source_config), (spec, config)] =
+        load_sides(&args.options, &args.source, &args.destination)?;
+    let source = open_source(&source_spec, &source_config, args)?;
+    let topic = args.new_topic.as_deref().unwrap_or(&source.topic);
+    check_topic(topic)?;
+    if args.create && is_new_directory(&spec) {
+        let sources = data_directories(&source_spec).unwrap_or_default();
+        own::create_empty_directory("the destination", Path::new(&spec), &sources)?;
+        eprintln!("topicfs: created the data directory {spec}");
+    }
+    let CopyArgs { create, append, resume, layout, .. } = *args;
+    let request = Request {
+        from: args.from.clone(),
+        create,
+        partitions: layout.partitions,
+        replicas: layout.replicas,
+        append,
+        resume,
+    };
+    let state = own::destination(&spec, &config, own::lock_for_mount)?.close_after(|destination| {
+        interruption.observe(|observer| copy::run(&source, destination, topic, &request, observer))
+    })?;
+    report(&state, begun.elapsed());
+    interruption.obey();
+    let is_exact = state.lacking().is_empty()
+        && (args.append || state.foreign_records() == 0 && !state.run.has_late_records);
+    Ok(ExitCode::from(if is_exact { 0 } else { FOUND_WRONG }))
+}
+
+fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<Source> {
+    let name = args.topic.contains('/').then(|| named::parse(&args.topic)).transpose()?;
+    let (topic, partition) =
+        name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
+    let clock = Clock::now(config.options.of_topic(&topic).timezone);
+    let [from, to] = Bound::parse_range([args.from.as_deref(), args.to.as_deref()], &clock)?;
+    local_time::note_bounds(&config.options, &topic, args.from.iter().chain(&args.to));
+    let whole = Source::new(mount::open(spec, config)?, &topic, config.options.chosen_for(&topic).isolation);
+    let source = Source { partition, from, to, follows: args.follow, ..whole };
+    source.fs.source.begin_scan();
+    source.check_usable().map(|()| source)
+}
+
+/// Whether nothing has this name, and it doesn't look like a mistyped address or client's file.
+fn is_new_directory(spec: &str) -> bool {
+    let is_file = [".properties", ".conf", ".config", ".yaml", ".yml"].iter().any(|end| spec.ends_with(end));
+    !is_file && !spec.contains([',', ':']) && Path::new(spec).symlink_metadata().is_err()
+}
+
+/// Prints the counts of the whole copy, also those of earlier runs.
+fn report(state: &State, time: Duration) {
+    println!("PARTITION       RECORDS  SOURCE-OFFSETS            COPY-OFFSETS");
+    for (partition, Place { records, first, next, start, end, .. }) in &state.partitions {
+        println!("{partition:<9} {records:>13}  {:<25} {start}..{end}", format!("{first}..{next}"));
+    }
+    for note in state.lacking() {
+        eprintln!("topicfs: not copied: {note}");
+    }
+    let foreign = state.foreign_records();
+    if foreign > 0 {
+        eprintln!(
+            "topicfs: others have written {} between those of the copy, or a broker has stored a delayed batch twice",
+            counted(foreign, "record")
+        );
+    }
+    eprintln!(
+        "copied {} of {} in {:.1} s. Offsets differ in the copy wherever the source has gaps or a later start, so those of consumer \
+         groups don't apply to it",
+        counted(state.records(), "record"),
+        counted(state.partitions.len(), "partition"),
+        time.as_secs_f64()
+    );
+}

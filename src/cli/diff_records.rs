@@ -1,0 +1,97 @@
+//! `topicfs diff --ignore-offsets`: prints whether two sources have the same committed records.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+
+use super::args::{DiffArgs, ReportFormat};
+use super::job::Interruption;
+use super::messages::{counted, result_bytes};
+use super::named::{self, Partitions};
+use super::status::{COULD_NOT_RUN, FOUND_WRONG};
+use crate::format::names::INTERNAL_TOPICS;
+use crate::fs::gaps;
+use crate::fs::mounted::Fs;
+use crate::jobs::compare::{Compared, compare};
+use crate::log::gap::Gap;
+use crate::units::printable::escape_json;
+
+pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<ExitCode> {
+    let [a, b] = sources.each_ref().map(|fs| {
+        let mut all = named::partitions(&fs.source, &args.partitions);
+        all.retain(|_, partition| {
+            !args.partitions.is_empty() || !INTERNAL_TOPICS.contains(&partition.name.topic.as_str())
+        });
+        all
+    });
+    named::check(&args.partitions, &a.keys().chain(b.keys()))?;
+    ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
+    let common: Vec<_> = a.keys().filter(|name| b.contains_key(*name)).collect();
+    let views = |fs: &Fs, all: &Partitions| fs.views_of_all(common.iter().map(|name| &*all[*name]));
+    let pairs: Vec<_> =
+        views(&sources[0], &a)?.into_iter().zip(views(&sources[1], &b)?).map(Into::into).collect();
+    let compared =
+        Interruption::default().observe(|observer| compare([&sources[0], &sources[1]], &pairs, observer))?;
+    let mut code = 0;
+    let mut gaps = [source_gaps(&sources[0], &a, args), source_gaps(&sources[1], &b, args)].concat();
+    for (name, mut compared) in common.iter().zip(compared) {
+        print(args.format, name, describe(&compared));
+        code = code.max(compared.difference.map_or(0, |_| FOUND_WRONG));
+        gaps.append(&mut compared.gaps);
+    }
+    for (side, own, other) in [("A", &a, &b), ("B", &b, &a)] {
+        for name in own.keys().filter(|name| !other.contains_key(*name)) {
+            print(args.format, name, (format!("only in {side}"), json!({"equal": false, "only_in": side})));
+            code = FOUND_WRONG;
+        }
+    }
+    gaps.iter()
+        .map(ToString::to_string)
+        .collect::<BTreeSet<_>>()
+        .iter()
+        .for_each(|gap| eprintln!("topicfs: {gap}"));
+    Ok(ExitCode::from(if gaps.iter().any(Gap::is_fault) { COULD_NOT_RUN } else { code }))
+}
+
+/// Returns the gaps that lie in none of the partitions.
+fn source_gaps(fs: &Fs, partitions: &Partitions, args: &DiffArgs) -> Vec<Gap> {
+    let call = fs.call();
+    let tree = call.tree();
+    let is_whole = |topic: &str| named::is_selected(topic, &args.partitions);
+    let topics: BTreeSet<_> =
+        partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();
+    let of_topics = topics.into_iter().flat_map(|topic| gaps::of_topic(&call, topic));
+    of_topics.chain(tree.listing_gaps(&is_whole)).chain(tree.archive_gaps().to_vec()).collect()
+}
+
+fn describe(Compared { records: [a, b], difference, gaps }: &Compared) -> (String, Value) {
+    let is_whole = !gaps.iter().any(Gap::is_fault);
+    let text = match difference {
+        _ if !is_whole => "not compared, since records are missing".to_owned(),
+        None => format!("equal, {}", counted(*a, "record")),
+        Some(offsets) => {
+            let [in_a, in_b] = offsets.map(|offset| {
+                offset.map_or_else(|| "the end".to_owned(), |offset| format!("offset {offset}"))
+            });
+            format!(
+                "they differ from {in_a} of A and {in_b} of B on; A has {}, and B {b}",
+                counted(*a, "record")
+            )
+        }
+    };
+    (
+        text,
+        json!({"equal": is_whole.then_some(difference.is_none()), "records": [a, b], "first_difference": difference}),
+    )
+}
+
+fn print(format: ReportFormat, name: &str, (text, mut json): (String, Value)) {
+    json["partition"] = name.into();
+    match format {
+        ReportFormat::Text => println!("{name}: {text}"),
+        ReportFormat::Json => result_bytes(format!("{}\n", escape_json(&json.to_string()))),
+    }
+}

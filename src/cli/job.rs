@@ -1,0 +1,101 @@
+//! Shows the warnings and the progress of a job, and lets a signal end it in order.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+
+use super::args::OptionArgs;
+use super::{own, progress};
+use crate::config::Config;
+use crate::jobs::observer::{Event, Observer};
+use crate::log::source::cluster::names_cluster;
+use crate::mount::sys::{self, SignalSet};
+
+/// How long a job may take to end in order after a signal. It can be resumed in any case.
+const STOPPING_TIME: Duration = Duration::from_secs(2);
+/// The most lines about records that a job lacks.
+const MAX_FAULTS: usize = 100;
+
+/// The first signal that would have ended the process. The default catches none.
+#[derive(Default)]
+pub(super) struct Interruption(Arc<AtomicI32>);
+
+impl Interruption {
+    /// Call this before the process has other threads.
+    pub(super) fn catch() -> anyhow::Result<Self> {
+        let signals = SignalSet::block(&sys::ending_signals()).context("blocking signals")?;
+        let caught = Self::default();
+        let noted = caught.0.clone();
+        let catch = move || {
+            let Some(signal) = signals.wait(None) else { return };
+            noted.store(signal, Ordering::Relaxed);
+            signals.wait(Some(STOPPING_TIME));
+            own::close_all();
+            end_by(signal);
+        };
+        std::thread::Builder::new().name("signals".to_owned()).spawn(catch).context("starting a thread")?;
+        Ok(caught)
+    }
+
+    /// Runs a job with a progress bar.
+    pub(super) fn observe<T>(&self, job: impl FnOnce(Observer<'_>) -> T) -> T {
+        let bar = progress::counter(0);
+        let on_event = |event: Event<'_>| match event {
+            Event::Warning(text) => bar.suspend(|| eprintln!("topicfs: {text}")),
+            Event::Begun(_, 0) => bar.finish_and_clear(),
+            Event::Begun(step, offsets) => {
+                bar.reset();
+                bar.set_length(offsets);
+                bar.set_message(step.to_owned());
+            }
+            Event::Advanced(offsets) => bar.inc(offsets),
+        };
+        let result =
+            job(Observer { on_event: &on_event, is_stopped: &|| self.0.load(Ordering::Relaxed) != 0 });
+        bar.finish_and_clear();
+        result
+    }
+
+    /// Ends the process if a signal was caught.
+    pub(super) fn obey(&self) {
+        match self.0.load(Ordering::Relaxed) {
+            0 => {}
+            signal => end_by(signal),
+        }
+    }
+}
+
+fn end_by(signal: i32) -> ! {
+    eprintln!("topicfs: interrupted; the same command with --resume goes on");
+    sys::end_by(signal)
+}
+
+/// Returns SOURCE and DESTINATION, each with its configuration.
+pub(super) fn load_sides(
+    options: &OptionArgs,
+    source: &str,
+    destination: &str,
+) -> anyhow::Result<[(String, Config); 2]> {
+    let source = options.load_for(source)?;
+    let (spec, mut config) = options.load_for(destination)?;
+    config.options.archives.as_of = None;
+    let has_login = options.command_config.is_some() || !options.client_properties.is_empty();
+    ensure!(
+        !(has_login && spec != source.0 && names_cluster(&spec) && names_cluster(&source.0)),
+        "-X and --command-config would apply to both clusters; name a client's file as SOURCE and as DESTINATION"
+    );
+    Ok([source, (spec, config)])
+}
+
+/// Prints the first faults, each behind `label`.
+pub(super) fn print_faults<'a>(label: &str, faults: impl IntoIterator<Item = &'a String>) {
+    let mut seen = HashSet::new();
+    let mut faults = faults.into_iter().filter(|fault| seen.insert(*fault));
+    faults.by_ref().take(MAX_FAULTS).for_each(|fault| eprintln!("topicfs: {label}: {fault}"));
+    if let more @ 1.. = faults.count() {
+        eprintln!("topicfs: {label}: {more} more");
+    }
+}

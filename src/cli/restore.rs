@@ -1,0 +1,120 @@
+//! `topicfs restore`: prints the plan of a restore, and with `--execute` performs it.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use anyhow::{Context as _, bail, ensure};
+
+use super::args::RestoreArgs;
+use super::columns::{self, cell};
+use super::job::{Interruption, load_sides, print_faults};
+use super::messages::{counted, result_bytes};
+use super::status::FOUND_WRONG;
+use super::{local_time, own};
+use crate::config::Config;
+use crate::fs::names::time_names::{Clock, argument};
+use crate::jobs::restore::execution::Outcome;
+use crate::jobs::restore::plan::{Plan, Request, Restore, TopicPlan};
+use crate::jobs::selection::Selection;
+use crate::reader::opening::open_uncached;
+use crate::view::formats::record_json::iso;
+
+pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
+    let interruption = if args.execute { Interruption::catch()? } else { Interruption::default() };
+    let begun = Instant::now();
+    let [(source_spec, source_config), (spec, config)] =
+        load_sides(&args.options, &args.source, &args.destination)?;
+    let request = request(args, &source_config)?;
+    // A directory is refused, so none is locked.
+    let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
+    let source = open_uncached(&source_spec, &source_config)?;
+    if let Some(run) = source.source.backup() {
+        println!("{} was taken at {}", run.address_of(run.stamp), cell(iso(run.stamp.time_ms.0)));
+    }
+    let outcome = interruption.observe(|observer| {
+        let restore = Restore::new(source, &destination, &request, observer)?;
+        let plan = restore.plan()?;
+        print_plan(&plan);
+        if !plan.obstacles.is_empty() {
+            print_faults("refused", &plan.obstacles);
+            bail!("nothing is changed");
+        }
+        if args.execute {
+            restore.execute(&plan)
+        } else {
+            Ok(Outcome { faults: plan.faults.into_iter().collect(), ..Outcome::default() })
+        }
+    });
+    interruption.obey();
+    let Outcome { records, groups, faults } = outcome?;
+    print_faults("not restored", &faults);
+    if args.execute {
+        eprintln!(
+            "restored {} and {} in {:.1} s",
+            counted(records, "record"),
+            counted(groups, "group"),
+            begun.elapsed().as_secs_f64()
+        );
+    } else {
+        eprintln!("topicfs: nothing is changed; --execute performs this plan");
+    }
+    Ok(ExitCode::from(if faults.is_empty() { 0 } else { FOUND_WRONG }))
+}
+
+fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
+    let options = &config.options;
+    local_time::note_bounds(options, "", args.to.iter().chain(&options.archives.as_of));
+    // For other commands, a bare number is an offset.
+    let time = |text: &String| {
+        let parsed = argument(text, &Clock::now(options.of_topic("").timezone))
+            .filter(|_| text.parse::<u64>().is_err());
+        parsed
+            .with_context(|| format!("--to {text}: expected a time such as 2026-11-28T10:05 or @1795391861"))
+    };
+    let renames: BTreeMap<_, _> = args.rename.iter().cloned().collect();
+    ensure!(renames.len() == args.rename.len(), "--rename: a topic is renamed twice");
+    Ok(Request {
+        selection: Selection::new(&args.selection.topics, &args.selection.exclude)?,
+        renames,
+        to: args.to.as_ref().map(time).transpose()?,
+        replicas: args.replicas,
+        resume: args.resume,
+        restores_groups: !args.no_groups,
+        registers_schemas: args.register_schemas,
+        allows_expired: args.allow_expired,
+        offsets_file: args.offsets_file.clone(),
+    })
+}
+
+fn print_plan(plan: &Plan) {
+    let row = |TopicPlan { source, name, description, target, extent, .. }: &TopicPlan| {
+        let configs: Vec<_> = target.configs.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        vec![
+            if source.topic == *name { name.clone() } else { format!("{}={name}", source.topic) },
+            if target.present_partitions.is_some() { "fill" } else { "create" }.to_owned(),
+            description.partitions.to_string(),
+            cell(target.replicas),
+            extent.offsets.to_string(),
+            configs.join(" "),
+        ]
+    };
+    result_bytes(columns::table(
+        &["TOPIC", "ACTION", "PARTITIONS", "REPLICAS", "OFFSETS", "CONFIGURATION"],
+        plan.topics.iter().map(row),
+    ));
+    for (group, offsets) in plan.groups() {
+        println!("the group {group} gets {}", counted(offsets, "offset"));
+    }
+    for TopicPlan { name, source, extent, conflicts, .. } in &plan.topics {
+        if source.to.is_some() {
+            println!(
+                "{name}: --to leaves out {} behind a newer one",
+                counted(extent.older_left_out, "older record")
+            );
+        }
+        for conflict in conflicts.iter().filter(|_| plan.obstacles.is_empty()) {
+            println!("{name}: the schema {} will be registered, and values get its new id", conflict.id);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Lists all schemas of a registry for a backup, and registers schemas for a restore.
+
+use std::collections::BTreeSet;
+
+use percent_encoding::percent_decode_str;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::client::Api;
+use crate::decode::ids::{Part, SchemaId};
+use crate::decode::places::Question;
+use crate::decode::places::export::Export;
+use crate::decode::places::miss::Miss;
+use crate::decode::places::registry::{Asking, MAX_PAGES, PAGE, RegistryPlace, escaped, with_language};
+use crate::decode::places::version::{Reference, Version};
+use crate::log::side_by_side::Crew;
+
+const CREW: Crew = Crew::of(8);
+const ABOUT_ALL: Question<'static> =
+    Question { id: SchemaId::rule(Part::Value), subject: "", may_read_topic: false };
+
+impl RegistryPlace {
+    pub(in crate::decode::places) fn is_same(&self, other: &Self) -> bool {
+        let [own, other] =
+            [self, other].map(|place| Some(place.registry.as_ref().ok()?.key(Api::Confluent, "")));
+        own == other
+    }
+
+    /// Returns all versions of all subjects, also the deleted ones.
+    pub(in crate::decode::places) fn export(&self) -> Result<Export, Miss> {
+        let asking = self.asking(ABOUT_ALL)?;
+        let is_apicurio = self.is_apicurio();
+        let mut versions = Vec::new();
+        let subjects = if is_apicurio { asking.artifacts()? } else { asking.list_into(&mut versions)? };
+        let of_subject = |subject: &String| {
+            let asking = self.asking(ABOUT_ALL)?;
+            if is_apicurio { asking.versions_of_artifact(subject) } else { asking.versions_of(subject) }
+        };
+        CREW.each(&subjects, of_subject, |found| found.map(|found| versions.extend(found)))?;
+        Ok(Export { is_apicurio, id_in_prefix: asking.registry.id_in_prefix, versions })
+    }
+
+    /// Registers a schema, unless the subject has it. Returns its id and its version.
+    pub(in crate::decode::places) fn register(
+        &self,
+        subject: &str,
+        version: &Version,
+        references: &[Reference],
+    ) -> Result<(u64, i32), String> {
+        let registry = self.registry.as_ref()?;
+        let mut body = json!({"schema": version.schema, "schemaType": version.schema_type.unwrap_or_default(), "references": references});
+        for (name, value) in [("metadata", &version.metadata), ("ruleSet", &version.rule_set)] {
+            if let Some(value) = value {
+                body[name] = value.clone();
+            }
+        }
+        let post = |end: &str, member: &str| {
+            let path = format!("subjects/{}{end}", escaped(subject));
+            let (status, answer) =
+                registry.request(Api::Confluent, &path, Some(&body.to_string()), self.timeout)?;
+            let number =
+                serde_json::from_slice::<Value>(&answer).ok().and_then(|answer| answer[member].as_u64());
+            let cause =
+                if status == 409 { "; it is not compatible with the subject's other versions" } else { "" };
+            number.filter(|_| status == 200).ok_or_else(|| {
+                format!("{registry} refuses a schema of {subject}: HTTP status {status}{cause}")
+            })
+        };
+        let id = post("/versions", "id")?;
+        Ok((id, i32::try_from(post("", "version")?).unwrap_or(i32::MAX)))
+    }
+}
+
+impl Asking<'_> {
+    /// Adds the schemas that the registry lists at once. Returns the other subjects, such as those of other contexts.
+    fn list_into(&self, versions: &mut Vec<Version>) -> Result<Vec<String>, Miss> {
+        let mut subjects: BTreeSet<String> = self.json("subjects?deleted=true", "")?;
+        match self.pages::<Version>(Api::Confluent, "schemas?deleted=true&", "") {
+            Err(Miss::Unknown(_)) => {}
+            listed => versions.extend(listed?.into_iter().map(with_language)),
+        }
+        for subject in versions.iter().filter_map(|version| version.subject.as_ref()) {
+            subjects.remove(subject);
+        }
+        Ok(subjects.into_iter().collect())
+    }
+
+    fn versions_of(&self, subject: &str) -> Result<Vec<Version>, Miss> {
+        let path = format!("subjects/{}/versions", escaped(subject));
+        let numbers: Vec<i32> = self.json(&format!("{path}?deleted=true"), "")?;
+        numbers.iter().map(|number| self.version(&format!("{path}/{number}?deleted=true"))).collect()
+    }
+
+    /// Returns the paths of Apicurio's artifacts in all groups.
+    fn artifacts(&self) -> Result<Vec<String>, Miss> {
+        let path = |artifact: &Value| {
+            let group = escaped(artifact["groupId"].as_str().unwrap_or("default"));
+            format!("groups/{group}/artifacts/{}", escaped(artifact["id"].as_str().unwrap_or_default()))
+        };
+        Ok(self
+            .pages(Api::Apicurio, "search/artifacts?orderby=createdOn&", "/artifacts")?
+            .iter()
+            .map(path)
+            .collect())
+    }
+
+    fn versions_of_artifact(&self, path: &str) -> Result<Vec<Version>, Miss> {
+        let listed: Vec<Value> = self.pages(Api::Apicurio, &format!("{path}/versions?"), "/versions")?;
+        let version = |listed: &Value| {
+            // A version that is disabled is only served by its content's id.
+            let mut version = self.artifact(&format!("ids/contentIds/{}", listed["contentId"]))?;
+            for reference in version.references.iter_mut().flatten() {
+                reference.subject = subject_of(&reference.subject);
+            }
+            Ok(Version {
+                subject: Some(subject_of(path)),
+                version: listed["version"].as_str().and_then(|number| number.parse().ok()),
+                id: listed["contentId"].as_u64(),
+                global_id: listed["globalId"].as_u64(),
+                ..version
+            })
+        };
+        listed.iter().map(version).collect()
+    }
+
+    /// Returns the items of all pages. `pointer` finds them in an answer.
+    fn pages<T: DeserializeOwned>(&self, api: Api, query: &str, pointer: &str) -> Result<Vec<T>, Miss> {
+        let parse = |body: &[u8]| {
+            let items = serde_json::from_slice::<Value>(body).ok()?.pointer_mut(pointer)?.take();
+            serde_json::from_value::<Vec<T>>(items).ok()
+        };
+        let mut all = Vec::new();
+        let mut last = Vec::new();
+        for _ in 0..MAX_PAGES {
+            let body = self.get(api, &format!("{query}offset={}&limit={PAGE}", all.len()), |body| {
+                parse(body).is_some()
+            })?;
+            let page = parse(&body).unwrap_or_default();
+            // A short page proves nothing, since a registry may have a limit of its own. One that knows no pages repeats its answer.
+            if page.is_empty() || body == last {
+                return Ok(all);
+            }
+            all.extend(page);
+            last = body;
+        }
+        Err(Miss::Failed(format!("{} lists more than {} items", self.registry, all.len())))
+    }
+}
+
+/// Confluent's API knows an artifact of the default group by its name.
+fn subject_of(artifact: &str) -> String {
+    let name = artifact.strip_prefix("groups/default/artifacts/").unwrap_or(artifact);
+    percent_decode_str(name).decode_utf8_lossy().into_owned()
+}

@@ -1,0 +1,75 @@
+//! Collects the batches of a turn as they are: also markers, aborted and empty ones.
+
+use crate::log::LogError;
+use crate::log::backup::names::SegmentName;
+use crate::log::backup::topics::LastBatch;
+use crate::reader::work::{InBatch, Order, Work};
+use crate::view::records::visible::BatchDamage;
+
+const TURN_BYTES: usize = 1 << 20;
+
+pub(super) struct Collecting;
+
+#[derive(Default)]
+pub(super) struct Batches {
+    pub(super) bytes: Vec<u8>,
+    pub(super) facts: Vec<BatchFacts>,
+}
+
+pub(super) struct BatchFacts {
+    pub(super) len: usize,
+    /// The name of a segment with only this batch.
+    pub(super) name: SegmentName,
+    /// Whether compaction has removed some of its records.
+    pub(super) is_thinned: bool,
+}
+
+impl Work for Collecting {
+    type Output = Batches;
+
+    const DONE: &'static str = "saved";
+    const ORDER: Order = Order::Interleaved;
+
+    fn begin(&self, _partitions: usize) -> Batches {
+        Batches::default()
+    }
+
+    fn add(
+        &self,
+        InBatch { reader, batch, workspace, .. }: InBatch<'_>,
+        batches: &mut Batches,
+    ) -> Result<Option<BatchDamage>, LogError> {
+        let header = &batch.header;
+        let (first, records) = match header.base_offset.zip(header.record_count) {
+            Some((first, count)) => (first, i64::from(count)),
+            // Only the content of a message set tells these.
+            None => reader.with_memory(batch, &mut workspace.decoder, |decoder| {
+                let records =
+                    batch.readable_records(decoder, &reader.segment.limits()).into_iter().flatten().flatten();
+                records.fold((header.last_offset, 0), |(first, count), record| {
+                    (first.min(record.offset), count + 1)
+                })
+            })?,
+        };
+        let last = LastBatch::of(header);
+        let name = SegmentName {
+            end: header.last_offset.next(),
+            newest: (header.max_timestamp, header.last_offset),
+            last_epoch: last.leader_epoch,
+            last_crc: last.crc,
+            has_transactions: header.is_transactional,
+            ..SegmentName::empty(first)
+        };
+        batches.facts.push(BatchFacts {
+            len: batch.bytes.len(),
+            name,
+            is_thinned: first.plus(records) < name.end,
+        });
+        batches.bytes.extend_from_slice(batch.bytes);
+        Ok(None)
+    }
+
+    fn is_full(&self, batches: &Batches) -> bool {
+        batches.bytes.len() >= TURN_BYTES
+    }
+}

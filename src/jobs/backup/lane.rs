@@ -1,0 +1,288 @@
+//! One partition in a run: where it goes on, its new segments, and the records that it lacks.
+//!
+//! Compaction shows as offsets without a record. Among the new offsets, such a one may have been a tombstone or the marker of a
+//! transaction that the backup has never seen. So the partition is taken anew. This needs neither a clock nor the configuration.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::batches::{BatchFacts, Batches};
+use super::leftovers::Leftovers;
+use super::segment::{OpenSegment, Publisher};
+use crate::jobs::continuity::{Evidence, is_replaced};
+use crate::jobs::observer::{Observer, path_of};
+use crate::log::LogError;
+use crate::log::backup::inventory::{LogId, SavedSegment};
+use crate::log::backup::topics::Log;
+use crate::log::gap::{Cause, Gap};
+use crate::log::notes::Loss;
+use crate::reader::piece::NO_END;
+use crate::units::{Offset, TopicPartition};
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+
+pub(super) struct Lane {
+    pub(super) view: Arc<PartitionView>,
+    /// The partition as the previous run has it.
+    pub(super) saved: Option<Log>,
+    /// The log with which the partition is taken anew.
+    pub(super) empty: Log,
+    pub(super) segment_bytes: u64,
+    /// `delete.retention.ms`.
+    pub(super) tombstone_time: Duration,
+    pub(super) step: Step,
+    pub(super) attempt: Attempt,
+}
+
+/// The next thing to do for a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    GoOn,
+    Anew,
+    /// The cleaner may have removed records in favour of newer ones behind the planned end. Without those, keys would be missing.
+    CatchUp,
+    Done,
+    Failed,
+}
+
+/// A log while it grows.
+#[derive(Default)]
+pub(super) struct Attempt {
+    pub(super) log: Log,
+    pub(super) segments: Vec<SavedSegment>,
+    pub(super) open: Option<OpenSegment>,
+    /// When this process has begun the log. `None` if it has older records.
+    begun: Option<Instant>,
+    has_met_compaction: bool,
+    /// Losses whose end only the next batch tells.
+    open_losses: Vec<Loss>,
+}
+
+/// A way to begin: a log, and the leftovers in it.
+pub(super) type Beginning = (Log, Vec<SavedSegment>);
+
+impl Lane {
+    pub(super) fn name(&self) -> &TopicPartition {
+        &self.view.partition.name
+    }
+
+    pub(super) fn id(&self) -> LogId {
+        LogId::new(&self.name().topic, self.name().partition, &self.attempt.log)
+    }
+
+    /// Returns the logs that a source with these offsets may go on from, the best first.
+    pub(super) fn beginnings(&self, offsets: &Range<Offset>, leftovers: &Leftovers) -> Vec<Beginning> {
+        let with_leftovers = |mut log: Log| {
+            let segments = leftovers.extend(self.name(), &mut log, offsets.end);
+            (!segments.is_empty() && log.end >= offsets.start).then_some((log, segments))
+        };
+        let mut all = match self.step {
+            Step::GoOn => {
+                let saved = self.saved.clone().map(|saved| Log { faults: Vec::new(), ..saved });
+                let longer = saved.clone().and_then(with_leftovers);
+                let anew = with_leftovers(self.empty_at(offsets.start));
+                longer.into_iter().chain(saved.map(|saved| (saved, Vec::new()))).chain(anew).collect()
+            }
+            Step::CatchUp => vec![(self.attempt.log.clone(), self.attempt.segments.clone())],
+            _ => Vec::new(),
+        };
+        all.retain(|(log, _)| log.start <= offsets.start && log.end <= offsets.end);
+        all
+    }
+
+    fn empty_at(&self, start: Offset) -> Log {
+        Log { start, end: start, ..self.empty.clone() }
+    }
+
+    /// Whether a log needs no request at all. A leader truncates nothing within its epoch.
+    pub(super) fn is_current(&self, log: &Log, offsets: &Range<Offset>) -> bool {
+        log.end == offsets.end && log.leader_epoch.is_some() && log.leader_epoch == self.empty.leader_epoch
+    }
+
+    /// Returns the first beginning whose last batch the source still has.
+    pub(super) fn choose(
+        &self,
+        beginnings: &[Beginning],
+        offsets: &Range<Offset>,
+    ) -> Result<Option<Beginning>, LogError> {
+        let snapshot = Snapshot::new(self.view.clone());
+        for beginning @ (log, segments) in beginnings {
+            let last = log.last_batch.filter(|_| !segments.is_empty() || !self.is_current(log, offsets));
+            if !last.map_or(Ok(false), |last| is_replaced(&snapshot, last, Evidence::EpochOrBytes))? {
+                return Ok(Some(beginning.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn begin(&mut self, chosen: Option<Beginning>, start: Offset, observer: Observer<'_>) {
+        let begun = match &chosen {
+            Some(_) if self.step == Step::CatchUp => self.attempt.begun,
+            Some((log, _)) if log.end > start => None,
+            _ => Some(Instant::now()),
+        };
+        let (log, segments) = chosen.unwrap_or_else(|| (self.empty_at(start), Vec::new()));
+        if self.step == Step::GoOn
+            && self.saved.as_ref().is_some_and(|saved| saved.since_run != log.since_run)
+        {
+            let name = path_of(self.name());
+            observer.warn(format!("{name} was truncated or replaced, and is taken anew; only earlier runs have the records that it has lost"));
+        }
+        let log = Log { leader_epoch: self.empty.leader_epoch, ..log };
+        self.attempt = Attempt { log, segments, begun, ..Attempt::default() };
+        self.attempt.move_start(start);
+    }
+
+    pub(super) fn fail(&mut self, cause: String) {
+        self.step = Step::Failed;
+        self.attempt.log.faults.push(cause);
+    }
+
+    /// Adds the batches of a turn. Returns false if the partition has to be taken anew.
+    pub(super) fn add(&mut self, batches: &Batches, publisher: &Publisher<'_>) -> anyhow::Result<bool> {
+        // Batches are written together, up to the end of a segment.
+        let mut unwritten = 0..0;
+        for BatchFacts { len, name, is_thinned } in &batches.facts {
+            let expected = self.attempt.end();
+            let is_lost = self.attempt.close_losses(expected..name.base);
+            let is_compacted = *is_thinned || name.base > expected && !is_lost;
+            // Some services cut their batches anew for each fetch.
+            let overlaps = name.base < expected
+                && (self.attempt.log.last_batch.is_some() || self.attempt.open.is_some());
+            if overlaps || is_compacted && !self.takes_compaction() {
+                return Ok(false);
+            }
+            if let Some(open) = &mut self.attempt.open {
+                let is_full = open.draft.bytes + (unwritten.len() + len) as u64 > self.segment_bytes;
+                if is_full || is_lost || !OpenSegment::reaches(open.name.base, name.end) {
+                    open.draft.write(&batches.bytes[unwritten.clone()])?;
+                    unwritten.start = unwritten.end;
+                    self.end_segment(publisher)?;
+                }
+            }
+            let base = if is_lost || !OpenSegment::reaches(expected, name.end) {
+                name.base
+            } else {
+                expected.min(name.base)
+            };
+            match &mut self.attempt.open {
+                Some(open) => open.note(name),
+                none => none.insert(publisher.begin(base)?).note(name),
+            }
+            unwritten.end += len;
+        }
+        self.attempt.open.as_mut().map_or(Ok(()), |open| open.draft.write(&batches.bytes[unwritten]))?;
+        Ok(true)
+    }
+
+    /// Notes compacted offsets. Returns whether the records before them are recent enough to stay.
+    fn takes_compaction(&mut self) -> bool {
+        self.attempt.has_met_compaction = true;
+        self.attempt
+            .begun
+            .is_some_and(|begun| self.step != Step::CatchUp || begun.elapsed() < self.tombstone_time)
+    }
+
+    pub(super) fn end_segment(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {
+        let Some(open) = self.attempt.open.take() else { return Ok(()) };
+        let segment = publisher.finish(open, &self.id(), self.attempt.log.link)?;
+        self.attempt.log.add(&segment.name, segment.bytes);
+        self.attempt.segments.push(segment);
+        Ok(())
+    }
+
+    /// Chooses the next step, after all offsets below `end` were read.
+    pub(super) fn reach(&mut self, end: Offset) {
+        let rest = self.attempt.log.end..end;
+        let is_outdated = !rest.is_empty() && !self.attempt.close_losses(rest) && !self.takes_compaction();
+        let Attempt { log, open_losses, has_met_compaction, .. } = &mut self.attempt;
+        log.end = log.end.max(end);
+        log.faults.extend(open_losses.drain(..).map(|loss| loss.cause));
+        self.step = match (is_outdated, has_met_compaction) {
+            (true, _) => Step::Anew,
+            (false, true) => Step::CatchUp,
+            (false, false) => Step::Done,
+        };
+    }
+
+    /// Falls back to the saved log if a new one is not complete. Returns the faults that no earlier run has reported.
+    pub(super) fn conclude(&mut self) -> Vec<String> {
+        let Attempt { log, segments, .. } = &mut self.attempt;
+        if self.step == Step::Failed {
+            // The epoch must not vouch for a log that was never compared.
+            log.leader_epoch = None;
+            if let Some(saved) = self.saved.clone().filter(|saved| saved.since_run != log.since_run) {
+                *log = Log { faults: std::mem::take(&mut log.faults), ..saved };
+                segments.clear();
+            }
+        }
+        let saved = self.saved.take().unwrap_or_default();
+        let losses =
+            log.losses.iter().filter(|loss| saved.losses.iter().all(|known| known.offsets != loss.offsets));
+        let missed = log.missed.iter().filter(|_| log.missed != saved.missed).map(|Range { start, end }| {
+            let name = path_of(&self.view.partition.name);
+            format!("{name}: retention has deleted the offsets {start}..{end} before they were saved")
+        });
+        losses.map(|loss| loss.cause.clone()).chain(missed).chain(log.faults.clone()).collect()
+    }
+}
+
+impl Attempt {
+    pub(super) fn of(log: Log) -> Self {
+        Self { log, ..Self::default() }
+    }
+
+    fn end(&self) -> Offset {
+        self.open.as_ref().map_or(self.log.end, |open| open.name.end)
+    }
+
+    /// Follows the source's log start. Otherwise a restore would bring deleted records back.
+    pub(super) fn move_start(&mut self, start: Offset) {
+        if start > self.end() {
+            self.log.missed = Some(self.end()..start);
+            self.log.end = start;
+            self.open = None;
+        }
+        if start == self.log.end && self.open.is_none() {
+            self.log.last_batch = None;
+        }
+        self.log.start = start;
+        self.log.losses.retain(|loss| loss.offsets.end >= start);
+    }
+
+    /// Notes a gap of a source whose log ends at `end`. Only those before the end are for good.
+    pub(super) fn add_gap(&mut self, gap: &Gap, end: Offset) {
+        let cause = gap.to_string();
+        match (gap.offsets(), gap.problem.offset) {
+            (Some(offsets), _) if Offset(offsets.end) <= end => {
+                self.add_loss(Loss { offsets: Offset(offsets.start)..Offset(offsets.end), cause });
+            }
+            (None, Some(start)) if gap.cause() == Cause::Damage && start < end => {
+                self.open_losses.push(Loss { offsets: start..NO_END, cause });
+            }
+            _ if self.log.faults.contains(&cause) => {}
+            _ => self.log.faults.push(cause),
+        }
+    }
+
+    fn add_loss(&mut self, loss: Loss) {
+        if self.log.losses.iter().all(|known| known.offsets != loss.offsets) {
+            self.log.losses.push(loss);
+        }
+    }
+
+    /// Whether a loss explains offsets that have no batch.
+    fn close_losses(&mut self, missing: Range<Offset>) -> bool {
+        if missing.is_empty() {
+            return false;
+        }
+        if let Some(loss) = self.open_losses.extract_if(.., |loss| loss.offsets.start < missing.end).last() {
+            self.add_loss(Loss { offsets: missing.clone(), ..loss });
+        }
+        self.log
+            .losses
+            .iter()
+            .any(|loss| loss.offsets.start < missing.end && loss.offsets.end > missing.start)
+    }
+}

@@ -1,0 +1,74 @@
+//! Joins the small segments that many runs have left at the end of a partition.
+//!
+//! Without this, a quiet partition would have 100,000 segments after a year, and a restore would take a request for each.
+
+use super::draft::DraftRun;
+use super::segment::{OpenSegment, Publisher};
+use crate::log::LogError;
+use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
+use crate::log::backup::store::Store;
+use crate::log::backup::topics::Log;
+use crate::log::side_by_side::Crew;
+
+/// So many small segments fit into a full one.
+const MERGED_SEGMENTS: usize = 64;
+
+impl DraftRun<'_> {
+    pub(super) fn merge_small_segments(&mut self) -> anyhow::Result<()> {
+        let Some(previous) = self.previous else { return Ok(()) };
+        let mut due: Vec<(LogId, &mut Log)> = Vec::new();
+        // A user who has chosen the size of segments gets that size.
+        for (name, topic) in self
+            .topics
+            .current
+            .iter_mut()
+            .filter(|(name, _)| self.fs.options.chosen_for(name).segment_bytes.is_none())
+        {
+            let logs = topic.logs.iter_mut().filter(|(_, log)| log.small_segments >= MERGED_SEGMENTS);
+            due.extend(logs.map(|(partition, log)| (LogId::new(name, *partition, log), log)));
+        }
+        if due.is_empty() {
+            return Ok(());
+        }
+        let needed: Starts = due.iter().map(|(id, log)| (id.clone(), log.start)).collect();
+        let earlier = Inventory::read(self.store, &previous.contents.inventories, &needed)?;
+        Publisher::run(self.store, self.number, |publisher| {
+            for (id, log) in due {
+                let all = [earlier.of(&id), self.new_segments.of(&id)].concat();
+                let parts = adjacent_end(&all, std::mem::take(&mut log.small_segments).min(MERGED_SEGMENTS));
+                let [first, _, ..] = parts else { continue };
+                let mut merged = publisher.begin(first.name.base)?;
+                match join(self.store, &id, parts, &mut merged) {
+                    // No later run must take it for the next segment, so it is linked to none.
+                    Ok(()) => self.new_segments.add(&id, publisher.finish(merged, &id, 0)?),
+                    Err(error) => self.faults.push(format!("{error}; --anew saves a topic again")),
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Returns at most `count` segments from the end that can be one. A loss must stay between two segments.
+fn adjacent_end(all: &[SavedSegment], count: usize) -> &[SavedSegment] {
+    let last = &all[all.len().saturating_sub(count)..];
+    let end = last.last().map(|segment| segment.name.end).unwrap_or_default();
+    let is_break = |pair: &[SavedSegment]| {
+        pair[0].name.end != pair[1].name.base || !OpenSegment::reaches(pair[0].name.base, end)
+    };
+    &last[last.windows(2).rposition(is_break).map_or(0, |before| before + 1)..]
+}
+
+fn join(
+    store: &Store,
+    log: &LogId,
+    parts: &[SavedSegment],
+    merged: &mut OpenSegment,
+) -> Result<(), LogError> {
+    parts.iter().for_each(|part| merged.note(&part.name));
+    Crew::FOR_REQUESTS.each(
+        parts,
+        |part| store.get_checked(&log.file(part)),
+        |bytes| merged.draft.write(&bytes?),
+    )
+}

@@ -1,0 +1,95 @@
+//! Writes segments, and publishes them on other threads while reading goes on.
+
+use std::sync::mpsc::{SyncSender, sync_channel};
+
+use parking_lot::Mutex;
+
+use crate::log::LogError;
+use crate::log::backup::inventory::{LogId, SavedSegment};
+use crate::log::backup::names::{self, RunNumber, SegmentName};
+use crate::log::backup::store::{Draft, Store};
+use crate::units::Offset;
+
+/// Each syncs or uploads one segment at a time.
+const PUBLISHING_THREADS: usize = 16;
+
+/// A segment that is being written.
+pub(super) struct OpenSegment {
+    pub(super) draft: Draft,
+    /// Its checksum and its link are set at the end.
+    pub(super) name: SegmentName,
+}
+
+/// Takes the finished segments of a run.
+pub(super) struct Publisher<'a> {
+    store: &'a Store,
+    run: RunNumber,
+    queue: SyncSender<(Draft, String)>,
+    failure: &'a Mutex<Option<LogError>>,
+}
+
+impl OpenSegment {
+    /// Whether an offset fits the 32 bits that Kafka's indexes have for it.
+    pub(super) fn reaches(base: Offset, offset: Offset) -> bool {
+        offset <= base.plus(i32::MAX.into())
+    }
+
+    /// Notes the batches that are written next. `added` describes them as if they were a segment.
+    pub(super) fn note(&mut self, added: &SegmentName) {
+        let own = self.name;
+        self.name = SegmentName {
+            base: own.base,
+            newest: if added.newest.0 > own.newest.0 { added.newest } else { own.newest },
+            has_transactions: own.has_transactions || added.has_transactions,
+            ..*added
+        };
+    }
+}
+
+impl Publisher<'_> {
+    /// Calls `write`, and returns when all of its segments are durable.
+    pub(super) fn run(
+        store: &Store,
+        run: RunNumber,
+        write: impl FnOnce(&Publisher<'_>) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let (queue, waiting) = sync_channel::<(Draft, String)>(0);
+        let waiting = Mutex::new(waiting);
+        let failure = Mutex::new(None);
+        let next = || waiting.lock().recv().ok();
+        std::thread::scope(|scope| {
+            for _ in 0..PUBLISHING_THREADS {
+                scope.spawn(|| {
+                    while let Some((draft, key)) = next() {
+                        if let Err(error) = store.publish(draft, &key) {
+                            failure.lock().get_or_insert(error);
+                        }
+                    }
+                });
+            }
+            write(&Publisher { store, run, queue, failure: &failure })
+        })?;
+        failure.into_inner().map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    pub(super) fn begin(&self, base: Offset) -> Result<OpenSegment, LogError> {
+        Ok(OpenSegment { draft: self.store.draft(self.run)?, name: SegmentName::empty(base) })
+    }
+
+    /// Queues a segment. `link` is that of the segment before it. An error may be that of an earlier segment, and ends the run.
+    pub(super) fn finish(
+        &self,
+        OpenSegment { draft, name }: OpenSegment,
+        log: &LogId,
+        link: u32,
+    ) -> anyhow::Result<SavedSegment> {
+        if let Some(error) = self.failure.lock().take() {
+            return Err(error.into());
+        }
+        let name = SegmentName { crc32c: draft.crc32c(), random: names::random() as u32, ..name };
+        let segment =
+            SavedSegment { run: self.run, name: name.linked(link, draft.bytes), bytes: draft.bytes };
+        self.queue.send((draft, log.file(&segment).path))?;
+        Ok(segment)
+    }
+}

@@ -1,0 +1,153 @@
+//! Decides what becomes of each topic in a run, and saves its description and its groups.
+//!
+//! | the topic | in the run |
+//! |---|---|
+//! | is selected and in the source | is taken |
+//! | is not selected, or can't be listed | stays as it was |
+//! | has vanished, or has a new id | keeps its last state as a former topic |
+
+use anyhow::bail;
+
+use super::draft::DraftRun;
+use crate::jobs::commits;
+use crate::jobs::descriptions::describe;
+use crate::jobs::selection::{some_of, topics_in};
+use crate::log::backup::topics::{FormerTopic, Topic};
+use crate::log::catalog::Tree;
+
+impl DraftRun<'_> {
+    /// Returns the topics whose records are to be read.
+    pub(super) fn choose_topics(&mut self) -> anyhow::Result<Vec<String>> {
+        let tree = self.fs.source.tree();
+        let mut taken = topics_in(&tree);
+        self.check_names(&taken)?;
+        taken.retain(|topic| self.is_selected(topic));
+        let unlisted = [tree.archive_gaps(), &tree.listing_gaps(&|topic| self.is_selected(topic))].concat();
+        self.topics.source_faults = unlisted.iter().map(ToString::to_string).collect();
+        self.faults.extend_from_slice(&self.topics.source_faults);
+        self.set_aside_others(&tree, &taken);
+        for name in &taken {
+            self.begin_topic(name, id_of(&tree, name));
+        }
+        self.save_groups(&taken);
+        self.save_descriptions(&taken);
+        Ok(taken.into_iter().map(str::to_owned).collect())
+    }
+
+    /// The records of any topic may need the registry's topic.
+    fn is_selected(&self, topic: &str) -> bool {
+        let selection = &self.request.selection;
+        selection.has(topic) || topic == self.fs.options.schemas_topic && !selection.excludes(topic)
+    }
+
+    /// Only a first run is refused. A timer must go on with the other topics if one of its names is gone.
+    fn check_names(&mut self, present: &[&str]) -> anyhow::Result<()> {
+        let selection = &self.request.selection;
+        let saved = self.topics.all().map(|(name, _)| name.as_str());
+        let unknown = selection.unmatched(&saved.chain(present.iter().copied()).collect::<Vec<_>>());
+        for name in selection.unmatched(present) {
+            let text = format!("{name}: the source has no such topic, or the user may not see it");
+            if unknown.contains(&name) { self.faults.push(text) } else { self.observer.warn(text) }
+        }
+        let is_empty = !present.iter().any(|topic| selection.has(topic));
+        if is_empty && self.faults.is_empty() && self.request.forget.is_empty() {
+            self.faults.push("the source has no topic to save, or none that the user may see".to_owned());
+        }
+        match self.faults.first().filter(|_| self.previous.is_none()) {
+            Some(fault) => bail!("{fault}"),
+            None => Ok(()),
+        }
+    }
+
+    fn set_aside_others(&mut self, tree: &Tree, taken: &[&str]) {
+        let Some(previous) = self.previous else { return };
+        for (name, mut topic) in std::mem::take(&mut self.topics.current) {
+            let change = match taken.binary_search(&name.as_str()) {
+                Ok(_) => topic
+                    .id
+                    .as_ref()
+                    .zip(id_of(tree, &name))
+                    .filter(|(old, new)| *old != new)
+                    .map(|_| "was created again"),
+                Err(_) => (self.is_selected(&name) && self.topics.source_faults.is_empty())
+                    .then_some("is deleted, or the user may no longer see it"),
+            };
+            if let Some(change) = change {
+                self.observer.warn(format!(
+                    "{name} {change}; its state of run {} stays until --forget {name}",
+                    previous.number
+                ));
+                self.topics.former.push(FormerTopic { name, last_run: previous.stamp(), topic });
+            } else {
+                topic.taken_by.get_or_insert(previous.stamp());
+                self.topics.current.insert(name, topic);
+            }
+        }
+    }
+
+    /// A topic that comes back with its id was only hidden, and goes on where it was.
+    fn begin_topic(&mut self, name: &str, id: Option<String>) {
+        let former = &mut self.topics.former;
+        let topic = self.topics.current.entry(name.to_owned()).or_insert_with(|| {
+            let hidden =
+                former.iter().position(|former| former.name == name && id.is_some() && former.topic.id == id);
+            hidden.map_or_else(Topic::default, |index| former.remove(index).topic)
+        });
+        topic.id = id.or(topic.id.take());
+        topic.taken_by = None;
+    }
+
+    fn save_groups(&mut self, taken: &[&str]) {
+        let mut groups = commits::read(self.fs);
+        for name in taken {
+            let commits = &mut self.topics.current.entry((*name).to_owned()).or_default().commits;
+            commits.retain(|group, _| groups.may_lack_groups && !groups.members.contains_key(group));
+            commits.append(&mut groups.by_topic.remove(*name).unwrap_or_default());
+        }
+        groups.warnings.iter().for_each(|warning| self.observer.warn(warning));
+        self.faults.extend_from_slice(&groups.faults);
+        self.topics.group_faults = groups.faults;
+        self.topics.group_warnings = groups.warnings;
+    }
+
+    fn save_descriptions(&mut self, taken: &[&str]) {
+        let descriptions = describe(self.fs, taken);
+        let mut unknown = Vec::new();
+        for (name, new) in taken.iter().zip(descriptions.all) {
+            let saved = &mut self.topics.current.entry((*name).to_owned()).or_default().description;
+            unknown.extend(new.configs.is_none().then_some(*name));
+            saved.partitions = saved.partitions.max(new.partitions);
+            saved.replicas = new.replicas.or(saved.replicas);
+            saved.configs = new.configs.or(saved.configs.take());
+        }
+        let text = format!("the configuration of {} is not saved", some_of(&unknown));
+        match descriptions.failure {
+            Some(error) => self.faults.push(format!("{text}: {error}")),
+            None if unknown.is_empty() => {}
+            None if self.fs.source.has_local_files() => {
+                self.observer.warn(format!("{text}: the source doesn't have it"));
+            }
+            None => self.observer.warn(format!("{text}: the user lacks the right DESCRIBE_CONFIGS")),
+        }
+    }
+
+    /// Drops the last states that the user has named. A topic that this run has taken stays.
+    pub(super) fn forget(&mut self) {
+        for name in &self.request.forget {
+            let before = self.topics.all().count();
+            self.topics.former.retain(|former| former.name != *name);
+            self.topics.current.retain(|other, topic| other != name || topic.taken_by.is_none());
+            self.observer.warn(if self.topics.all().count() < before {
+                format!("{name} is forgotten; earlier runs have it until --keep removes them")
+            } else {
+                format!(
+                    "--forget {name}: the backup has no such topic that is deleted, created again or left out"
+                )
+            });
+        }
+    }
+}
+
+fn id_of(tree: &Tree, topic: &str) -> Option<String> {
+    tree.numbered(topic).find_map(|partition| partition.topic_id()).map(|id| id.to_string())
+}

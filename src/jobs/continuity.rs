@@ -1,0 +1,34 @@
+//! Finds out whether a log still has a batch that was read earlier. A log that was cut and has grown again looks fine by its offsets.
+
+use crate::log::LogError;
+use crate::log::backup::topics::LastBatch;
+use crate::units::{LeaderEpoch, Offset};
+use crate::view::records::snapshot::Snapshot;
+
+/// The differences that count as a truncation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Evidence {
+    /// A broker begins a new epoch at each truncation, and some services make new batches for each fetch.
+    Epoch,
+    EpochOrBytes,
+}
+
+pub(super) fn is_replaced(
+    snapshot: &Snapshot,
+    last: LastBatch,
+    evidence: Evidence,
+) -> Result<bool, LogError> {
+    let offset = Offset(last.offset);
+    let found = if offset < snapshot.start()? { None } else { snapshot.partition.find(offset)? };
+    let Some(found) = found.filter(|found| found.header.first_known() <= offset) else {
+        // Retention or compaction has removed the batch, but the log still knows where its epoch has ended.
+        let Some(epoch) = last.leader_epoch else { return Ok(false) };
+        return Ok(snapshot.end_of_epoch(LeaderEpoch(epoch))?.is_some_and(|end| end <= offset));
+    };
+    let current = LastBatch::of(&found.header);
+    let is_comparable =
+        evidence == Evidence::EpochOrBytes || last.leader_epoch.is_none() && current.offset == last.offset;
+    let has_other_bytes =
+        is_comparable && current.crc.zip(last.crc).is_some_and(|(current, last)| current != last);
+    Ok(current.leader_epoch != last.leader_epoch || has_other_bytes)
+}

@@ -1,0 +1,168 @@
+//! Packs the records of a partition's turn into batches for the destination.
+//!
+//! A large batch is passed on as it is. Small ones are merged, since a request has room for only one batch of each partition.
+
+use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use super::offset_map::Ranges;
+use crate::decode::{Meanings, NewIds};
+use crate::format::batch::{Batch, Codec};
+use crate::format::new_batch::NewBatch;
+use crate::log::LogError;
+use crate::log::append::appender::AppendError;
+use crate::log::append::config::LogConfig;
+use crate::log::append::load::Packer;
+use crate::log::backup::topics::LastBatch;
+use crate::reader::work::{InBatch, Order, Work};
+use crate::units::{PartitionId, Timestamp};
+use crate::view::records::visible::{BatchDamage, Visible};
+
+/// The size of a load. The next is made while one is stored.
+const LOAD_BYTES: usize = 16 << 20;
+/// The least that a partition gets in its turn.
+const MIN_TURN_BYTES: usize = 64 << 10;
+
+/// The way in which the destination takes batches.
+pub(super) struct Packing<'a> {
+    pub(super) config: LogConfig,
+    /// Whether the destination leaves the codec to its producers.
+    pub(super) keeps_codec: bool,
+    pub(super) cost: BatchCost,
+    /// `None` if the source has no schemas.
+    pub(super) meanings: Option<Meanings>,
+    pub(super) new_ids: &'a NewIds,
+    /// The number of topics that are transferred side by side. They share the memory of one.
+    pub(super) transfers: &'a AtomicUsize,
+}
+
+/// The price of each batch in the destination.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BatchCost {
+    Write,
+    Request,
+    /// A request, but only tiny batches are compressed again.
+    Restore,
+    /// Without idempotence, a batch is sent when the one before it is confirmed.
+    RoundTrip,
+}
+
+/// The batches of one turn.
+pub(super) struct Packed {
+    pub(super) packer: Packer,
+    /// The source's offsets of the packed records.
+    pub(super) records: Ranges,
+    /// The oldest of the largest timestamps of the source's batches.
+    pub(super) oldest: Option<Timestamp>,
+    pub(super) last: Option<LastBatch>,
+    /// The number of records in the source's batches, also of those that are not visible.
+    pub(super) stored_records: u64,
+    read_bytes: usize,
+    turn_bytes: usize,
+}
+
+impl Work for Packing<'_> {
+    type Output = Packed;
+
+    const DONE: &'static str = "copied";
+    /// A load with many partitions needs few round trips.
+    const ORDER: Order = Order::Interleaved;
+
+    fn begin(&self, partitions: usize) -> Packed {
+        let turn_bytes = (self.load_bytes() / partitions).max(MIN_TURN_BYTES);
+        Packed {
+            packer: Packer::new(&self.config),
+            records: Ranges::default(),
+            oldest: None,
+            last: None,
+            stored_records: 0,
+            read_bytes: 0,
+            turn_bytes,
+        }
+    }
+
+    fn add(&self, input: InBatch<'_>, packed: &mut Packed) -> Result<Option<BatchDamage>, LogError> {
+        let InBatch { reader, batch, .. } = input;
+        let mut result = Ok(());
+        let mut new_ids = Vec::new();
+        let damage = input.visit(|records| {
+            new_ids = self
+                .meanings
+                .as_ref()
+                .map(|meanings| meanings.first_uses(records.clone()))
+                .unwrap_or_default();
+            result = self.pack(reader.view.partition.name.partition, batch, records, packed);
+        })?;
+        result.map_err(|error| LogError::io(&reader.segment.path, "copy", error))?;
+        for warning in new_ids.iter().filter_map(|first| self.meanings.as_ref()?.check(first)) {
+            tracing::warn!("{warning}");
+        }
+        packed.read_bytes += batch.bytes.len();
+        // A message set doesn't tell its count.
+        packed.stored_records += u64::from(batch.header.record_count.unwrap_or(u32::MAX));
+        packed.last = Some(LastBatch::of(&batch.header));
+        Ok(damage)
+    }
+
+    fn is_full(&self, packed: &Packed) -> bool {
+        packed.read_bytes.max(packed.packer.bytes()) >= packed.turn_bytes
+    }
+}
+
+impl Packing<'_> {
+    pub(super) fn load_bytes(&self) -> usize {
+        LOAD_BYTES / self.transfers.load(Ordering::Relaxed).max(1)
+    }
+
+    fn pack(
+        &self,
+        id: PartitionId,
+        batch: &Batch<'_>,
+        mut records: Visible<'_>,
+        packed: &mut Packed,
+    ) -> io::Result<()> {
+        if self.config.needs_keys
+            && let Some(record) = records.clone().find(|record| record.key.is_none())
+        {
+            return Err(io::Error::other(format!("offset {}: {}", record.offset, AppendError::NoKey)));
+        }
+        let time = Some(batch.header.max_timestamp).filter(|time| !time.is_none());
+        packed.oldest = packed.oldest.into_iter().chain(time).min();
+        let codec = batch.header.codec;
+        let sizes = least_unchanged(self.cost, codec, packed.turn_bytes)..=self.config.max_batch_bytes();
+        if sizes.contains(&batch.bytes.len())
+            && (self.keeps_codec || codec == self.config.compression.codec)
+            && (self.new_ids.is_empty() || !records.clone().any(|record| self.new_ids.change(&record)))
+            && let Some(whole) = NewBatch::copy(batch, records.clone())
+        {
+            packed.records.add(batch.header.first_known()..batch.header.last_offset.next());
+            packed.packer.push_batch(id, whole);
+            return Ok(());
+        }
+        if self.keeps_codec {
+            packed.packer.prefer(codec);
+        }
+        records.try_for_each(|record| {
+            packed.records.add(record.offset..record.offset.next());
+            if self.new_ids.change(&record) {
+                return self
+                    .new_ids
+                    .apply(&record, |new| packed.packer.push(id, |open, most| open.push(new, most)))?;
+            }
+            packed.packer.push(id, |open, most| open.push_stored(&record, most))
+        })
+    }
+}
+
+/// Returns the size from which a batch is worth a write or a request of its own. The more partitions share a load, the smaller their turns
+/// are, and the more batches share each request.
+fn least_unchanged(cost: BatchCost, codec: Codec, turn_bytes: usize) -> usize {
+    const SMALL: usize = 4 << 10;
+    match (cost, codec) {
+        (BatchCost::Write, _) => SMALL,
+        // Merging costs little without a codec, and much with gzip.
+        (BatchCost::RoundTrip, _) | (_, Codec::None) => 64 * SMALL,
+        (BatchCost::Restore, _) | (_, Codec::Gzip) => SMALL,
+        _ => SMALL.max(turn_bytes / 256),
+    }
+}

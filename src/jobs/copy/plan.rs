@@ -1,0 +1,202 @@
+//! Decides where each partition of a copy begins and ends.
+
+use anyhow::bail;
+
+use super::continuity;
+use super::state::{OpenRequests, Place, RestoreState, State};
+use super::writing::{Stage, Transfer};
+use crate::log::append::now;
+use crate::log::append::topic_log::TopicLog;
+use crate::log::gap::Gap;
+use crate::reader::bounds::Bound;
+use crate::reader::piece::Piece;
+use crate::reader::plan::count;
+use crate::units::{Offset, PartitionId};
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
+
+impl Transfer<'_> {
+    /// Returns the state of a new copy, or of the earlier one as the destination shows it.
+    pub(in crate::jobs) fn first_state(&self) -> anyhow::Result<State> {
+        let log = &self.plain_log()?;
+        let (topic, isolation) = (self.topic, self.source.isolation.name().to_owned());
+        let new = State {
+            source_id: self.source.topic_id()?,
+            destination_id: self.destination.topic_id(topic)?,
+            from: self.request.from.clone(),
+            isolation,
+            open_requests: self.open_requests_before_new_copy(),
+            ..State::default()
+        };
+        if !self.request.resume {
+            let mut state = State { caught_up_ms: Some(now().0), ..new };
+            self.add_partitions(&mut state, Some(log))?;
+            if !self.request.append
+                && state.partitions.values().any(|place| place.end > 0)
+                && self.has_records(&state)?
+            {
+                bail!(
+                    "{topic}: the destination has records; --resume goes on with an earlier copy, and --append writes behind them"
+                );
+            }
+            self.begin_restore(&mut state)?;
+            return Ok(state);
+        }
+        let mut state = match self.saved_state(new.destination_id.as_deref())? {
+            Some(saved) if saved.source_id != new.source_id => {
+                bail!("{}: the source is another topic of this name now", self.source.topic)
+            }
+            Some(saved)
+                if saved.isolation != new.isolation || new.from.is_some() && saved.from != new.from =>
+            {
+                bail!(
+                    "the earlier copy had isolation={} and --from {}",
+                    saved.isolation,
+                    saved.from.as_deref().unwrap_or("earliest")
+                )
+            }
+            Some(saved) => saved,
+            None => new,
+        };
+        self.add_partitions(&mut state, None)?;
+        self.begin_restore(&mut state)?;
+        let counted = state.records();
+        if !self.is_new_topic {
+            self.catch_up(log, &mut state, self.restoring.map(|restoring| restoring.begun))?;
+        }
+        // Records behind a copy that has ended in order show an attempt of which its state knows nothing.
+        if state.records() > counted && state.open_requests == OpenRequests::None {
+            state.open_requests = OpenRequests::OfAnotherProducer;
+        }
+        if state.records() == 0 {
+            state.caught_up_ms = Some(now().0);
+        }
+        Ok(state)
+    }
+
+    /// Brings the map of offsets in line with the state, and saves both before the topic's configuration changes.
+    fn begin_restore(&self, state: &mut State) -> anyhow::Result<()> {
+        let Some(restoring) = self.restoring else { return Ok(()) };
+        let map_bytes = state.restore.as_ref().map_or(0, |saved| saved.map_bytes);
+        restoring.map.cut(map_bytes)?;
+        state.restore = Some(RestoreState { map_bytes, ..restoring.state.clone() });
+        self.save(state, Stage::UnderWay)
+    }
+
+    fn open_requests_before_new_copy(&self) -> OpenRequests {
+        let is_in_doubt = match self.file.read() {
+            _ if self.is_new_topic => false,
+            Ok(Some(saved)) => saved.open_requests != OpenRequests::None,
+            // The attempt that the user resumes may have run on another machine.
+            Ok(None) => self.request.resume,
+            Err(_) => true,
+        };
+        if is_in_doubt { OpenRequests::OfAnotherProducer } else { OpenRequests::None }
+    }
+
+    /// Adds the source's partitions that the state lacks. They begin at the end of `behind`, or else at offset 0 of the copy.
+    pub(super) fn add_partitions(&self, state: &mut State, behind: Option<&TopicLog>) -> anyhow::Result<()> {
+        let mut views = self.source.views()?;
+        // A partition that is added to the source later has only new records.
+        let from = self.source.from.filter(|_| state.partitions.is_empty());
+        views.retain(|view| !state.partitions.contains_key(&view.partition.name.partition));
+        let ids: Vec<_> = views.iter().map(|view| view.partition.name.partition).collect();
+        let plans = self.source.plan(views.into_iter().map(|view| (view, from)))?;
+        let starts = behind.map_or_else(|| Ok(vec![Offset(0); ids.len()]), |log| log.ends(&ids))?;
+        for ((id, plan), Offset(start)) in ids.into_iter().zip(plans).zip(starts) {
+            let Offset(first) = plan.offsets.start;
+            state.partitions.insert(id, Place { first, next: first, start, end: start, ..Place::default() });
+            self.note_gaps(Some(id), &plan.gaps, state);
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_gaps(&self, id: Option<PartitionId>, gaps: &[Gap], state: &mut State) {
+        for gap in gaps {
+            match self.source.status_of(gap) {
+                0 if gap.is_logged => {}
+                0 => state.run.warn(&gap.to_string(), self.observer),
+                _ => state.add_gap(id, gap),
+            }
+        }
+    }
+
+    /// Whether retention has left any record in the partitions that the copy writes to.
+    fn has_records(&self, state: &State) -> anyhow::Result<bool> {
+        let fs = self.destination.open_for_reading()?;
+        for view in fs.views_of(self.topic)? {
+            let end = state.partitions.get(&view.partition.name.partition).map_or(0, |place| place.end);
+            if end > 0 && view.partition.log_start()?.0 < end {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the partitions to read, and the number of their offsets. Notes the records that the copy will lack.
+    pub(super) fn pieces(&self, state: &mut State) -> anyhow::Result<(Vec<Piece>, u64)> {
+        let source = self.source;
+        self.note_gaps(None, &source.gaps(), state);
+        let starts = source.views()?.into_iter().filter_map(|view| {
+            let next = state.partitions.get(&view.partition.name.partition)?.next;
+            Some((view, Some(Bound::Offset(Offset(next)))))
+        });
+        let plans = source.plan(starts)?;
+        continuity::check_not_truncated(source, &plans, state, self.observer)?;
+        let mut pieces = Vec::new();
+        let mut offsets = 0;
+        for (lane, plan) in plans.into_iter().enumerate() {
+            let id = plan.snapshot.partition.name.partition;
+            let start = plan.offsets.start;
+            let place = state.partitions.entry(id).or_default();
+            if place.next < start.min(plan.limit).0 {
+                let note = format!(
+                    "{}/{id}: retention has deleted the offsets {}..{start} first",
+                    source.topic, place.next
+                );
+                state.left_out.insert(note);
+                place.next = start.0;
+            }
+            self.note_gaps(Some(id), &plan.gaps, state);
+            self.note_open_transaction(&plan.snapshot, plan.limit, state)?;
+            offsets += count(&plan.offsets);
+            pieces.extend(if source.follows {
+                Some(plan.into_endless_piece(lane))
+            } else {
+                plan.into_piece(lane)
+            });
+        }
+        Ok((pieces, offsets))
+    }
+
+    fn note_open_transaction(
+        &self,
+        snapshot: &Snapshot,
+        limit: Offset,
+        state: &mut State,
+    ) -> anyhow::Result<()> {
+        if self.source.follows || self.source.isolation == Isolation::ReadUncommitted {
+            return Ok(());
+        }
+        let (stable, end) =
+            (snapshot.end()?, snapshot.with_isolation(Isolation::ReadUncommitted)?.end()?.min(limit));
+        // In a live cluster, the end may also have moved since the snapshot.
+        if stable < end && (!self.source.is_live() || snapshot.partition.known_last_stable()? == Some(stable))
+        {
+            let name = &snapshot.partition.name;
+            let note = format!(
+                "{}/{}: the offsets {stable}..{end} lie behind an open transaction",
+                name.topic, name.partition
+            );
+            if self.source.is_live() {
+                self.observer.warn(format!("{note}; --resume copies them after it has ended"));
+            } else {
+                state
+                    .run
+                    .unavailable
+                    .insert(format!("{note}; -o isolation=read_uncommitted copies all records"), None);
+            }
+        }
+        Ok(())
+    }
+}

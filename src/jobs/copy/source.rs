@@ -1,0 +1,160 @@
+//! The topic that is copied, and its partitions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{anyhow, bail};
+
+use crate::fs::gaps;
+use crate::fs::mounted::Fs;
+use crate::jobs::status::{self, COULD_NOT_RUN, Reading};
+use crate::log::append::topics;
+use crate::log::gap::Gap;
+use crate::log::partition::look_at_all;
+use crate::reader::bounds::Bound;
+use crate::reader::plan::{self, Plan, Wanted};
+use crate::units::{Offset, PartitionId};
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::Isolation;
+
+/// The records to copy.
+pub(crate) struct Source {
+    pub(crate) fs: Arc<Fs>,
+    pub(crate) topic: String,
+    /// The only partition to copy.
+    pub(crate) partition: Option<PartitionId>,
+    pub(crate) isolation: Isolation,
+    pub(crate) from: Option<Bound>,
+    pub(crate) to: Option<Bound>,
+    pub(crate) follows: bool,
+    /// See [`Wanted`].
+    pub(crate) passes_open_transactions: bool,
+    /// These ends replace `to`, so that a source which grows gives only the records of a plan.
+    pub(crate) planned_ends: BTreeMap<PartitionId, Offset>,
+}
+
+impl Source {
+    /// All committed records of a topic, unless the user has chosen another isolation.
+    pub(crate) fn new(fs: Arc<Fs>, topic: &str, isolation: Option<Isolation>) -> Self {
+        Self {
+            fs,
+            topic: topic.to_owned(),
+            partition: None,
+            isolation: isolation.unwrap_or(Isolation::ReadCommitted),
+            from: None,
+            to: None,
+            follows: false,
+            passes_open_transactions: false,
+            planned_ends: BTreeMap::new(),
+        }
+    }
+
+    /// Fails for the reasons that are known before reading. A copy that is refused must leave nothing in the destination.
+    pub(crate) fn check_usable(&self) -> anyhow::Result<()> {
+        let views = self.views()?;
+        if views.is_empty() {
+            let near = self.fs.suggest(&self.name()).map(|near| format!("; {near}")).unwrap_or_default();
+            bail!("{}: the source has no such topic or partition{near}", self.name());
+        }
+        self.check(&self.gaps())?;
+        let tree = self.fs.source.tree();
+        views.iter().try_for_each(|view| self.check(tree.replica_gaps(&view.partition)))
+    }
+
+    /// `orders` or `orders/3`.
+    pub(crate) fn name(&self) -> String {
+        self.partition.map_or_else(|| self.topic.clone(), |partition| format!("{}/{partition}", self.topic))
+    }
+
+    /// Returns the warnings that an earlier copy or a backup has left for its readers.
+    pub(crate) fn remarks(&self) -> Vec<String> {
+        let tree = self.fs.source.tree();
+        let first = tree.numbered(&self.topic).next();
+        first.and_then(|first| first.noted(|note| Some(note.remarks.clone()))).unwrap_or_default()
+    }
+
+    pub(crate) fn wanted(&self, view: Arc<PartitionView>, from: Option<Bound>) -> Wanted {
+        let id = view.partition.name.partition;
+        // The search for transactions would read the whole log once more.
+        let saved =
+            self.fs.source.backup().and_then(|run| run.topics.current.get(&self.topic)?.logs.get(&id));
+        let isolation = if saved.is_some_and(|log| !log.has_transactions) {
+            Isolation::ReadUncommitted
+        } else {
+            self.isolation
+        };
+        let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(self.to);
+        Wanted { view, isolation, passes_open_transactions: self.passes_open_transactions, from, to }
+    }
+
+    /// Returns the partitions to copy, in order.
+    pub(crate) fn views(&self) -> anyhow::Result<Vec<Arc<PartitionView>>> {
+        let mut views = self.fs.views_of(&self.topic)?;
+        views.retain(|view| self.partition.is_none_or(|only| only == view.partition.name.partition));
+        Ok(views)
+    }
+
+    /// Returns the partitions as they are now.
+    pub(crate) fn snapshots(&self, views: &[Arc<PartitionView>]) -> anyhow::Result<Vec<Snapshot>> {
+        look_at_all(views.iter().map(|view| &*view.partition), self.isolation.detail());
+        views.iter().map(|view| Ok(self.wanted(view.clone(), None).snapshot()?)).collect()
+    }
+
+    /// Returns the number of the topic's partitions. A directory may hold only some of them.
+    pub(crate) fn partition_count(&self) -> PartitionId {
+        gaps::partition_count(&self.fs.call(), &self.topic)
+    }
+
+    /// Returns the text that tells the topic from an earlier one of its name; `None` before Kafka 2.8.
+    pub(crate) fn topic_id(&self) -> anyhow::Result<Option<String>> {
+        let id = match self.fs.source.services().appends {
+            Some(cluster) => cluster.metadata()?.topic(&self.topic).and_then(|topic| topic.id),
+            None => {
+                self.views()?.iter().find_map(|view| topics::topic_id(view.partition.origin.directory()?))
+            }
+        };
+        Ok(id.map(|id| id.to_string()))
+    }
+
+    pub(crate) fn is_live(&self) -> bool {
+        self.fs.source.services().appends.is_some()
+    }
+
+    /// Plans each partition from its own start on.
+    pub(crate) fn plan(
+        &self,
+        starts: impl Iterator<Item = (Arc<PartitionView>, Option<Bound>)>,
+    ) -> anyhow::Result<Vec<Plan>> {
+        let wanted: Vec<_> = starts.map(|(view, from)| self.wanted(view, from)).collect();
+        plan::plan(&self.fs, &wanted).into_iter().map(|plan| self.checked(plan)).collect()
+    }
+
+    /// Fails if a partition can't be read, or has a gap that a copy must not pass.
+    pub(crate) fn checked(&self, plan: Result<Plan, Gap>) -> anyhow::Result<Plan> {
+        let plan = plan.map_err(|gap| anyhow!(gap.problem.cause))?;
+        self.check(&plan.gaps).map(|()| plan)
+    }
+
+    /// Returns the gaps that lie in none of the partitions.
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
+        let mut found = self.fs.source.tree().archive_gaps().to_vec();
+        if self.partition.is_none() {
+            let call = self.fs.call();
+            found.extend(gaps::of_topic(&call, &self.topic));
+            // A copy of the topic lacks them even if SOURCE names only one partition or broker.
+            found.extend(gaps::absent_partitions(&call, &self.topic));
+        }
+        found
+    }
+
+    /// Returns the exit code that a gap gives the copy.
+    pub(crate) fn status_of(&self, gap: &Gap) -> u8 {
+        status::of_gap(Reading::Copy(self.fs.of_topic(&self.topic).scope()), gap)
+    }
+
+    /// Fails at the first gap that a copy must not pass.
+    pub(crate) fn check(&self, gaps: &[Gap]) -> anyhow::Result<()> {
+        gaps.iter().find(|gap| self.status_of(gap) == COULD_NOT_RUN).map_or(Ok(()), |gap| bail!("{gap}"))
+    }
+}

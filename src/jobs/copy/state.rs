@@ -1,0 +1,211 @@
+//! How far a copy is. The state is saved in `$XDG_STATE_HOME/topicfs/copies`, so that `--resume` needn't compare all records.
+//!
+//! The saved state never runs ahead of the destination. It stays after the copy, which can then be resumed for new records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, DirBuilder, File};
+use std::hash::Hasher as _;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+use siphasher::sip::SipHasher13;
+
+use crate::jobs::observer::Observer;
+use crate::log::backup::topics::LastBatch;
+use crate::log::files::disk::{self, SystemDisk};
+use crate::log::gap::Gap;
+use crate::units::{Offset, PartitionId, Timestamp};
+
+/// The state of a copy.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct State {
+    /// The ids of the two topics, as far as they are known.
+    pub(crate) source_id: Option<String>,
+    pub(crate) destination_id: Option<String>,
+    /// `--from` as it was typed.
+    pub(crate) from: Option<String>,
+    pub(crate) isolation: String,
+    /// The producer's id and epoch in a live cluster.
+    pub(crate) producer: Option<(i64, i16)>,
+    #[serde(default)]
+    pub(crate) open_requests: OpenRequests,
+    pub(crate) partitions: BTreeMap<PartitionId, Place>,
+    /// Describes records of the source that the copy has passed over.
+    pub(crate) left_out: BTreeSet<String>,
+    /// The time in milliseconds up to which all records of the source are copied, or else that of the copy's start.
+    pub(crate) caught_up_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restore: Option<RestoreState>,
+    #[serde(skip)]
+    pub(crate) run: Run,
+}
+
+/// The part of the state that only a restore has.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct RestoreState {
+    /// Describes all else that decides which records the destination gets. With another text, the state is of no use.
+    pub(crate) variant: String,
+    /// The length of the offset map at this state.
+    pub(crate) map_bytes: u64,
+    /// The topic's own configuration after the restore. Meanwhile it has another one.
+    pub(crate) configs: BTreeMap<String, String>,
+}
+
+/// The requests that may have got no answer, and that a cluster may still store. A later variant is the greater risk.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OpenRequests {
+    None,
+    /// A broker recognises their records while it remembers the producer.
+    #[default]
+    OfThisProducer,
+    OfAnotherProducer,
+}
+
+/// The findings of one run. They are not saved.
+#[derive(Debug, Default)]
+pub(crate) struct Run {
+    /// Describes records that this run can't copy, but a later one may. They are left out for good when the copy passes
+    /// their offset.
+    pub(crate) unavailable: BTreeMap<String, Option<(PartitionId, Offset)>>,
+    /// The warnings that were given. Each attempt finds their reasons again.
+    warnings: BTreeSet<String>,
+    /// The oldest timestamp of the batches that were sent.
+    pub(crate) oldest_sent: Option<Timestamp>,
+    /// Whether the destination has records behind the last one of the copy.
+    pub(crate) has_late_records: bool,
+    /// Whether the run has reached the end of the source. Then it has sent the records of all open requests again.
+    pub(crate) has_caught_up: bool,
+    /// The warning to give at the first offset that compaction has removed.
+    pub(crate) if_compacted: Option<String>,
+}
+
+/// The state of one partition.
+#[derive(Debug, Default, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Place {
+    /// The source's offsets from `first` to `next` are copied.
+    pub(crate) first: i64,
+    pub(crate) next: i64,
+    /// They have the destination's offsets from `start` to `end`.
+    pub(crate) start: i64,
+    pub(crate) end: i64,
+    pub(crate) records: u64,
+    /// How many of the records an earlier producer id has sent.
+    pub(crate) of_earlier_producers: u64,
+    /// `None` before the first batch, and in the first version of the state.
+    pub(crate) last: Option<LastBatch>,
+}
+
+/// The file of one pair of topics.
+pub(crate) struct StateFile {
+    /// An error if there is no directory for it.
+    pub(crate) path: io::Result<PathBuf>,
+    _lock: Option<File>,
+}
+
+impl Run {
+    pub(crate) fn warn(&mut self, text: &str, observer: Observer<'_>) {
+        if self.warnings.insert(text.to_owned()) {
+            observer.warn(text);
+        }
+    }
+}
+
+impl State {
+    /// Notes records that the copy lacks, of a partition or of the whole source.
+    pub(crate) fn add_gap(&mut self, id: Option<PartitionId>, gap: &Gap) {
+        // A gap without an offset, such as an unreadable log start, stays with a copy that has begun under it.
+        let unbegun = id.and_then(|id| self.partitions.get(&id)).filter(|place| place.next == place.first);
+        let offset = gap.problem.offset.or(unbegun.map(|place| Offset(place.first)));
+        self.run.unavailable.entry(gap.to_string()).or_insert(id.zip(offset));
+    }
+
+    /// Keeps the gaps that the copy has passed, since no later run will meet them.
+    pub(crate) fn keep_passed_gaps(&mut self) {
+        let is_passed = |(id, offset): (PartitionId, Offset)| {
+            self.partitions.get(&id).is_some_and(|place| place.next > offset.0)
+        };
+        let passed = self.run.unavailable.iter().filter(|(_, start)| start.is_some_and(is_passed));
+        self.left_out.extend(passed.map(|(text, _)| text.clone()));
+    }
+
+    /// Notes that all records are copied which the source had at `time`.
+    pub(crate) const fn note_caught_up(&mut self, time: Timestamp) {
+        self.caught_up_ms = Some(time.0);
+        self.run.has_caught_up = true;
+    }
+
+    /// Describes all records that the copy lacks.
+    pub(crate) fn lacking(&self) -> BTreeSet<&String> {
+        self.left_out.iter().chain(self.run.unavailable.keys()).collect()
+    }
+
+    /// The number of offsets in the copy that it hasn't written itself.
+    pub(crate) fn foreign_records(&self) -> u64 {
+        self.partitions
+            .values()
+            .map(|place| place.end.abs_diff(place.start).saturating_sub(place.records))
+            .sum()
+    }
+
+    pub(crate) fn records(&self) -> u64 {
+        self.partitions.values().map(|place| place.records).sum()
+    }
+}
+
+impl StateFile {
+    /// Finds the file for these arguments, and keeps other processes from using it.
+    pub(crate) fn lock([source, topic, destination, new_topic]: [&str; 4]) -> anyhow::Result<Self> {
+        let mut hasher = SipHasher13::new();
+        let whole = |spec: &str| Path::new(spec).canonicalize().unwrap_or_else(|_| spec.into());
+        for part in [whole(source), topic.into(), whole(destination), new_topic.into()] {
+            hasher.write(part.as_os_str().as_bytes());
+            hasher.write_u8(0);
+        }
+        let opened = directory().and_then(|directory| {
+            let path = directory.join(format!("{:016x}.json", hasher.finish()));
+            Ok((File::create(path.with_extension("lock"))?, path))
+        });
+        match opened {
+            Ok((lock, _))
+                if flock(&lock, FlockOperation::NonBlockingLockExclusive)
+                    == Err(rustix::io::Errno::WOULDBLOCK) =>
+            {
+                bail!("another process is copying {topic} to this destination")
+            }
+            Ok((lock, path)) => Ok(Self { path: Ok(path), _lock: Some(lock) }),
+            Err(error) => Ok(Self { path: Err(error), _lock: None }),
+        }
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let error = self.path.as_ref().err()?;
+        Some(format!(
+            "the state of the copy can't be saved in XDG_STATE_HOME, so --resume will compare all records: {error}"
+        ))
+    }
+
+    pub(crate) fn read(&self) -> anyhow::Result<Option<State>> {
+        let Some(path) = self.path.as_ref().ok().filter(|path| path.exists()) else { return Ok(None) };
+        let read = || anyhow::Ok(serde_json::from_slice(&fs::read(path)?)?);
+        read()
+            .with_context(|| format!("{}: without this file, --resume compares all records", path.display()))
+    }
+
+    pub(crate) fn write(&self, state: &State) -> anyhow::Result<()> {
+        let Ok(path) = &self.path else { return Ok(()) };
+        Ok(disk::replace(&SystemDisk, path, &serde_json::to_vec(state)?)?)
+    }
+}
+
+fn directory() -> io::Result<PathBuf> {
+    let parent = crate::config::directories::state().ok_or_else(|| io::Error::other("HOME is not set"))?;
+    let directory = parent.join("copies");
+    DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+    Ok(directory)
+}

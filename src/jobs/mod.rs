@@ -1,0 +1,25 @@
+//! The jobs that move or compare whole topics. They read with [`crate::reader`], never print, and know no command line.
+//!
+//! | module | content |
+//! |---|---|
+//! | `backup` | takes a run of a backup, and removes old ones |
+//! | `restore` | plans and performs a restore |
+//! | `copy` | transfers the records of one topic, also for a restore |
+//! | `compare` | compares the committed records of two sources |
+//! | `selection` | the topics that patterns select |
+//! | `descriptions`, `commits` | the configurations and the groups of any source |
+//! | `continuity` | finds out whether a log still goes on from a batch |
+//! | `destination` | opens and creates the topics that are written to |
+//! | `observer`, `status` | warnings and progress; the exit status for a gap |
+
+pub(crate) mod backup;
+mod commits;
+pub(crate) mod compare;
+mod continuity;
+pub(crate) mod copy;
+mod descriptions;
+pub(crate) mod destination;
+pub(crate) mod observer;
+pub(crate) mod restore;
+pub(crate) mod selection;
+pub(crate) mod status;

@@ -1,0 +1,198 @@
+//! Reads the source before a restore, as far as the plan needs it.
+//!
+//! | question | what is read |
+//! |---|---|
+//! | will retention delete records? | the first record of each partition |
+//! | which older records does `--to` leave out? | the records behind the cut |
+//! | which schemas do the records name? | all records that are restored |
+
+use std::collections::HashMap;
+use std::io;
+
+use anyhow::bail;
+
+use super::plan::{Plan, Restore, TopicPlan};
+use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
+use crate::jobs::observer::{Observer, path_of};
+use crate::log::LogError;
+use crate::reader::bounds::Bound;
+use crate::reader::piece::{NO_END, Piece, Progress, Turn};
+use crate::reader::plan::{self, count};
+use crate::reader::rounds::{self, Receiver};
+use crate::reader::work::{InBatch, Order, Work};
+use crate::units::Timestamp;
+use crate::view::records::visible::BatchDamage;
+use crate::view::scope::Isolation;
+
+/// The reader's work for one of the questions.
+struct Survey<'a> {
+    topics: HashMap<&'a str, &'a TopicPlan>,
+    question: Question,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Question {
+    FirstRecord,
+    OlderThan(Timestamp),
+    SchemaIds,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Answer {
+    first: Option<Timestamp>,
+    older: u64,
+}
+
+/// The answer for each partition.
+struct Answers<'a> {
+    all: Vec<Answer>,
+    observer: Observer<'a>,
+}
+
+impl Restore<'_> {
+    pub(super) fn survey(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        let mut owners = Vec::new();
+        let mut wanted = Vec::new();
+        for (index, TopicPlan { source, .. }) in plan.topics.iter().enumerate() {
+            plan.faults.extend(
+                source.gaps().iter().filter(|gap| source.status_of(gap) > 0).map(ToString::to_string),
+            );
+            wanted.extend(source.views()?.into_iter().map(|view| source.wanted(view, None)));
+            owners.resize(wanted.len(), index);
+        }
+        let [mut for_age, mut for_ids, mut behind_cut] = [(); 3].map(|()| Vec::new());
+        for (lane, planned) in plan::plan(&self.source, &wanted).into_iter().enumerate() {
+            let topic = &mut plan.topics[owners[lane]];
+            let planned = topic.source.checked(planned)?;
+            plan.faults.extend(planned.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
+            plan.faults.extend(self.add_partition(topic, &planned)?);
+            let piece = |offsets| {
+                plan::Plan { snapshot: planned.snapshot.clone(), offsets, limit: NO_END, gaps: Vec::new() }
+                    .into_piece(lane)
+            };
+            let may_expire = topic.target.retention(RETENTION_MS).is_some() && !self.request.allows_expired;
+            for_age.extend(piece(planned.offsets.clone()).filter(|_| may_expire));
+            for_ids.extend(piece(planned.offsets.clone()).filter(|_| topic.ids.is_some()));
+            if matches!(topic.source.to, Some(Bound::Time(_))) {
+                behind_cut.extend(piece(planned.offsets.end..planned.snapshot.end()?));
+            }
+        }
+        let ask = |question, pieces| self.ask(plan, question, pieces, owners.len());
+        let ages = ask(Question::FirstRecord, for_age)?;
+        ask(Question::SchemaIds, for_ids)?;
+        let cuts = ask(Question::OlderThan(self.request.to.unwrap_or(Timestamp::NONE)), behind_cut)?;
+        for ((owner, age), cut) in owners.into_iter().zip(ages).zip(cuts) {
+            let extent = &mut plan.topics[owner].extent;
+            extent.oldest = extent.oldest.into_iter().chain(age.first).min();
+            extent.older_left_out += cut.older;
+        }
+        Ok(())
+    }
+
+    /// Adds the facts that need no reading. Returns a fault if records have to wait for a transaction.
+    fn add_partition(&self, topic: &mut TopicPlan, planned: &plan::Plan) -> Result<Option<String>, LogError> {
+        let plan::Plan { snapshot, offsets, .. } = planned;
+        let partition = &snapshot.partition;
+        let name = path_of(&partition.name);
+        topic.extent.offsets += count(offsets);
+        if topic.target.retention(RETENTION_BYTES).is_some() {
+            let listed = partition.segments()?.iter().map(|segment| segment.len).sum();
+            topic.extent.largest_bytes = topic.extent.largest_bytes.max(partition.stored_bytes(listed));
+        }
+        if topic.source.is_live() || partition.is_in_use() {
+            topic.source.planned_ends.insert(partition.name.partition, offsets.end);
+            return Ok(planned
+                .behind_open_transaction()
+                .map(|gap| format!("{gap}; --resume adds them later")));
+        }
+        if snapshot.isolation() == Isolation::ReadCommitted {
+            let whole = snapshot.with_isolation(Isolation::ReadCommitted)?;
+            for open in whole
+                .transactions()
+                .iter()
+                .flat_map(|outcomes| outcomes.open())
+                .filter(|open| open.first < offsets.end)
+            {
+                self.observer.warn(format!("{name}: the transaction from offset {} on is open in the source, so its records are left out", open.first));
+                topic.extent.open_transactions.push(format!("{name}:{}", open.first));
+            }
+        }
+        Ok(None)
+    }
+
+    fn ask(
+        &self,
+        plan: &Plan,
+        question: Question,
+        pieces: Vec<Piece>,
+        partitions: usize,
+    ) -> anyhow::Result<Vec<Answer>> {
+        self.observer.begin("planning", pieces.iter().map(|piece| count(&piece.offsets())).sum());
+        let topics = plan.topics.iter().map(|topic| (topic.source.topic.as_str(), topic)).collect();
+        let mut answers = Answers { all: vec![Answer::default(); partitions], observer: self.observer };
+        rounds::read(&self.source, &Survey { topics, question }, pieces, &mut answers)?;
+        Ok(answers.all)
+    }
+}
+
+impl Work for Survey<'_> {
+    type Output = Answer;
+
+    const DONE: &'static str = "read";
+    const ORDER: Order = Order::Interleaved;
+
+    fn begin(&self, _partitions: usize) -> Answer {
+        Answer::default()
+    }
+
+    fn add(&self, batch: InBatch<'_>, answer: &mut Answer) -> Result<Option<BatchDamage>, LogError> {
+        let reader = batch.reader;
+        let mut result = Ok(());
+        let damage = batch.visit(|records| match self.question {
+            Question::FirstRecord => {
+                answer.first = records.map(|record| record.timestamp).find(|time| !time.is_none());
+            }
+            Question::OlderThan(time) => {
+                answer.older += records.filter(|record| record.timestamp < time).count() as u64;
+            }
+            Question::SchemaIds => {
+                let ids = self
+                    .topics
+                    .get(reader.view.partition.name.topic.as_str())
+                    .and_then(|topic| topic.ids.as_ref());
+                result = ids.map_or(Ok(()), |ids| ids.add(records));
+            }
+        })?;
+        result
+            .map(|()| damage)
+            .map_err(|cause| LogError::io(&reader.segment.path, "decode", io::Error::other(cause)))
+    }
+
+    fn is_full(&self, answer: &Answer) -> bool {
+        answer.first.is_some()
+    }
+}
+
+impl Receiver<Answer> for Answers<'_> {
+    type Error = anyhow::Error;
+
+    /// The restore meets all other gaps again, and reports them.
+    fn take(&mut self, piece: &Piece, turn: Turn<Answer>) -> anyhow::Result<()> {
+        if let (Progress::Failed, Some(gap)) = (piece.progress, turn.gaps.last()) {
+            bail!("{gap}");
+        }
+        self.observer.advance(count(&turn.offsets));
+        let answer = &mut self.all[piece.lane];
+        answer.first = answer.first.or(turn.output.first);
+        answer.older += turn.output.older;
+        Ok(())
+    }
+
+    fn wants(&self, lane: usize) -> bool {
+        self.all[lane].first.is_none()
+    }
+
+    fn is_done(&self) -> bool {
+        false
+    }
+}

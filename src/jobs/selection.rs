@@ -1,0 +1,68 @@
+//! The whole topics that a backup or a restore takes.
+
+use anyhow::{Context as _, ensure};
+use globset::{Glob, GlobMatcher};
+
+use crate::format::names::INTERNAL_TOPICS;
+use crate::log::catalog::Tree;
+
+/// Names and patterns. Kafka's internal topics are never selected.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    /// Without any, all topics are selected.
+    named: Vec<GlobMatcher>,
+    excluded: Vec<GlobMatcher>,
+}
+
+impl Selection {
+    pub(crate) fn new(named: &[String], excluded: &[String]) -> anyhow::Result<Self> {
+        for name in named {
+            ensure!(
+                !INTERNAL_TOPICS.contains(&name.as_str()),
+                "{name}: an internal topic, whose records are Kafka's own"
+            );
+        }
+        let matcher = |text: &String| {
+            let pattern = text.trim_end_matches('/');
+            ensure!(!pattern.contains('/'), "{text}: expected a whole topic, or a pattern such as 'pay*'");
+            Ok(Glob::new(pattern).with_context(|| text.clone())?.compile_matcher())
+        };
+        Ok(Self {
+            named: named.iter().map(matcher).collect::<Result<_, _>>()?,
+            excluded: excluded.iter().map(matcher).collect::<Result<_, _>>()?,
+        })
+    }
+
+    pub(super) fn has(&self, topic: &str) -> bool {
+        !self.excludes(topic) && (self.named.is_empty() || self.named.iter().any(|name| name.is_match(topic)))
+    }
+
+    pub(super) fn excludes(&self, topic: &str) -> bool {
+        INTERNAL_TOPICS.contains(&topic) || self.excluded.iter().any(|name| name.is_match(topic))
+    }
+
+    /// Whether the user has written this name out.
+    pub(super) fn spells(&self, topic: &str) -> bool {
+        self.named.iter().any(|name| name.glob().glob() == topic)
+    }
+
+    /// Returns the names and patterns that match none of these topics.
+    pub(super) fn unmatched(&self, topics: &[&str]) -> Vec<&str> {
+        let unmatched = self.named.iter().filter(|name| !topics.iter().any(|topic| name.is_match(topic)));
+        unmatched.map(|name| name.glob().glob()).collect()
+    }
+}
+
+/// Returns the topics of a source, without those that have only leftovers such as `0.delete`.
+pub(super) fn topics_in(tree: &Tree) -> Vec<&str> {
+    tree.topics.keys().map(String::as_str).filter(|topic| tree.numbered(topic).next().is_some()).collect()
+}
+
+/// Names the first items of a list that may have thousands.
+pub(super) fn some_of(names: &[&str]) -> String {
+    const SHOWN: usize = 10;
+    match names.split_at_checked(SHOWN).filter(|(_, rest)| !rest.is_empty()) {
+        Some((first, rest)) => format!("{} and {} more", first.join(", "), rest.len()),
+        None => names.join(", "),
+    }
+}

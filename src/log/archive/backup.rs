@@ -1,0 +1,255 @@
+//! Shows a run of a backup as the data directory `BACKUP/run-N`, so that all readers work on it.
+//!
+//! The segments are the backup's files. Checkpoints, topic ids, time indexes and notes are made from the run's documents.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use crate::format::index::TimeEntry;
+use crate::format::names::{self, FileType, SegmentFile};
+use crate::format::{checkpoint, partition_metadata};
+use crate::log::LogError;
+use crate::log::archive::object::{Object, Remote};
+use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, starts};
+use crate::log::backup::manifest::Document;
+use crate::log::backup::names::{manifest, shown_run};
+use crate::log::backup::runs::OpenRun;
+use crate::log::backup::topics::{Log, SMALL_SEGMENT_BYTES, Topic};
+use crate::log::files::attached::tree::{Content, File, Member, Tree, hash};
+use crate::log::files::attached::{self, Archive};
+use crate::log::files::{self, ReadAt};
+use crate::log::notes::{Loss, Notes, TopicNote};
+use crate::net::s3::ListedObject;
+use crate::units::{Offset, Timestamp, TopicPartition};
+
+/// The data directory while it is made.
+struct Directory<'a> {
+    run: &'a Arc<OpenRun>,
+    remote: Option<&'a Arc<Remote>>,
+    tree: Tree,
+}
+
+/// A file that the backup doesn't store.
+#[derive(Debug)]
+struct MadeFile(Vec<u8>);
+
+/// A segment. Bytes that its file has lost read as zeros, so readers report them as damage and go on behind them.
+#[derive(Debug)]
+struct SegmentContent {
+    run: Arc<OpenRun>,
+    file: Document,
+    object: Option<Arc<Object>>,
+    /// The first position at which a read has found no bytes.
+    lost_from: OnceLock<u64>,
+}
+
+pub(super) fn open(run: &Arc<OpenRun>, remote: Option<&Arc<Remote>>) -> Result<Archive, LogError> {
+    let store = &run.runs.store;
+    let topics = &run.topics.current;
+    if let Some(name) = topics.keys().find(|name| !names::is_valid_topic(name)) {
+        return Err(
+            store.fault(&run.holder.contents.topics.path, format!("{name} is not the name of a topic"))
+        );
+    }
+    let inventory = Inventory::read(store, &run.holder.contents.inventories, &starts(topics.iter()))?;
+    let real = files::real(&store.root);
+    let mut directory =
+        Directory { run, remote, tree: Tree::new(hash((&real, remote.map(|remote| remote.id)))) };
+    for (name, topic) in topics {
+        directory.add_topic(name, topic, &inventory);
+    }
+    directory.add_top().map_err(|error| store.fault("", error.to_string()))?;
+    let name = shown_run(run.stamp.number);
+    let tree = Arc::new(directory.tree);
+    Ok(Archive {
+        root: store.root.join(&name),
+        real_root: real.join(&name),
+        scope: PathBuf::new(),
+        bucket: remote.map(|remote| remote.id).or_else(|| attached::locate(&store.root)?.archive.bucket),
+        is_backup: true,
+        tree: Box::new(move || tree.clone()),
+    })
+}
+
+impl Directory<'_> {
+    fn add_top(&mut self) -> serde_json::Result<()> {
+        let OpenRun { topics, holder, .. } = &**self.run;
+        let mut starts = BTreeMap::new();
+        let mut ends = BTreeMap::new();
+        let mut notes = Notes::default();
+        for (name, topic) in &topics.current {
+            notes.topics.insert(name.clone(), note(name, topic));
+            for (partition, log) in &topic.logs {
+                let partition = TopicPartition { topic: name.clone(), partition: *partition };
+                starts.insert(partition.clone(), log.start);
+                ends.insert(partition, log.end);
+            }
+        }
+        self.add_made(names::NOTES, serde_json::to_vec(&notes)?);
+        self.add_made(names::LOG_STARTS, checkpoint::format_offsets(&starts));
+        // The run knows its losses, so the cleaner's checkpoint explains all other missing offsets.
+        for name in [names::HIGH_WATERMARKS, names::RECOVERY_POINTS, names::CLEANER_OFFSETS] {
+            self.add_made(name, checkpoint::format_offsets(&ends));
+        }
+        for fault in &topics.source_faults {
+            self.tree.note(0, 0, format!("run {} has met a fault of its source: {fault}", holder.number));
+        }
+        Ok(())
+    }
+
+    fn add_topic(&mut self, name: &str, topic: &Topic, inventory: &Inventory) {
+        for (partition, log) in &topic.logs {
+            let folder = PathBuf::from(format!("{name}-{partition}"));
+            let id = LogId::new(name, *partition, log);
+            self.add_segments(&folder, &id, inventory.of(&id));
+            // The empty last segment tells the end without a read.
+            self.add_made(file_in(&folder, log.end, FileType::Log), "");
+            // An index without its log tells readers that the markers of open transactions may be lost here.
+            for loss in log.losses.iter().filter(|loss| loss.offsets.start >= log.start) {
+                if self.tree.find(&file_in(&folder, loss.offsets.start, FileType::Log)).is_none() {
+                    self.add_made(file_in(&folder, loss.offsets.start, FileType::OffsetIndex), "");
+                }
+            }
+            if let Some(id) = topic.id.as_ref().and_then(|id| id.parse().ok()) {
+                self.add_made(folder.join(names::PARTITION_METADATA), partition_metadata::format(id));
+            }
+        }
+    }
+
+    fn add_segments(&mut self, folder: &Path, log: &LogId, segments: &[SavedSegment]) {
+        let store = &self.run.runs.store;
+        let mut previous: Option<Arc<Object>> = None;
+        for segment @ SavedSegment { name, bytes: len, .. } in segments {
+            let file = log.file(segment);
+            let (timestamp, offset) = name.newest;
+            let modified = system_time(timestamp);
+            // A local file that has changed must not find its old measurements in the cache.
+            let stat =
+                self.remote.is_none().then(|| files::stat(&store.root.join(&file.path)).ok()).flatten();
+            let number = hash((&store.root, &file.path, stat.map(|stat| (stat.len(), stat.state.changed))));
+            let object = self.remote.zip(store.remote.as_ref()).map(|(remote, place)| {
+                let listed = ListedObject { key: place.key(&file.path), len: *len, etag: None, modified };
+                Object::new(listed, number, remote.clone())
+            });
+            if let (Some(previous), Some(object)) = (&previous, &object) {
+                previous.set_next(object);
+            }
+            previous.clone_from(&object);
+            let content =
+                Arc::new(SegmentContent { run: self.run.clone(), file, object, lost_from: OnceLock::new() });
+            let member = Member::File(File { number, len: *len, stored_len: *len, modified, content });
+            self.tree.add_unlimited(&file_in(folder, name.base, FileType::Log), member);
+            let entry = TimeEntry { timestamp, offset }.encode(name.base);
+            if let Some(entry) = entry.filter(|_| *len > SMALL_SEGMENT_BYTES && timestamp > Timestamp(0)) {
+                self.add_made(file_in(folder, name.base, FileType::TimeIndex), entry);
+            }
+        }
+    }
+
+    fn add_made(&mut self, path: impl AsRef<Path>, bytes: impl Into<Vec<u8>>) {
+        let bytes = bytes.into();
+        let len = bytes.len() as u64;
+        let number = hash((path.as_ref(), &bytes));
+        let modified = system_time(self.run.stamp.time_ms);
+        let content = Arc::new(MadeFile(bytes));
+        self.tree.add_unlimited(
+            path.as_ref(),
+            Member::File(File { number, len, stored_len: len, modified, content }),
+        );
+    }
+}
+
+fn note(name: &str, topic: &Topic) -> TopicNote {
+    let mut note = TopicNote { description: topic.description.clone(), ..TopicNote::default() };
+    for (partition, Log { losses, faults, missed, .. }) in &topic.logs {
+        let faults =
+            faults.iter().map(|cause| Loss { offsets: Offset(0)..Offset(i64::MAX), cause: cause.clone() });
+        for loss in losses.iter().cloned().chain(faults) {
+            let cause = format!("the backup lacks records: {}", loss.cause);
+            note.losses.entry(*partition).or_default().push(Loss { cause, ..loss });
+        }
+        note.remarks.extend(missed.iter().map(|missed| {
+            format!(
+                "{name}/{partition}: retention has deleted the offsets {}..{} before any run saved them",
+                missed.start, missed.end
+            )
+        }));
+    }
+    note.remarks.extend(
+        topic
+            .taken_by
+            .map(|run| format!("{name} is as old as run {}, since later runs have left it out", run.number)),
+    );
+    note
+}
+
+fn file_in(folder: &Path, base: Offset, file_type: FileType) -> PathBuf {
+    folder.join(SegmentFile::live(base, file_type).to_string())
+}
+
+fn system_time(time: Timestamp) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(time.0.max(0).unsigned_abs())
+}
+
+impl ReadAt for MadeFile {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let rest = usize::try_from(position).ok().and_then(|position| self.0.get(position..));
+        io::Read::read(&mut rest.unwrap_or_default(), buffer)
+    }
+}
+
+impl Content for MadeFile {
+    fn fault(&self) -> Option<String> {
+        None
+    }
+}
+
+impl SegmentContent {
+    fn path(&self) -> PathBuf {
+        self.run.runs.store.root.join(&self.file.path)
+    }
+
+    /// Returns 0 if the file lacks these bytes.
+    fn read_stored(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let read = match &self.object {
+            Some(object) => object.read_at(buffer, position),
+            None => files::open(&self.path()).and_then(|file| file.read_at(buffer, position)),
+        };
+        if !read.as_ref().is_err_and(|error| {
+            matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StaleNetworkFileHandle)
+        }) {
+            return read;
+        }
+        // `--keep` deletes a run's manifest before its segments.
+        let own = self.run.runs.store.get(&manifest(self.run.holder.number)).map_err(io::Error::other)?;
+        own.map(|_| 0)
+            .ok_or_else(|| io::Error::other("the run was removed from the backup since it was opened"))
+    }
+}
+
+impl ReadAt for SegmentContent {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let left = usize::try_from(self.file.bytes.saturating_sub(position)).unwrap_or(usize::MAX);
+        let len = left.min(buffer.len());
+        let buffer = &mut buffer[..len];
+        if len > 0 && self.lost_from.get().is_none_or(|from| position < *from) {
+            if let read @ 1.. = self.read_stored(buffer, position)? {
+                return Ok(read);
+            }
+            if self.lost_from.set(position).is_ok() {
+                tracing::warn!("{}: this file of the backup is missing or cut", self.path().display());
+            }
+        }
+        buffer.fill(0);
+        Ok(len)
+    }
+}
+
+impl Content for SegmentContent {
+    fn fault(&self) -> Option<String> {
+        self.lost_from.get().map(|_| format!("{} is missing or cut", self.path().display()))
+    }
+}

@@ -1,0 +1,183 @@
+//! The lists of a backup's segments.
+//!
+//! A run adds one list, and takes the last ones into it while they are not much longer. So there are few lists, and a run reads and
+//! writes little more than its own segments.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde::{Deserialize, Serialize};
+
+use crate::log::LogError;
+use crate::log::backup::manifest::Document;
+use crate::log::backup::names::{self, RunNumber, SegmentName};
+use crate::log::backup::store::Store;
+use crate::log::backup::topics::{Log, Topic};
+use crate::log::side_by_side::Crew;
+use crate::units::{Offset, PartitionId};
+
+/// A list of this size takes in no others. This bounds the memory of a run.
+const FULL_BYTES: u64 = 4 << 20;
+/// The usual size of an entry in JSON.
+const ENTRY_BYTES: u64 = 128;
+
+/// Segments in the order of their offsets, by their log.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Inventory(BTreeMap<LogId, Vec<SavedSegment>>);
+
+/// `orders-0@17` is the log of `orders-0` that run 17 has begun.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct LogId(String);
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct SavedSegment {
+    /// The run in whose directory it lies.
+    pub(crate) run: RunNumber,
+    pub(crate) name: SegmentName,
+    pub(crate) bytes: u64,
+}
+
+/// The logs whose segments are needed, each with its start.
+pub(crate) type Starts = HashMap<LogId, Offset>;
+
+pub(crate) fn starts<'a>(topics: impl Iterator<Item = (&'a String, &'a Topic)>) -> Starts {
+    let of_topic = |(name, topic): (&'a String, &'a Topic)| {
+        topic.logs.iter().map(move |(partition, log)| (LogId::new(name, *partition, log), log.start))
+    };
+    topics.flat_map(of_topic).collect()
+}
+
+impl LogId {
+    pub(crate) fn new(topic: &str, partition: PartitionId, log: &Log) -> Self {
+        Self(format!("{topic}-{partition}@{}", log.since_run))
+    }
+
+    pub(crate) fn file(&self, segment: &SavedSegment) -> Document {
+        let partition = self.0.rsplit_once('@').map_or("", |(partition, _)| partition);
+        let path = format!("{}/{partition}/{}", names::directory(segment.run), segment.name);
+        Document { path, bytes: segment.bytes, crc32c: segment.name.crc32c }
+    }
+}
+
+impl Inventory {
+    /// Reads the needed segments of a run.
+    pub(crate) fn read(store: &Store, lists: &[Document], needed: &Starts) -> Result<Self, LogError> {
+        let mut all = Self::default();
+        let read = |list: &Document| store.read::<Self>(list).map(|list| list.only(needed));
+        Crew::of(4).each(lists, read, |list| list.map(|list| all.append(list)))?;
+        Ok(all)
+    }
+
+    /// Adds a segment. It replaces those from its base offset on, which were merged into it.
+    pub(crate) fn add(&mut self, log: &LogId, segment: SavedSegment) {
+        let segments = self.0.entry(log.clone()).or_default();
+        segments.truncate(segments.partition_point(|earlier| earlier.name.base < segment.name.base));
+        segments.push(segment);
+    }
+
+    fn append(&mut self, later: Self) {
+        for (log, segments) in later.0 {
+            segments.into_iter().for_each(|segment| self.add(&log, segment));
+        }
+    }
+
+    fn only(mut self, needed: &Starts) -> Self {
+        self.0.retain(|log, segments| {
+            let Some(start) = needed.get(log) else { return false };
+            segments.retain(|segment| segment.name.end > *start);
+            !segments.is_empty()
+        });
+        self
+    }
+
+    pub(crate) fn of(&self, log: &LogId) -> &[SavedSegment] {
+        self.0.get(log).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = Document> {
+        self.0.iter().flat_map(|(log, segments)| segments.iter().map(|segment| log.file(segment)))
+    }
+
+    fn estimated_bytes(&self) -> u64 {
+        self.0.values().map(|segments| segments.len() as u64 * ENTRY_BYTES).sum()
+    }
+
+    /// Writes the new segments of a run. `lists` are those of the run before, and the result has those of this one.
+    pub(crate) fn save(
+        self,
+        store: &Store,
+        run: RunNumber,
+        mut lists: Vec<Document>,
+        needed: &Starts,
+    ) -> Result<Vec<Document>, LogError> {
+        let mut new = self.only(needed);
+        if new.0.is_empty() {
+            return Ok(lists);
+        }
+        while let Some(last) = lists.pop_if(|last| last.bytes < FULL_BYTES.min(2 * new.estimated_bytes())) {
+            let mut both = Self::read(store, &[last], needed)?;
+            both.append(new);
+            new = both;
+        }
+        let written = store.write(run, "inventory", &new)?;
+        if written.bytes >= FULL_BYTES {
+            lists = thin_out(store, run, lists, needed)?;
+        }
+        lists.push(written);
+        Ok(lists)
+    }
+}
+
+/// Writes those lists again that are mostly outdated. Otherwise readers would load the names of all segments that there ever were.
+fn thin_out(
+    store: &Store,
+    run: RunNumber,
+    lists: Vec<Document>,
+    needed: &Starts,
+) -> Result<Vec<Document>, LogError> {
+    let mut kept = Vec::new();
+    for list in lists {
+        let rest = store.read::<Inventory>(&list)?.only(needed);
+        match rest.estimated_bytes() {
+            0 => {}
+            bytes if bytes < list.bytes / 4 => kept.push(store.write(run, "inventory", &rest)?),
+            _ => kept.push(list),
+        }
+    }
+    Ok(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_stay_few_and_lose_no_needed_segment() {
+        const KEPT_RUNS: i64 = 10;
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store { root: directory.path().to_owned(), remote: None };
+        let logs: Vec<_> = (0..2000).map(|partition| LogId::new("t", partition, &Log::default())).collect();
+        let name = SegmentName::try_from("0.1_0_1700000000000_0_0_0_0_0_0.log".to_owned()).unwrap();
+        let mut lists = Vec::new();
+        let mut needed = Starts::new();
+        for run in 1..=30 {
+            let mut new = Inventory::default();
+            let first = 100 * i64::from(run);
+            for log in &logs {
+                // Three runs are large enough to fill a list.
+                for base in (first..first + if run % 10 == 0 { 20 } else { 1 }).map(Offset) {
+                    new.add(
+                        log,
+                        SavedSegment { run, name: SegmentName { base, end: base.next(), ..name }, bytes: 1 },
+                    );
+                }
+                needed.insert(log.clone(), Offset(first - 100 * (KEPT_RUNS - 1)));
+            }
+            needed.insert(logs[0].clone(), Offset(0));
+            lists = new.save(&store, run, lists, &needed).unwrap();
+            assert!(lists.len() <= 6, "{lists:?}");
+        }
+        let all = Inventory::read(&store, &lists, &needed).unwrap();
+        assert_eq!([0, 1].map(|log| all.of(&logs[log]).len()), [27 + 60, 9 + 20]);
+        assert!(lists.iter().map(|list| list.bytes).sum::<u64>() < 3 * all.estimated_bytes() / 2);
+    }
+}

@@ -1,0 +1,101 @@
+//! The manifest of a run. It is small, and names the documents that have the rest.
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::format::crc32c::crc32c;
+use crate::log::backup::names::RunNumber;
+use crate::log::notes::check_version;
+use crate::units::Timestamp;
+
+const VERSION: u64 = 1;
+
+/// A committed run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Run {
+    pub(crate) number: RunNumber,
+    /// When the run began. It is later than that of the run before.
+    pub(crate) time_ms: Timestamp,
+    pub(crate) cluster_id: Option<String>,
+    /// The runs before this one are removed, even if their files are still there.
+    pub(crate) first_run: RunNumber,
+    pub(crate) contents: Contents,
+    pub(crate) removal: Option<Removal>,
+    pub(crate) summary: Summary,
+}
+
+/// The documents of a run. Those that have not changed are the ones of earlier runs.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Contents {
+    pub(crate) topics: Document,
+    /// The oldest is first.
+    pub(crate) inventories: Vec<Document>,
+    /// The schemas of a registry.
+    pub(crate) schemas: Option<Document>,
+}
+
+/// A file of the backup, and what it must contain.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Document {
+    pub(crate) path: String,
+    pub(crate) bytes: u64,
+    pub(crate) crc32c: u32,
+}
+
+/// Removed runs whose files wait for the end of the grace period.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Removal {
+    /// The first run that stays.
+    pub(crate) below: RunNumber,
+    pub(crate) since_ms: Timestamp,
+    /// The documents of that run. A writer that has stalled must not read them from its manifest, which another may have replaced.
+    pub(crate) needed: Contents,
+}
+
+/// The figures for people and for monitoring.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub(crate) duration_ms: u64,
+    pub(crate) topics: usize,
+    pub(crate) partitions: usize,
+    pub(crate) groups: usize,
+    pub(crate) new_segments: usize,
+    pub(crate) new_bytes: u64,
+    /// The first reasons why the run is incomplete.
+    pub(crate) faults: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    version: u64,
+    crc32c: u32,
+    #[serde(borrow)]
+    run: &'a RawValue,
+}
+
+impl Run {
+    pub(super) fn encode(&self) -> serde_json::Result<String> {
+        let run = serde_json::to_string(self)?;
+        Ok(format!("{{\"version\":{VERSION},\"crc32c\":{},\"run\":{run}}}\n", crc32c(run.as_bytes())))
+    }
+
+    pub(super) fn check_not_newer(bytes: &[u8]) -> Result<(), String> {
+        check_version(bytes, VERSION)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        Self::check_not_newer(bytes)?;
+        let damaged = |error| format!("it is damaged: {error}");
+        let envelope: Envelope<'_> = serde_json::from_slice(bytes).map_err(damaged)?;
+        if envelope.version != VERSION || crc32c(envelope.run.get().as_bytes()) != envelope.crc32c {
+            return Err("it was changed: its checksum is wrong".to_owned());
+        }
+        serde_json::from_str(envelope.run.get()).map_err(damaged)
+    }
+}
+
+impl Contents {
+    pub(crate) fn documents(&self) -> impl Iterator<Item = &Document> {
+        self.inventories.iter().chain(&self.schemas).chain([&self.topics])
+    }
+}

@@ -1,0 +1,259 @@
+//! Reads and writes the files of a backup, in a directory or below a prefix of a bucket.
+//!
+//! A file appears whole or not at all, and never replaces another. Local files and directories are the user's alone.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Write};
+use std::ops::ControlFlow;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tempfile::TempPath;
+
+use crate::format::crc32c::{Crc32c, crc32c};
+use crate::log::backup::manifest::Document;
+use crate::log::backup::names::{self, RunNumber};
+use crate::log::cache::room::nameless_in;
+use crate::log::files::disk::failed;
+use crate::log::{LogError, files};
+use crate::net::s3::writing::Encryption;
+use crate::net::s3::{Bucket, Depth};
+
+/// The size of Kafka's largest segment. An inventory of this size has over ten million segments.
+const MAX_FILE_BYTES: u64 = 2 << 30;
+
+/// The place of a backup.
+#[derive(Debug)]
+pub(crate) struct Store {
+    /// The directory or the address, as the user wrote it.
+    pub(crate) root: PathBuf,
+    pub(crate) remote: Option<RemoteStore>,
+}
+
+#[derive(Debug)]
+pub(crate) struct RemoteStore {
+    pub(in crate::log) bucket: Arc<Bucket>,
+    /// It is empty, or ends with a slash.
+    pub(in crate::log) prefix: String,
+    /// The directories in which a file may wait for its upload.
+    pub(in crate::log) staging: Vec<PathBuf>,
+    pub(crate) encryption: Option<Encryption>,
+}
+
+/// A file that is being written. It vanishes unless it is published.
+pub(crate) struct Draft {
+    file: File,
+    /// `None` for a bucket, whose drafts have no name.
+    temporary: Option<TempPath>,
+    /// Names the place in errors.
+    directory: PathBuf,
+    pub(crate) bytes: u64,
+    checksum: Crc32c,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Published {
+    Created,
+    /// By another writer, or by an attempt whose answer was lost.
+    Taken,
+}
+
+/// Gets the path of a file below the root, and its size.
+type Visit<'a> = &'a mut dyn FnMut(&str, u64) -> ControlFlow<()>;
+
+impl Store {
+    /// Returns an error about a file's content.
+    pub(crate) fn fault(&self, key: &str, reason: impl Into<String>) -> LogError {
+        let path = if key.is_empty() { self.root.clone() } else { self.root.join(key) };
+        LogError::NotASource { path, reason: reason.into() }
+    }
+
+    /// Returns a whole file; `None` if there is none.
+    pub(crate) fn get(&self, key: &str) -> Result<Option<Vec<u8>>, LogError> {
+        if key.split('/').any(|part| ["", ".."].contains(&part)) {
+            return Err(self.fault("", format!("it names the file {key}, which lies outside")));
+        }
+        let path = self.root.join(key);
+        let bytes = match &self.remote {
+            Some(remote) => remote.bucket.get(&remote.key(key), MAX_FILE_BYTES),
+            None => unless_missing(files::read_small(&path, MAX_FILE_BYTES)),
+        };
+        bytes.map_err(|error| failed(&path, "read", error))
+    }
+
+    /// Returns a file whose size and checksum are right.
+    pub(crate) fn get_checked(&self, file: &Document) -> Result<Vec<u8>, LogError> {
+        let reason = match self.get(&file.path)? {
+            None => "this file of the backup is missing".to_owned(),
+            Some(bytes) if bytes.len() as u64 != file.bytes => {
+                format!("it was changed: it has {} bytes, not {}", bytes.len(), file.bytes)
+            }
+            Some(bytes) if crc32c(&bytes) != file.crc32c => {
+                "it was changed: its checksum is wrong".to_owned()
+            }
+            Some(bytes) => return Ok(bytes),
+        };
+        Err(self.fault(&file.path, reason))
+    }
+
+    pub(crate) fn read<T: DeserializeOwned>(&self, document: &Document) -> Result<T, LogError> {
+        serde_json::from_slice(&self.get_checked(document)?)
+            .map_err(|error| self.fault(&document.path, error.to_string()))
+    }
+
+    /// Visits all files below a directory in the order of their names, until `visit` breaks.
+    pub(crate) fn list(&self, directory: &str, visit: Visit<'_>) -> Result<(), LogError> {
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+        let listed = match &self.remote {
+            Some(remote) => remote.bucket.list(&remote.key(&prefix), Depth::All, |object| {
+                let key = object.key.strip_prefix(&remote.prefix).filter(|_| !object.key.ends_with('/'));
+                Ok(key.map_or(ControlFlow::Continue(()), |key| visit(key, object.len)))
+            }),
+            None => self.walk(&prefix, visit).map(drop),
+        };
+        listed.map_err(|error| failed(&self.root.join(directory), "list", error))
+    }
+
+    fn walk(&self, prefix: &str, visit: Visit<'_>) -> io::Result<ControlFlow<()>> {
+        let entries = unless_missing(files::read_dir(&self.root.join(prefix)))?.into_iter().flatten();
+        let mut names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+        names.sort_unstable();
+        // A new volume has this directory, which only root may list.
+        for name in names.iter().filter(|name| *name != "lost+found") {
+            let key = format!("{prefix}{}", name.display());
+            let flow = match unless_missing(files::lstat(&self.root.join(prefix).join(name)))? {
+                Some(stat) if stat.is_dir() => self.walk(&format!("{key}/"), visit)?,
+                Some(stat) => visit(&key, stat.len()),
+                None => ControlFlow::Continue(()),
+            };
+            if flow.is_break() {
+                return Ok(flow);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Begins a file of a run.
+    pub(crate) fn draft(&self, run: RunNumber) -> Result<Draft, LogError> {
+        let directory = match &self.remote {
+            Some(remote) => remote.staging.first().cloned().unwrap_or_default(),
+            None => self.root.join(names::directory(run)),
+        };
+        let created = match &self.remote {
+            Some(remote) => nameless_in(&remote.staging).map(|file| (file, None)),
+            None => create_directories(&directory).and_then(|()| {
+                let (file, path) =
+                    tempfile::Builder::new().prefix(names::DRAFT).tempfile_in(&directory)?.into_parts();
+                Ok((file, Some(path)))
+            }),
+        };
+        let (file, temporary) = created.map_err(|error| failed(&directory, "create a file", error))?;
+        Ok(Draft { file, temporary, directory, bytes: 0, checksum: Crc32c::new() })
+    }
+
+    /// Makes a file durable under its name.
+    pub(crate) fn publish(&self, draft: Draft, key: &str) -> Result<Published, LogError> {
+        let path = self.root.join(key);
+        let published = match &self.remote {
+            Some(remote) => remote.bucket.create(
+                &remote.key(key),
+                &draft.file,
+                draft.crc32c(),
+                remote.encryption.as_ref(),
+            ),
+            None => draft.rename(&path),
+        };
+        match published {
+            Ok(()) => Ok(Published::Created),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(Published::Taken),
+            Err(error) => Err(failed(&path, "write", error)),
+        }
+    }
+
+    pub(crate) fn put(&self, run: RunNumber, key: &str, bytes: &[u8]) -> Result<Published, LogError> {
+        let mut draft = self.draft(run)?;
+        draft.write(bytes)?;
+        self.publish(draft, key)
+    }
+
+    /// Writes a document under a name that nobody else uses.
+    pub(crate) fn write(
+        &self,
+        run: RunNumber,
+        kind: &str,
+        content: &impl Serialize,
+    ) -> Result<Document, LogError> {
+        let path = names::new_document(run, kind);
+        let bytes = serde_json::to_vec(content).map_err(|error| self.fault(&path, error.to_string()))?;
+        self.put(run, &path, &bytes)?;
+        Ok(Document { path, bytes: bytes.len() as u64, crc32c: crc32c(&bytes) })
+    }
+
+    /// Deletes a file if it is there, and the directories that this leaves empty.
+    pub(crate) fn delete(&self, key: &str) -> Result<(), LogError> {
+        let path = self.root.join(key);
+        let deleted = match &self.remote {
+            Some(remote) => remote.bucket.delete(&remote.key(key)),
+            None => fs::remove_file(&path).inspect(|()| {
+                let mut above = path.ancestors().skip(1).take_while(|above| *above != self.root);
+                let _ = above.try_for_each(fs::remove_dir);
+            }),
+        };
+        unless_missing(deleted).map(drop).map_err(|error| failed(&path, "delete", error))
+    }
+}
+
+impl RemoteStore {
+    pub(in crate::log) fn key(&self, below_root: &str) -> String {
+        format!("{}{below_root}", self.prefix)
+    }
+}
+
+impl Draft {
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), LogError> {
+        self.file.write_all(bytes).map_err(|error| failed(&self.directory, "write", error))?;
+        self.bytes += bytes.len() as u64;
+        self.checksum = std::mem::take(&mut self.checksum).and(bytes);
+        Ok(())
+    }
+
+    pub(crate) fn crc32c(&self) -> u32 {
+        self.checksum.value()
+    }
+
+    fn rename(self, path: &Path) -> io::Result<()> {
+        self.file.sync_data()?;
+        create_directories(parent(path))?;
+        self.temporary.ok_or(ErrorKind::InvalidInput)?.persist_noclobber(path)?;
+        File::open(parent(path))?.sync_all()
+    }
+}
+
+/// Creates a directory and those above it, each durably.
+fn create_directories(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    if path.parent().is_some_and(|above| !above.as_os_str().is_empty()) {
+        create_directories(parent(path))?;
+    }
+    match DirBuilder::new().recursive(true).mode(0o700).create(path) {
+        // The caller would take this kind for a file that is published already.
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(ErrorKind::NotADirectory.into()),
+        created => created.and_then(|()| File::open(parent(path))?.sync_all()),
+    }
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}

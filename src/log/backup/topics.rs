@@ -1,0 +1,131 @@
+//! The document that describes the topics of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::format::batch::Header;
+use crate::log::backup::names::{RunNumber, SegmentName};
+use crate::log::notes::{Description, Loss};
+use crate::units::{Offset, PartitionId, Timestamp};
+
+/// A segment below this size costs a reader more in requests than in bytes.
+pub(crate) const SMALL_SEGMENT_BYTES: u64 = 256 << 10;
+
+/// The offsets that groups have committed in one topic, by group.
+pub(crate) type Commits = BTreeMap<String, BTreeMap<PartitionId, Commit>>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Topics {
+    pub(crate) current: BTreeMap<String, Topic>,
+    /// The last states of the topics that have vanished or were created again, the oldest first.
+    pub(crate) former: Vec<FormerTopic>,
+    /// Faults of the source that may concern any topic.
+    pub(crate) source_faults: Vec<String>,
+    /// The reasons why groups are missing or outdated.
+    pub(crate) group_faults: Vec<String>,
+    /// The reasons why there may have been other groups.
+    pub(crate) group_warnings: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Topic {
+    pub(crate) id: Option<String>,
+    pub(crate) description: Description,
+    pub(crate) logs: BTreeMap<PartitionId, Log>,
+    pub(crate) commits: Commits,
+    /// The last run that has taken the topic, if this one has not.
+    pub(crate) taken_by: Option<Stamp>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FormerTopic {
+    pub(crate) name: String,
+    /// The last run that shows it.
+    pub(crate) last_run: Stamp,
+    pub(crate) topic: Topic,
+}
+
+/// Names a run, also after it was removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stamp {
+    pub(crate) number: RunNumber,
+    pub(crate) time_ms: Timestamp,
+}
+
+/// The saved part of a partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Log {
+    /// The run that has last taken the partition from its start. It tells the segments from those of earlier logs.
+    pub(crate) since_run: RunNumber,
+    pub(crate) start: Offset,
+    pub(crate) end: Offset,
+    pub(crate) last_batch: Option<LastBatch>,
+    /// The link of the last segment.
+    pub(crate) link: u32,
+    /// The epoch of the leader before the partition was last read.
+    pub(crate) leader_epoch: Option<i32>,
+    pub(crate) has_transactions: bool,
+    /// The number of small segments at the end that were not merged yet.
+    pub(crate) small_segments: usize,
+    /// Records below `end` that the source couldn't give.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) losses: Vec<Loss>,
+    /// The reasons why the last attempt may have missed records. The next run tries again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) faults: Vec<String>,
+    /// The last offsets that the source has deleted before any run saved them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) missed: Option<Range<Offset>>,
+}
+
+/// The last batch that was read of a partition. The source has to go on from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LastBatch {
+    /// Its last offset.
+    pub(crate) offset: i64,
+    pub(crate) leader_epoch: Option<i32>,
+    /// `None` if compaction has rewritten the batch.
+    pub(crate) crc: Option<u32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Commit {
+    pub(crate) offset: Offset,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) metadata: String,
+}
+
+impl Topics {
+    /// Returns the current and the former topics.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&String, &Topic)> {
+        self.current.iter().chain(self.former.iter().map(|former| (&former.name, &former.topic)))
+    }
+
+    pub(crate) fn groups(&self) -> BTreeSet<&String> {
+        self.current.values().flat_map(|topic| topic.commits.keys()).collect()
+    }
+}
+
+impl Log {
+    /// Moves the end behind a segment.
+    pub(crate) fn add(&mut self, name: &SegmentName, bytes: u64) {
+        self.end = name.end;
+        self.link = name.link;
+        self.last_batch = Some(LastBatch {
+            offset: name.end.plus(-1).0,
+            leader_epoch: name.last_epoch,
+            crc: name.last_crc,
+        });
+        self.has_transactions |= name.has_transactions;
+        self.small_segments = if bytes < SMALL_SEGMENT_BYTES { self.small_segments + 1 } else { 0 };
+    }
+}
+
+impl LastBatch {
+    pub(crate) fn of(header: &Header) -> Self {
+        let leader_epoch = header.leader_epoch.map(|epoch| epoch.0);
+        Self { offset: header.last_offset.0, leader_epoch, crc: header.is_as_written().then_some(header.crc) }
+    }
+}

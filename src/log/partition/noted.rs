@@ -1,0 +1,58 @@
+//! Applies the [notes](crate::log::notes) of a data directory to one of its partitions.
+
+use crate::format::uuid::Uuid;
+use crate::log::LogError;
+use crate::log::gap::{Cause, Gap};
+use crate::log::notes::{Loss, TopicNote};
+use crate::log::partition::Partition;
+use crate::log::problem::{Kind, Problem};
+use crate::log::source::services::TopicInCluster;
+
+impl Partition {
+    /// Returns a part of the topic's note. [`Self::noted_gaps`] reports notes that can't be read.
+    pub(crate) fn noted<T>(&self, select: impl FnOnce(&TopicNote) -> Option<T>) -> Option<T> {
+        self.read_note(select).ok()?
+    }
+
+    /// Returns the configuration that the topic had where it was copied from.
+    pub(crate) fn noted_configs(&self) -> Option<TopicInCluster> {
+        let configs = self.noted(|note| note.description.configs.clone())?;
+        // A topic without an id would count as one whose policy is not known.
+        Some(TopicInCluster { id: self.topic_id().or(Some(Uuid::ZERO)), configs: configs.with_layers() })
+    }
+
+    /// Returns the records that a copy or a backup is known to lack.
+    pub(crate) fn noted_gaps(&self) -> Vec<Gap> {
+        let path = self.origin.path();
+        let directory = path.parent().unwrap_or(path);
+        let gaps = self.read_note(|note| {
+            let losses = note.losses.get(&self.name.partition).into_iter().flatten();
+            let lost = losses.map(|Loss { offsets, cause }| {
+                Gap::new(Cause::Lost, Problem::of_file(path, Kind::Hole, cause)).with_offsets(offsets.clone())
+            });
+            let unfinished = note.copies.iter().filter(|(_, copy)| !copy.is_finished).map(|(source, _)| {
+                let topic = &self.name.topic;
+                let text = format!("the copy of {source} into {topic} has not finished, so records may be missing; `topicfs copy --resume` goes on");
+                Gap::new(Cause::Lost, Problem::of_file(directory, Kind::Unfinished, text))
+            });
+            Some(lost.chain(unfinished).collect::<Vec<_>>()).filter(|gaps| !gaps.is_empty())
+        });
+        gaps.map(Option::unwrap_or_default).unwrap_or_else(|error| {
+            vec![Gap::at(
+                directory,
+                Cause::Unreadable,
+                format!("it is not known whether the copies here are whole: {error}"),
+            )]
+        })
+    }
+
+    /// The topic's id is compared last, since in a bucket that takes a request.
+    fn read_note<T>(&self, select: impl FnOnce(&TopicNote) -> Option<T>) -> Result<Option<T>, LogError> {
+        let Some(checkpoints) = self.shared.source.checkpoints(self) else { return Ok(None) };
+        let Some(directory) = &checkpoints.directory else { return Ok(None) };
+        let Some(notes) = checkpoints.notes.get(directory)? else { return Ok(None) };
+        let Some(note) = notes.topics.get(&self.name.topic) else { return Ok(None) };
+        let is_own = |id: &String| self.topic_id().is_none_or(|own| own.to_string() == *id);
+        Ok(select(note).filter(|_| note.id.as_ref().is_none_or(is_own)))
+    }
+}

@@ -1,0 +1,68 @@
+//! Creates and deletes objects. Nothing here overwrites one.
+
+use std::fs::File;
+use std::io;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ureq::http::{HeaderName, header};
+
+use crate::net::s3::refusal::Action;
+use crate::net::s3::{Bucket, Failure, Request, document, server};
+
+const CHECKSUM: HeaderName = HeaderName::from_static("x-amz-checksum-crc32c");
+const ENCRYPTION: HeaderName = HeaderName::from_static("x-amz-server-side-encryption");
+const KMS_KEY: HeaderName = HeaderName::from_static("x-amz-server-side-encryption-aws-kms-key-id");
+
+/// The server-side encryption of new objects.
+#[derive(Debug, Clone)]
+pub(crate) struct Encryption {
+    /// `AES256`, `aws:kms` or `aws:kms:dsse`.
+    pub(crate) algorithm: String,
+    pub(crate) kms_key: Option<String>,
+}
+
+impl Bucket {
+    /// Uploads a file. The server compares its checksum.
+    ///
+    /// # Errors
+    /// `AlreadyExists` if the key is taken. That object may be from an attempt whose answer was lost.
+    pub(crate) fn create(
+        &self,
+        key: &str,
+        file: &File,
+        crc32c: u32,
+        encryption: Option<&Encryption>,
+    ) -> io::Result<()> {
+        let mut headers = vec![
+            (header::IF_NONE_MATCH, "*".to_owned()),
+            (header::CONTENT_LENGTH, file.metadata()?.len().to_string()),
+            (CHECKSUM, STANDARD.encode(crc32c.to_be_bytes())),
+        ];
+        if let Some(Encryption { algorithm, kms_key }) = encryption {
+            headers.push((ENCRYPTION, algorithm.clone()));
+            headers.extend(kms_key.clone().map(|key| (KMS_KEY, key)));
+        }
+        let request = Request {
+            action: Action::Create,
+            target: &server::escaped(key),
+            headers: &headers,
+            body: Some(file),
+        };
+        self.request(request, |answer| {
+            if encryption.is_some() && !answer.headers().contains_key(ENCRYPTION) {
+                return Err(Failure::Lasting(io::Error::other(
+                    "the server has stored the object without encryption",
+                )));
+            }
+            Ok(document(answer).map(drop)?)
+        })
+    }
+
+    /// Deletes an object. Some servers answer `NotFound` if there is none.
+    pub(crate) fn delete(&self, key: &str) -> io::Result<()> {
+        self.request(Request::new(Action::Delete, &server::escaped(key)), |answer| {
+            Ok(document(answer).map(drop)?)
+        })
+    }
+}

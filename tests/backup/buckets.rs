@@ -1,0 +1,72 @@
+//! Backups in a real S3 server.
+
+use std::collections::HashSet;
+
+use super::{Session, crashes, runs};
+use crate::common::process::lossy;
+use crate::common::store::refusal;
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn a_bucket_keeps_and_removes_runs_like_a_directory() {
+    let Some(session) = Session::with_bucket() else { return };
+    runs::check_deleted_topic(&session);
+    session.run("rclone copy store:logs/b moved; test -z \"$(find moved -name t-0)\"; topicfs verify moved");
+    session.says(0, "topicfs backup --json d moved", r#""new_bytes":0,"#);
+    session.run("rclone delete store:logs/b --include '*.log'; rm -rf cache");
+    session.says(1, "topicfs verify $B", "this file of the backup is missing");
+    session.says(2, "topicfs grep -o cache_dir=$PWD/cache . $B u", "missing");
+    crashes::check_competing_writers(&session.with("B", "s3://logs/race+é"));
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn a_run_survives_lost_answers_and_refuses_a_server_that_breaks_its_rules() {
+    let Some(session) = Session::with_bucket() else { return };
+    let front = &session.store.as_ref().unwrap().front;
+    for (run, failure) in
+        (1..).zip([Vec::new(), refusal(409, "ConditionalRequestConflict"), refusal(503, "SlowDown")])
+    {
+        let mut seen = HashSet::new();
+        front.answer(move |head, answer| {
+            let is_first = head.starts_with("PUT") && seen.insert(head.lines().next().map(str::to_owned));
+            Some(if is_first { failure.clone() } else { answer })
+        });
+        session.says(
+            0,
+            &format!("add t {run} {run}; topicfs backup --json d $B"),
+            &format!(r#"{{"run":{run},"#),
+        );
+        session.run(&format!("topicfs verify $B; holds 1 {run} $B t"));
+    }
+    assert!(front.take_requests().iter().all(|(line, _)| !line.starts_with("DELETE")));
+
+    front.answer(|head, answer| {
+        Some(if head.contains(".log") { refusal(403, "AccessDenied") } else { answer })
+    });
+    session.says(2, "add t 4 4; topicfs backup d $B", "s3:PutObject");
+    front.answer(|_, answer| Some(lossy(&answer).replace("HTTP/1.1 412", "HTTP/1.1 200").into()));
+    session.says(2, "topicfs backup d $B", "the server ignores If-None-Match");
+    front.answer(|_, answer| Some(answer));
+    session.run("holds 1 3 $B t");
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn the_server_encrypts_all_objects_on_request() {
+    let Some(session) = Session::with_bucket() else { return };
+    let store = session.store.as_ref().unwrap();
+    session.run("add t 123456789 123456799");
+    for (prefix, flags) in
+        [("plain", ""), ("s3", "--sse AES256"), ("kms", "--sse aws:kms --sse-kms-key-id test")]
+    {
+        session.run(&format!(
+            "B=s3://logs/{prefix}; topicfs backup {flags} d $B; holds 123456789 123456799 $B t"
+        ));
+        let readable = session
+            .run(&format!("grep -rlE '123456789|first_run' {:?}/{prefix} || test $? = 1", store.files()));
+        assert_eq!(readable.is_empty(), !flags.is_empty(), "{readable}");
+    }
+    store.front.answer(|_, answer| Some(lossy(&answer).replace("X-Amz-Server-Side", "X-Other").into()));
+    session.says(2, "topicfs backup --sse AES256 d $B", "without encryption");
+}

@@ -1,0 +1,101 @@
+//! `topicfs backup` and `topicfs restore`.
+//!
+//! | module | content |
+//! |---|---|
+//! | `sources` | backups of real and of damaged data directories |
+//! | `law` | each run shows a changing cluster as it was |
+//! | `runs` | topics that come and go; `--keep` and `--forget` |
+//! | `crashes`, `buckets` | writers that die, stall or compete; the same with S3 |
+//! | `format` | the files of the first version; `verify` |
+//! | `notes` | the notes that `copy` leaves in a directory |
+//! | `restore`, `drill` | real brokers; `schemas::restoring` has a real registry |
+
+mod buckets;
+mod crashes;
+mod drill;
+mod format;
+mod law;
+mod notes;
+mod restore;
+mod runs;
+mod sources;
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::common::process::Run;
+use crate::common::salvaged::scratch;
+use crate::common::script::shell;
+use crate::common::shown::{self, ShownRecord};
+use crate::common::store::Store;
+
+/// `add TOPIC FIRST LAST` appends numbers to the data directory `d`. `holds FIRST LAST WORD..` checks that `topicfs cat` prints them.
+const FUNCTIONS: &str = r#"set -e -o pipefail
+    add() { mkdir -p d; seq $2 $3 | topicfs append --create d $1 2>/dev/null; }
+    holds() { topicfs cat -o "on_damage=error,cache_dir=$PWD/cache" "${@:3}" | diff - <(seq $1 $2); }"#;
+
+/// A directory in which bash scripts run, and their variables.
+struct Session {
+    directory: TempDir,
+    variables: Vec<(&'static str, String)>,
+    store: Option<Store>,
+}
+
+impl Session {
+    /// `$B` is a directory.
+    fn new() -> Self {
+        Self { directory: scratch(), variables: Vec::new(), store: None }.with("B", "b")
+    }
+
+    /// `$B` is a prefix in a bucket.
+    fn with_bucket() -> Option<Self> {
+        Some(Self { store: Some(Store::start()?), ..Self::new() }.with("B", "s3://logs/b"))
+    }
+
+    fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        self.variables.push((name, value.into()));
+        self
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn command(&self, script: &str) -> Command {
+        let mut command = shell("bash", self.directory.path(), &format!("{FUNCTIONS}\n{script}"));
+        if let Some(store) = &self.store {
+            store.log_in(&mut command);
+        }
+        command.envs(self.variables.clone());
+        command
+    }
+
+    /// Returns the output of a script that must succeed.
+    #[track_caller]
+    fn run(&self, script: &str) -> String {
+        let (status, output, said) = self.command(script).outcome();
+        assert_eq!(status, 0, "{script}: {output}{said}");
+        output
+    }
+
+    /// Runs a script that must end with this status, and print this text on one of its outputs.
+    #[track_caller]
+    fn says(&self, status: i32, script: &str, text: &str) {
+        let (got, output, said) = self.command(script).outcome();
+        let is_said = output.contains(text) || said.contains(text);
+        assert!(
+            got == status && is_said,
+            "{script}: no {text:?} with status {status}, but {got}: {output}{said}"
+        );
+    }
+
+    /// Returns the records of a `.jsonl` file that has no gap.
+    #[track_caller]
+    fn records(&self, words: &str) -> Vec<ShownRecord> {
+        shown::records(
+            self.run(&format!("topicfs cat -o on_damage=error,cache_dir=$PWD/cache {words}")).as_bytes(),
+        )
+    }
+}
