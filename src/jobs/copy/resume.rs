@@ -24,13 +24,17 @@ use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::backup::topics::LastBatch;
 use crate::log::partition::look_at_all;
+use crate::log::side_by_side::Crew;
 use crate::log::source::on_demand::Detail;
 use crate::reader::stretch;
 use crate::units::{Offset, PartitionId};
 use crate::view::records::snapshot::Snapshot;
 
 /// How many records are compared at once. Their hashes are kept in memory.
-const WINDOW: i64 = 1 << 20;
+const WINDOW: i64 = 1 << 17;
+
+/// Comparing a partition mostly waits for both sides.
+const CREW: Crew = Crew::of(8);
 
 /// How long a cluster's logs must stay unchanged. Kafka has no way to ask whether earlier requests are still under way.
 const QUIET_TIME: Duration = Duration::from_secs(1);
@@ -121,25 +125,31 @@ impl Transfer<'_> {
                 .ok()
                 .and_then(|at| originals.get(at));
             let (copy, original) = copy.zip(original).with_context(|| format!("partition {id} is gone"))?;
-            pairs.push((id, original, Snapshot::new(copy.clone()), place, end));
+            pairs.push((id, original.clone(), Snapshot::new(copy.clone()), place, end));
         }
         stretch::prepare(pairs.iter().map(|(_, _, copy, place, end)| (copy, Offset(place.end)..*end)))?;
         stretch::prepare(
-            pairs.iter().map(|(_, original, _, place, _)| (*original, Offset(place.next)..Offset(i64::MAX))),
+            pairs.iter().map(|(_, original, _, place, _)| (original, Offset(place.next)..Offset(i64::MAX))),
         )?;
-        for (id, original, copy, place, end) in pairs {
-            let compared = self.compare(original, &copy, &log.config, place, end, &mut state.left_out);
-            if let Some(offset) = compared
-                .with_context(|| format!("comparing the last records of {topic}/{id} with the source"))?
-            {
+        let mut pairs = pairs.into_iter();
+        CREW.in_order(
+            || (),
+            |()| pairs.next(),
+            |(), (id, original, copy, place, end)| {
+                let mut left_out = BTreeSet::new();
+                (id, self.compare(&original, &copy, &log.config, place, end, &mut left_out), left_out)
+            },
+            |(id, compared, left_out)| {
+                state.left_out.extend(left_out);
+                let context = || format!("comparing the last records of {topic}/{id} with the source");
+                let Some(offset) = compared.with_context(context)? else { return Ok(()) };
                 bail!(
                     "{topic}/{id}: the record at offset {offset} is missing or not the next one of the source, so the copy can't go on. \
-                 Others have written to the destination, a broker has stored a batch twice or out of turn, the destination is damaged, \
-                 or the source has changed"
-                );
-            }
-        }
-        Ok(())
+                     Others have written to the destination, a broker has stored a batch twice or out of turn, the destination is damaged, \
+                     or the source has changed"
+                )
+            },
+        )
     }
 
     /// Moves `place` to `end`. Returns the offset of the first record of the copy that is missing or differs from the source.
