@@ -125,9 +125,8 @@ impl<'a> Digests<'a> {
     ) -> (Self, Vec<Piece>) {
         let mut all = Vec::new();
         let mut pieces = Vec::new();
-        for (lane, planned) in
-            plan::plan(fs, &views.map(committed).collect::<Vec<_>>()).into_iter().enumerate()
-        {
+        let wanted: Vec<_> = views.map(|view| committed(view).simplified(fs)).collect();
+        for (lane, planned) in plan::plan(fs, &wanted).into_iter().enumerate() {
             match planned {
                 Ok(planned) => {
                     let gaps =
@@ -146,7 +145,7 @@ impl Work for Hashing {
     type Output = Vec<u128>;
 
     const DONE: &'static str = "compared";
-    const ORDER: Order = Order::Consecutive;
+    const ORDER: Order = Order::Interleaved;
 
     fn begin(&self, _partitions: usize) -> Vec<u128> {
         Vec::new()

@@ -59,7 +59,7 @@ pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
         one.plan(&tree).map_err(failed)
     };
     let mut plans = Vec::new();
-    let Ok(()) = super::rounds::crew().each(wanted, plan_one, |plan| {
+    let Ok(()) = super::rounds::crew(fs, wanted.len()).each(wanted, plan_one, |plan| {
         plans.push(plan);
         Ok::<(), Infallible>(())
     });
@@ -70,6 +70,18 @@ impl Wanted {
     /// All records of a partition.
     pub(crate) const fn all(view: Arc<PartitionView>, isolation: Isolation) -> Self {
         Self { view, isolation, passes_open_transactions: false, from: None, to: None }
+    }
+
+    /// Spares the search for transactions where a backup knows that there are none. It would read the whole log once more.
+    pub(crate) fn simplified(self, fs: &Fs) -> Self {
+        let name = &self.view.partition.name;
+        let saved =
+            fs.source.backup().and_then(|run| run.topics.current.get(&name.topic)?.logs.get(&name.partition));
+        if saved.is_some_and(|log| !log.has_transactions) {
+            Self { isolation: Isolation::ReadUncommitted, ..self }
+        } else {
+            self
+        }
     }
 
     pub(crate) fn snapshot(&self) -> Result<Snapshot, LogError> {

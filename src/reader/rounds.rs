@@ -59,7 +59,8 @@ pub(super) fn round<W: Work, R: Receiver<W::Output>>(
     let later = pieces.split_off(count);
     let unwanted = AtomicUsize::new(usize::MAX);
     let is_wanted = |piece: &Piece| unwanted.load(Ordering::Relaxed) != piece.lane;
-    let threads = crew().threads.div_ceil(count.max(1));
+    let crew = crew(fs, count);
+    let threads = crew.threads.div_ceil(count.max(1));
     let whole = std::mem::take(pieces).into_iter();
     let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match W::ORDER {
         Order::Consecutive => Box::new(whole.flat_map(|piece| piece.split(threads).take_while(is_wanted))),
@@ -84,7 +85,7 @@ pub(super) fn round<W: Work, R: Receiver<W::Output>>(
         }
         Ok(())
     };
-    let ended = crew().in_order(
+    let ended = crew.in_order(
         || (),
         |()| parts.next(),
         |(), mut piece| (piece.take_turn(work, count), piece),
@@ -97,8 +98,10 @@ pub(super) fn round<W: Work, R: Receiver<W::Output>>(
     ended.err().flatten().map_or(Ok(()), Err)
 }
 
-pub(super) fn crew() -> Crew {
-    let threads = Crew::of_all_processors().threads.min(MAX_THREADS);
+pub(super) fn crew(fs: &Fs, partitions: usize) -> Crew {
+    // Nothing fetches a bucket ahead across partitions, so the work on each begins with a wait.
+    let waiting = if fs.source.has_far_files() { partitions } else { 0 };
+    let threads = Crew::of_all_processors().threads.max(waiting).min(MAX_THREADS);
     Crew { threads, waiting: 3 * threads }
 }
 

@@ -76,16 +76,9 @@ impl Source {
 
     pub(crate) fn wanted(&self, view: Arc<PartitionView>, from: Option<Bound>) -> Wanted {
         let id = view.partition.name.partition;
-        // The search for transactions would read the whole log once more.
-        let saved =
-            self.fs.source.backup().and_then(|run| run.topics.current.get(&self.topic)?.logs.get(&id));
-        let isolation = if saved.is_some_and(|log| !log.has_transactions) {
-            Isolation::ReadUncommitted
-        } else {
-            self.isolation
-        };
+        let Self { isolation, passes_open_transactions, .. } = *self;
         let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(self.to);
-        Wanted { view, isolation, passes_open_transactions: self.passes_open_transactions, from, to }
+        Wanted { view, isolation, passes_open_transactions, from, to }.simplified(&self.fs)
     }
 
     /// Returns the partitions to copy, in order.

@@ -63,8 +63,12 @@ fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail
             side_by_side(far, |partition| partition.first_by_time(time, Offset(0)).map(drop));
         }
         Detail::Offsets | Detail::Summary | Detail::Stable => {
-            let last =
-                far.filter_map(|partition| Some((partition, partition.segments().ok()?.last()?.clone())));
+            // A summary has the time of the last batch, and the last segment of a backup is always empty.
+            let is_needed = |segment: &&Arc<Segment>| detail != Detail::Summary || segment.len > 0;
+            let last = far.filter_map(|partition| {
+                let segments = partition.segments().ok()?;
+                Some((partition, segments.iter().rfind(is_needed).or(segments.last())?.clone()))
+            });
             side_by_side(
                 last.filter(|(_, last)| last.is_read_by_range() && !last.has_known_end()),
                 |(partition, last)| match last.end_within(MAX_READ_FOR_END)? {
@@ -96,7 +100,7 @@ fn announce_each(wants: &mut dyn Iterator<Item = (&Partition, Range<Offset>)>) {
         });
     side_by_side(
         holders.filter(|(holder, _)| holder.is_read_by_range() && !holder.is_local()),
-        |(holder, start)| holder.scan_near(*start)?.step().map(drop).map_err(|error| holder.error(error)),
+        |(holder, start)| find_in_segment(holder, *start).map(drop),
     );
 }
 
