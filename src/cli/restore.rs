@@ -17,10 +17,12 @@ use crate::fs::names::time_names::{Clock, argument};
 use crate::jobs::restore::execution::Outcome;
 use crate::jobs::restore::plan::{Plan, Request, Restore, TopicPlan};
 use crate::jobs::selection::Selection;
+use crate::mount::sys;
 use crate::reader::opening::open_uncached;
 use crate::view::formats::record_json::iso;
 
 pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
+    sys::share_arenas();
     let interruption = if args.execute { Interruption::catch()? } else { Interruption::default() };
     let begun = Instant::now();
     let [(source_spec, source_config), (spec, config)] =

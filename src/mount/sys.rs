@@ -32,6 +32,15 @@ pub fn return_large_buffers() {
     }
 }
 
+/// Has all threads share two of glibc's arenas. Each arena keeps its freed memory, which adds up in a job with many short-lived threads.
+pub(crate) fn share_arenas() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: mallopt takes two numbers; it is called before there is a second thread.
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 2);
+    }
+}
+
 /// Requests the attributes of `path` from the process behind the mount. This bypasses the kernel's cache,
 /// which answers for a dead mount for a moment.
 ///
