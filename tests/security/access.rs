@@ -77,8 +77,9 @@ impl Namespace {
     pub fn run(&self, user: u32, script: &str) -> Output {
         let (user, namespace) = (user.to_string(), self.directory.path());
         let path = std::env::var("PATH").expect("PATH");
+        // The kernel lists a mount while topicfs still sends its own first request, which keeps the mount busy. The log line comes later.
         let helper = r#"
-            mounted() { until grep -q " $W/mnt " /proc/self/mountinfo; do sleep 0.02; done; }
+            mounted() { until grep -qs " is mounted on " "$W/logs/$$"; do sleep 0.02; done; }
             gone() { while grep -q " $W/mnt " /proc/self/mountinfo; do sleep 0.02; done; }
         "#;
         interruptible("nsenter")

@@ -356,7 +356,7 @@ fn calls_for_each_stat(options: &str) -> Option<f64> {
     const STATS: u32 = 500;
     let namespace = Namespace::new()?;
     let script = format!(
-        r#"strace -f -c -o "$W/logs/calls" topicfs mount --foreground --log-file "$W/logs/log" -o "cache_dir=$W/logs/cache{options}" "$W/data" "$W/mnt" 2> /dev/null & mounted
+        r#"strace -f -c -o "$W/logs/calls" topicfs mount --foreground --log-file "$W/logs/$$" -o "cache_dir=$W/logs/cache{options}" "$W/data" "$W/mnt" 2> /dev/null & mounted
         look() {{ python3 -c 'import os, sys
 for _ in range(int(sys.argv[1])): os.stat(sys.argv[2])' $1 "$W/mnt/codec-none/0/log"; }}
         look $TIMES; topicfs umount "$W/mnt"; wait; awk '$NF == "total" {{ print $4 }}' "$W/logs/calls""#
