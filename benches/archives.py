@@ -128,6 +128,8 @@ def scans(directory: Path, rounds: int) -> None:
         compare({"curl": lambda: timed(*curl), "bucket, first": first(read, BUCKET)}, rounds)
         compare({"directory, again": again(read, data), "bucket, again": again(read, BUCKET)}, rounds)
         compare({"rclone cat at 40 ms": lambda: timed(*rclone), "bucket at 40 ms, first": first(read, BUCKET, FAR)}, rounds)
+    uncached = [TOPICFS, "cat", f"{options(directory, NEAR)},cache=off", BUCKET, "kib/0/log"]
+    compare({"curl": lambda: timed(*curl), "bucket, cache=off": lambda: timed(*uncached)}, rounds)
 
 
 def look_ups(directory: Path) -> None:

@@ -30,6 +30,7 @@ mod schemas;
 mod search;
 mod security;
 mod selections;
+mod services;
 mod simulated;
 mod tidy;
 mod tools;

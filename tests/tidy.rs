@@ -25,8 +25,14 @@ const MAX_CIRCLE: usize = 12;
 const MAX_IN_CIRCLES: usize = 60;
 
 /// The only files that may contain unsafe code.
-const UNSAFE_FILES: [&str; 5] =
-    ["decode/json_string.rs", "log/files/sys.rs", "log/sidecar.rs", "mount/sys.rs", "net/sys.rs"];
+const UNSAFE_FILES: [&str; 6] = [
+    "net/kerberos/sys.rs",
+    "decode/json_string.rs",
+    "log/files/sys.rs",
+    "log/sidecar.rs",
+    "mount/sys.rs",
+    "net/sys.rs",
+];
 
 /// The maximum number of lines in a file, without its tests.
 const MAX_LINES: usize = 600;

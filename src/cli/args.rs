@@ -1,12 +1,14 @@
 //! Defines the commands and options of the command line. The doc comments of arguments are the help texts.
 
 mod backup;
+mod cache;
 mod examples;
 mod grep;
 mod groups;
 mod replicas;
 mod shared;
 mod topics;
+pub(super) mod tunnel;
 pub mod upkeep;
 mod writing;
 
@@ -17,6 +19,7 @@ use clap::{Args, Parser, Subcommand};
 use super::logging::Level;
 
 pub use backup::{BackupArgs, RestoreArgs};
+pub use cache::CacheArgs;
 use examples::{
     CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, MANIFEST_EXAMPLES,
     RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
@@ -99,6 +102,8 @@ pub enum Command {
     Dump(DumpArgs),
     /// Check every batch, index, snapshot and checkpoint
     Verify(VerifyArgs),
+    /// Show or delete the records and measurements that topicfs keeps on this machine
+    Cache(CacheArgs),
     /// Check a configuration file
     Config(ConfigArgs),
     /// Print a completion script for a shell

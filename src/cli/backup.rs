@@ -93,7 +93,8 @@ pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
-    let (place, config) = args.options.load_for(place)?;
+    let (place, config) =
+        if args.list { args.options.load_for(place) } else { args.options.load_for_destination(place) }?;
     let store = archive_access(&config.options).store(Path::new(&place))?;
     let is_directory = !place.is_empty() && !place.contains(":/") && !store.root.is_file();
     ensure!(store.remote.is_some() || is_directory, "a backup lies in a directory or at s3://BUCKET/PREFIX");

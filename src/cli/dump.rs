@@ -58,13 +58,15 @@ pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
     let options = DumpOptions::of(args)?;
     let mut out = Stdout;
     let mut outcome = Outcome::default();
-    let (access, mut archives) =
-        (archive_access(&args.options.load(Caller::Person)?.options), Archives::default());
+    let config = args.options.load(Caller::Person)?;
+    let access = archive_access(&config.options);
+    let mut archives = Archives::default();
     for path in args.paths.iter().chain(&args.files) {
         if let Some(address) = path.to_str().filter(|path| path.starts_with(CLUSTER_SCHEME)) {
             let shown = Settings::shown_address(address);
             bail!("{shown}: {CLUSTER_HAS_NO_FILES}; `topicfs cat SOURCE TOPIC/0/log.dump` dumps its batches");
         }
+        super::args::tunnel::warn_if_local(&path.to_string_lossy(), &config);
         // A tar file itself is no file that Kafka's tool knows.
         if !path.exists() {
             archives.attach(path, &access)?;

@@ -80,7 +80,7 @@ pub(super) fn load_sides(
     destination: &str,
 ) -> anyhow::Result<[(String, Config); 2]> {
     let source = options.load_for(source)?;
-    let (spec, mut config) = options.load_for(destination)?;
+    let (spec, mut config) = options.load_for_destination(destination)?;
     config.options.archives.as_of = None;
     let has_login = options.command_config.is_some() || !options.client_properties.is_empty();
     ensure!(

@@ -25,6 +25,7 @@
 //! | `own`, `named` | lock data directories for writing; select partitions by name |
 //! | [`dump`] | prints single files like kafka-dump-log |
 //! | [`verify`] | checks all files |
+//! | `cache` | shows or empties the cache |
 //! | [`config`] | checks a configuration file |
 //! | [`documents`], `completion` | print completion scripts and manual pages; answer a shell's Tab |
 //! | `pretty`, `columns`, `local_time` | records and tables for people; the note that a time was taken as UTC |
@@ -52,6 +53,7 @@ macro_rules! eprintln {
 pub mod append;
 pub mod args;
 mod backup;
+mod cache;
 pub mod cat;
 pub mod clean;
 mod closed;
@@ -165,6 +167,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Truncate(args) => prepare_changes(level).and_then(|()| truncate::run(args)),
         Command::Dump(args) => prepare_reading(level).and_then(|()| dump::run(args)),
         Command::Verify(args) => prepare_reading(level).and_then(|()| verify::run(args)),
+        Command::Cache(args) => prepare_reading(level).and_then(|()| cache::run(args)),
         Command::Config(args) => prepare_reading(level).and_then(|()| config::run(args)),
         Command::Completions(args) => documents::completions(args),
         Command::Man(args) => documents::man(args),

@@ -72,6 +72,7 @@ pub fn run(args: &MountArgs, level: Option<Level>) -> anyhow::Result<ExitCode> {
 pub fn run_as_mount_helper(args: &HelperArgs) -> anyhow::Result<ExitCode> {
     let caller = if args.sloppy { Caller::SloppyMountHelper } else { Caller::MountHelper };
     let (source, config) = Config::load_for(&args.source, None, &args.options, caller)?;
+    super::args::tunnel::warn_if_local(&source, &config);
     let log = Log { file: log_file(None, &config)?, level: None };
     let job = prepare(&source, &args.mountpoint, config, log)?;
     if args.verbose {

@@ -26,6 +26,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (spec, config) =
         Config::load_for(&args.source, args.config.as_deref(), &args.options, Caller::Person)?;
+    super::args::tunnel::warn_if_local(&spec, &config);
     let mut config = config.options;
     let source = crate::reader::opening::open_catalog(&spec, &mut config)?;
     if !source.has_local_files() {

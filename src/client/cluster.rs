@@ -16,8 +16,9 @@ use super::mismatch;
 use super::node::Node;
 use super::reach::Reach;
 use super::settings::Settings;
-use super::time_limit::{Excused, Pauses, TimeLimit};
+use super::time_limit::{Excused, TimeLimit};
 use super::traffic::Traffic;
+use crate::net::retry::Pauses;
 use crate::units::TopicPartition;
 
 /// How old the result of [`Cluster::metadata`] may be.
@@ -26,6 +27,10 @@ const LISTING_AGE: Duration = Duration::from_secs(5);
 /// How old the metadata may be that says where a partition's leader is. A wrong leader answers with an error,
 /// so age does no harm. It is the default of Java's `metadata.max.age.ms`.
 const ROUTING_AGE: Duration = Duration::from_secs(300);
+
+/// How long the first contact is repeated while its connections are closed. A load balancer drops single ones, but a tunnel to a
+/// wrong address drops all.
+const DROPPING_TIME: Duration = Duration::from_secs(2);
 
 /// A Kafka cluster. Clones share connections and metadata, and can be used from any number of threads.
 #[derive(Debug, Clone)]
@@ -187,7 +192,7 @@ impl Cluster {
                 result => return result,
             };
             oldest = Some(Instant::now());
-            if !pauses.sleep_before(limit.end()) {
+            if !pauses.sleep_before(limit.end(), &error) {
                 return Err(error);
             }
         }
@@ -368,17 +373,31 @@ impl Cluster {
         let began = Instant::now();
         limit.excuse(asked, began);
         let metadata = self.request_metadata(limit, |error| error.kind() != ErrorKind::Unreachable);
-        let metadata =
-            metadata.map_err(|error| mismatch::explain(&error, &self.shared.context).unwrap_or(error))?;
+        let metadata = metadata.or_else(|error| match mismatch::explain(&error, &self.shared.context) {
+            Some(mismatch) => Err(mismatch),
+            None if self.was_dropped(&error) => {
+                let until = Instant::now() + DROPPING_TIME;
+                self.request_metadata(limit, |error| {
+                    error.kind() != ErrorKind::Unreachable || Instant::now() < until
+                })
+            }
+            None => Err(error),
+        })?;
         self.shared.reach.begin(self.shared.preferred.lock().clone().unwrap_or_default(), began.elapsed());
         Ok(metadata)
+    }
+
+    /// Whether a broker has accepted the connection, and then closed it.
+    fn was_dropped(&self, error: &ClientError) -> bool {
+        error.kind() == ErrorKind::Unreachable
+            && error.broker().is_some_and(|address| self.shared.context.has_connected(address))
     }
 
     /// Repeats the request until a broker answers it, or until `is_worth_repeating` refuses a passing error.
     fn request_metadata(
         &self,
         limit: &TimeLimit,
-        is_worth_repeating: fn(&ClientError) -> bool,
+        is_worth_repeating: impl Fn(&ClientError) -> bool,
     ) -> Result<Metadata, ClientError> {
         let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
         // A broker that has just started may not know the others yet.
@@ -392,7 +411,7 @@ impl Cluster {
                 Err(error) if error.is_passing() => error,
                 result => return result,
             };
-            if !is_worth_repeating(&error) || !pauses.sleep_before(limit.end()) {
+            if !is_worth_repeating(&error) || !pauses.sleep_before(limit.end(), &error) {
                 return Err(error.in_request(MetadataRequest::NAME, None));
             }
         }

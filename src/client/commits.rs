@@ -15,6 +15,7 @@ use super::metadata::BrokerId;
 use super::targets::{Parts, by_topic, missing_part};
 use crate::units::{Offset, TopicPartition};
 
+const COORDINATOR_LOAD_IN_PROGRESS: ErrorCode = ErrorCode(14);
 const UNSTABLE_OFFSET_COMMIT: ErrorCode = ErrorCode(88);
 
 impl Cluster {
@@ -53,6 +54,10 @@ impl Cluster {
             results.extend(
                 offsets.iter().map(|(name, ..)| check(parts.get(name).ok_or_else(missing_part)?.error_code)),
             );
+            // A coordinator that is loading is still the right one.
+            let is_loading = |error: &ClientError| error.code() == Some(COORDINATOR_LOAD_IN_PROGRESS);
+            coordinator =
+                results.iter().any(|result| result.as_ref().is_err_and(is_loading)).then_some(broker);
             results
                 .iter()
                 .find(|result| result.as_ref().is_err_and(ClientError::is_passing))

@@ -5,6 +5,7 @@ use std::io;
 
 use kafka_protocol::error::ResponseError;
 
+use crate::net::retry::Failure;
 use crate::net::tls;
 
 /// The error code of an answer, displayed by Kafka's name: `OFFSET_OUT_OF_RANGE`.
@@ -57,6 +58,7 @@ impl ErrorCode {
                 | ResponseError::InvalidFetchSessionEpoch
                 | ResponseError::FetchSessionTopicIdError
                 | ResponseError::UnstableOffsetCommit
+                | ResponseError::ThrottlingQuotaExceeded
         )
     }
 
@@ -174,6 +176,12 @@ impl ClientError {
         self
     }
 
+    /// Describes a failure to get credentials. One that passes reaches the caller only when the time is over.
+    pub(super) fn of_issuer(issuer: &str, failure: &Failure<String>) -> Self {
+        let kind = if failure.is_passing() { ErrorKind::TimedOut } else { ErrorKind::Authentication };
+        Self::new(kind, format!("{issuer}: {}", failure.error))
+    }
+
     pub(super) fn of_io(error: &io::Error) -> Self {
         if let Some(explanation) = tls::explain(error) {
             return Self::new(ErrorKind::Authentication, format!("TLS: {explanation}"));
@@ -207,7 +215,7 @@ impl ClientError {
     }
 
     /// Adds a sentence that says what may help.
-    pub(super) fn with_advice(mut self, advice: &str) -> Self {
+    pub(crate) fn with_advice(mut self, advice: &str) -> Self {
         self.reason = format!("{}. {advice}", self.reason).into();
         self
     }

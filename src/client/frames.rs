@@ -110,7 +110,7 @@ impl Frames {
                 format!("this is no Kafka broker, or its answer has {len} bytes ({MAX_FRAME} at most)");
             ClientError::new(ErrorKind::Other, reason)
         })?;
-        let (mut frame, mut received) = (take_buffer(), 0);
+        let (mut frame, mut received) = (take_buffer(len), 0);
         while received < len {
             if received == frame.len() {
                 frame.resize(len.min(received + RESERVED.max(received)), 0);

@@ -30,7 +30,7 @@
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
 //! | `api` | the requests that the client sends, with their versions |
-//! | `time_limit` | deadlines that move, and the pauses between attempts |
+//! | `time_limit` | deadlines that move |
 //! | `context`, `traffic` | what all connections share: the cluster's id, and counters |
 //! | `node`, `pool` | one broker: its throttling, and its few connections |
 //! | `connection` | one connection: versions, logins, its check, and requests that follow each other |
@@ -89,7 +89,6 @@ pub use options::ClientOptions;
 pub use partial::Partial;
 pub use security::Security;
 pub use settings::{Settings, SettingsError};
-pub(crate) use time_limit::Pauses;
 pub use traffic::Traffic;
 pub use transactions::{ActiveProducer, Transaction};
 

@@ -22,22 +22,6 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
-    /// Adds a `KEY=VALUE`.
-    ///
-    /// # Errors
-    /// If the text has another form, or contains a secret. The message doesn't quote the value.
-    pub(crate) fn add_property(&mut self, text: &str) -> Result<(), String> {
-        let is_key =
-            |key: &str| key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-        let pair = text.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
-        let (key, value) = pair
-            .filter(|(key, _)| !key.is_empty() && is_key(key))
-            .ok_or("expected KEY=VALUE, such as client.id=me")?;
-        super::properties::check_no_secret(key, value)?;
-        self.properties.push((key.to_owned(), value.to_owned()));
-        Ok(())
-    }
-
     /// Logs in to the tunnel while there is a terminal for its password. Starts no thread.
     pub(crate) fn log_in(&self) -> io::Result<()> {
         self.route.log_in()

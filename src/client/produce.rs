@@ -10,7 +10,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceRes
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::{Attempt, Cluster, oldest_for_routing};
-use super::error::{ClientError, ErrorCode, check, unanswered};
+use super::error::{ClientError, ErrorCode, ErrorKind, check, unanswered};
 use super::metadata::{Broker, BrokerId};
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
@@ -25,6 +25,13 @@ const ALL: i16 = -1;
 
 /// A broker works on one request of a connection at a time. So a large load is spread over several, each with at least this share.
 const CONNECTION_BYTES: usize = 4 << 20;
+
+/// The default of `max.request.size`. Event Hubs closes the connection a little above it.
+const DEFAULT_REQUEST_BYTES: usize = 1_000_000;
+/// The most bytes of a request in any version, apart from its batches and the names of the client and the topic.
+const REQUEST_OVERHEAD: usize = 40;
+/// The same for each of its batches.
+const BATCH_OVERHEAD: usize = 10;
 
 /// The offset of a batch's first record, or why it may not be written.
 pub(crate) type Produced = Result<Offset, ClientError>;
@@ -108,7 +115,14 @@ impl Cluster {
         answers.unwrap_or_else(failed).into_iter().map(named).collect()
     }
 
-    /// Sends several requests on one connection, since each may have only one batch of a partition.
+    /// Returns the size of the largest batch that fits into a request.
+    pub(crate) fn max_batch_bytes(&self, topic: &str) -> usize {
+        let settings = self.settings();
+        let overhead = REQUEST_OVERHEAD + settings.client_id.len() + topic.len() + BATCH_OVERHEAD;
+        settings.max_request_bytes.unwrap_or(DEFAULT_REQUEST_BYTES).saturating_sub(overhead)
+    }
+
+    /// Sends several requests on one connection, since each has a limited size, and only one batch of a partition.
     fn produce_at(
         &self,
         attempt: &Attempt,
@@ -116,23 +130,35 @@ impl Cluster {
         topic: &str,
         batches: &[(PartitionId, Vec<Bytes>)],
     ) -> Vec<(PartitionId, Vec<Produced>)> {
-        let count = batches.iter().map(|(_, batches)| batches.len()).max().unwrap_or(0);
-        let nth = |index: usize| {
-            batches.iter().filter_map(move |(partition, batches)| Some((*partition, batches.get(index)?)))
-        };
-        let requests: Vec<_> = (0..count).map(|index| request(attempt, topic, nth(index))).collect();
-        let answers = self.ask_all(attempt, leader, &requests);
-        let parts: Result<Vec<_>, _> = answers.as_ref().map(|answers| answers.iter().map(parts).collect());
+        let largest = self.max_batch_bytes(topic);
+        let contents = by_request(batches, largest + BATCH_OVERHEAD);
+        let requests: Vec<_> =
+            contents.iter().map(|content| request(attempt, topic, content.iter().copied())).collect();
+        let answers = self.ask_all(attempt, leader, &requests).map_err(|error| {
+            match contents
+                .iter()
+                .flatten()
+                .find(|(_, batch)| batch.len() > largest && error.kind() == ErrorKind::Unreachable)
+            {
+                Some((_, batch)) => error.with_advice(&format!(
+                    "A record needs {} bytes, and the broker may take no such request",
+                    batch.len()
+                )),
+                None => error,
+            }
+        });
         let address = attempt.metadata.broker(leader).map(Broker::address).unwrap_or_default();
-        let answer = |partition: &PartitionId, index: usize| match &parts {
-            Ok(parts) => base_offset(parts.get(index).and_then(|parts| parts.get(partition)))
-                .map_err(|error| error.at_broker(&address)),
-            Err(error) => Err((*error).clone()),
-        };
-        let of_partition = |(partition, batches): &(_, Vec<_>)| {
-            (*partition, (0..batches.len()).map(|index| answer(partition, index)).collect())
-        };
-        batches.iter().map(of_partition).collect()
+        let mut produced = BTreeMap::<_, Vec<_>>::new();
+        for (index, content) in contents.iter().enumerate() {
+            let parts = answers.as_ref().map(|answers| answers.get(index).map(parts).unwrap_or_default());
+            for (partition, _) in content {
+                produced.entry(*partition).or_default().push(match &parts {
+                    Ok(parts) => base_offset(parts.get(partition)).map_err(|error| error.at_broker(&address)),
+                    Err(error) => Err((*error).clone()),
+                });
+            }
+        }
+        produced.into_iter().collect()
     }
 
     /// Asks for a new producer id and its epoch. Batches with them and with sequence numbers are written once,
@@ -150,13 +176,41 @@ impl Cluster {
                 Ok((ProducerId(answer.producer_id.0), answer.producer_epoch))
             })
         });
-        given.map_err(|error| error.in_request("InitProducerId", None))
+        let advise = |error: ClientError| match error.kind() {
+            ErrorKind::Unsupported | ErrorKind::NotAuthorized | ErrorKind::Other if !error.is_passing() => {
+                error.with_advice("-X enable.idempotence=false writes without a producer id")
+            }
+            _ => error,
+        };
+        given.map_err(|error| advise(error).in_request("InitProducerId", None))
     }
 }
 
 fn by_connection(all: &[(PartitionId, Vec<Bytes>)]) -> impl Iterator<Item = &[(PartitionId, Vec<Bytes>)]> {
     let bytes: usize = all.iter().flat_map(|(_, batches)| batches).map(Bytes::len).sum();
     all.chunks(all.len().div_ceil((bytes / CONNECTION_BYTES).max(1)))
+}
+
+/// Spreads batches over requests that have `room` bytes for them. Each partition keeps its order. A larger batch goes alone.
+fn by_request(all: &[(PartitionId, Vec<Bytes>)], room: usize) -> Vec<Vec<(PartitionId, &Bytes)>> {
+    let mut requests: Vec<Vec<_>> = Vec::new();
+    for index in 0..all.iter().map(|(_, batches)| batches.len()).max().unwrap_or(0) {
+        let mut left = 0;
+        for (partition, batch) in
+            all.iter().filter_map(|(partition, batches)| Some((*partition, batches.get(index)?)))
+        {
+            let len = batch.len() + BATCH_OVERHEAD;
+            match requests.last_mut().filter(|_| len <= left) {
+                Some(open) => open.push((partition, batch)),
+                None => {
+                    requests.push(vec![(partition, batch)]);
+                    left = room;
+                }
+            }
+            left = left.saturating_sub(len);
+        }
+    }
+    requests
 }
 
 fn request<'a>(
@@ -193,4 +247,32 @@ fn base_offset(part: Option<&&PartitionProduceResponse>) -> Produced {
     let is_refused = !error.is_passing()
         || matches!(code, ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     Err(if is_refused { error } else { error.in_doubt() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_stay_within_their_size_and_keep_the_order_of_each_partition() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..300 {
+            let room = random.usize(20..400);
+            let mut batches = || {
+                (0..random.u8(1..7)).map(|number| Bytes::from(vec![number; random.usize(1..200)])).collect()
+            };
+            let all: Vec<(PartitionId, Vec<Bytes>)> =
+                (0..9).map(|partition| (partition, batches())).collect();
+            let mut sent = BTreeMap::<_, Vec<_>>::new();
+            for request in by_request(&all, room) {
+                let bytes: usize = request.iter().map(|(_, batch)| batch.len() + BATCH_OVERHEAD).sum();
+                assert!(bytes <= room || request.len() == 1);
+                assert!(request.is_sorted_by(|one, next| one.0 < next.0));
+                request
+                    .into_iter()
+                    .for_each(|(partition, batch)| sent.entry(partition).or_default().push(batch.clone()));
+            }
+            assert_eq!(Vec::from_iter(sent), all);
+        }
+    }
 }

@@ -1,16 +1,23 @@
 //! Sends requests to a schema registry. It takes the same tunnel as the connections to brokers.
 
 use std::fmt;
-use std::io::ErrorKind;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+use ureq::http::Response;
+
+use super::error::ClientError;
 use super::login::token::Token;
-use crate::net::http::{Endpoint, HttpError};
+use crate::net::gate::Gate;
+use crate::net::http::{self, Endpoint, HttpError};
+use crate::net::retry::{Contact, Failure, Pauses};
 use crate::net::secret::Secret;
 
-/// The pauses before the second and the third attempt. A load balancer drops single requests.
-const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(200)];
+/// Confluent Cloud allows 75 requests a second for all clients of a registry together.
+pub(super) const MAX_REQUESTS: usize = 8;
+/// A registry also answers with the status 500 if one schema is broken. The others must not wait long for that one.
+const INTERNAL_ERROR_ATTEMPTS: u32 = 3;
 
 /// The addresses of one registry, and the login.
 #[derive(Debug)]
@@ -24,6 +31,8 @@ pub(crate) struct Registry {
     pub(crate) id_in_prefix: Option<ApicurioId>,
     /// The index of the server that has answered last.
     pub(super) preferred: AtomicUsize,
+    pub(super) contact: Mutex<Contact>,
+    pub(super) gate: Gate,
 }
 
 /// Apicurio numbers each version, and each distinct text. Its API for Confluent's clients takes only the second kind.
@@ -39,6 +48,18 @@ pub(crate) enum ApicurioId {
 pub(super) struct Server {
     pub(super) confluent: Endpoint,
     pub(super) apicurio: Option<Endpoint>,
+    /// Apicurio 3 has Confluent's API at another root than Apicurio 2, and a URL that ends in `registry/v2` fits both.
+    pub(super) newer_confluent: Option<Endpoint>,
+    /// Set once only the newer root has known a path.
+    pub(super) is_newer: AtomicBool,
+}
+
+/// A request, apart from its server.
+#[derive(Clone, Copy)]
+struct Request<'a> {
+    api: Api,
+    path: &'a str,
+    json: Option<&'a str>,
 }
 
 #[derive(Debug)]
@@ -83,45 +104,68 @@ impl Registry {
         json: Option<&str>,
         timeout: Duration,
     ) -> Result<(u16, Vec<u8>), String> {
-        let (deadline, count) = (Instant::now() + timeout, self.servers.len());
-        let headers = self.request_headers(deadline).map_err(|cause| format!("{self}: {cause}"))?;
-        let (first, mut last) = (self.preferred.load(Ordering::Relaxed), String::new());
-        for pause in PAUSES.into_iter().map(Some).chain([None]) {
-            let mut may_pass = false;
-            for (index, server) in self.servers.iter().enumerate().cycle().skip(first).take(count) {
-                let share = timeout / u32::try_from(count).unwrap_or(u32::MAX);
-                let (cause, passes) = match server.root(api).request(
-                    path,
-                    &headers,
-                    json,
-                    deadline.min(Instant::now() + share),
-                ) {
-                    Ok((status @ (429 | 500..), _)) => (format!("HTTP status {status}"), true),
-                    Ok(answer) => {
-                        self.preferred.store(index, Ordering::Relaxed);
-                        return Ok(answer);
-                    }
-                    Err(HttpError::Io(error)) => {
-                        (error.to_string(), error.kind() != ErrorKind::ConnectionRefused)
-                    }
-                    Err(HttpError::Lasting(cause)) => (cause.to_owned(), false),
-                };
-                (last, may_pass) = (format!("the registry {}: {cause}", server.confluent), may_pass | passes);
+        let result = self.gate.pass(|| {
+            let deadline = Instant::now() + timeout;
+            let mut pauses = Pauses::new();
+            let mut attempts = 0;
+            loop {
+                attempts += 1;
+                match self.ask_servers(Request { api, path, json }, deadline, attempts) {
+                    Err(failure) if pauses.sleep_after(&failure, deadline) => {}
+                    result => return result,
+                }
             }
-            match pause.filter(|pause| may_pass && Instant::now() + *pause < deadline) {
-                Some(pause) => std::thread::sleep(pause),
-                None => break,
-            }
+        });
+        let answer = result
+            .ok_or_else(|| format!("{self}: earlier requests have failed"))?
+            .map_err(|failure| failure.error)?;
+        Ok((answer.status().as_u16(), answer.into_body()))
+    }
+
+    /// Asks one server after the other. `attempts` includes this one.
+    fn ask_servers(
+        &self,
+        request: Request<'_>,
+        deadline: Instant,
+        attempts: u32,
+    ) -> Result<Response<Vec<u8>>, Failure<String>> {
+        let headers = self.request_headers(deadline).map_err(|error| Failure {
+            error: format!("{self}: {error}"),
+            retry_after: error.is_passing().then_some(Duration::ZERO),
+        })?;
+        let count = self.servers.len();
+        let share =
+            deadline.saturating_duration_since(Instant::now()) / u32::try_from(count).unwrap_or(u32::MAX);
+        let mut last = Failure::lasting(String::new());
+        for (index, server) in
+            self.servers.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed)).take(count)
+        {
+            let failure = match server.ask(request, &headers, Instant::now() + share) {
+                Ok(answer) if answer.status() == 500 && attempts >= INTERNAL_ERROR_ATTEMPTS => {
+                    Failure::lasting(http::refusal(&answer).error)
+                }
+                Ok(answer) if answer.status().is_server_error() || http::retry_after(&answer).is_some() => {
+                    http::refusal(&answer)
+                }
+                Ok(answer) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    *self.contact.lock() = Contact::Proven;
+                    return Ok(answer);
+                }
+                Err(error) => error.judge(*self.contact.lock()),
+            };
+            last.error = format!("the registry {}: {}", server.confluent, failure.error);
+            last.retry_after = last.retry_after.max(failure.retry_after);
         }
         Err(last)
     }
 
-    fn request_headers(&self, deadline: Instant) -> Result<Vec<(&'static str, Secret)>, String> {
+    fn request_headers(&self, deadline: Instant) -> Result<Vec<(&'static str, Secret)>, ClientError> {
         let authorization = self.login.as_ref().map(|login| match login {
             Login::Fixed(value) => Ok(value.clone()),
             Login::Bearer(token) => {
-                let bearer = token.get("", deadline).map_err(|error| error.to_string())?;
-                Ok::<_, String>(Secret::new(format!("Bearer {}", bearer.token.reveal())))
+                let bearer = token.get("", deadline)?;
+                Ok::<_, ClientError>(Secret::new(format!("Bearer {}", bearer.token.reveal())))
             }
         });
         let authorization = authorization.transpose()?.map(|value| ("authorization", value));
@@ -130,6 +174,31 @@ impl Registry {
 }
 
 impl Server {
+    fn ask(
+        &self,
+        request: Request<'_>,
+        headers: &[(&str, Secret)],
+        deadline: Instant,
+    ) -> Result<Response<Vec<u8>>, HttpError> {
+        let ask = |root: &Endpoint| root.request(request.path, headers, request.json, deadline);
+        let Some(newer) = self.newer_confluent.as_ref().filter(|_| request.api == Api::Confluent) else {
+            return ask(self.root(request.api));
+        };
+        if self.is_newer.load(Ordering::Relaxed) {
+            return ask(newer);
+        }
+        let answer = ask(&self.confluent)?;
+        if answer.status() != 404 {
+            return Ok(answer);
+        }
+        let second = ask(newer)?;
+        self.is_newer.fetch_or(second.status().is_success(), Ordering::Relaxed);
+        // Only a root that exists says what it lacks, with a code of five digits.
+        let names_cause = serde_json::from_slice::<serde_json::Value>(answer.body())
+            .is_ok_and(|body| body["error_code"].as_u64() > Some(9999));
+        Ok(if second.status() == 404 && names_cause { answer } else { second })
+    }
+
     fn root(&self, api: Api) -> &Endpoint {
         self.apicurio.as_ref().filter(|_| api == Api::Apicurio).unwrap_or(&self.confluent)
     }

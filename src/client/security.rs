@@ -7,6 +7,7 @@ use rustls::ClientConfig;
 
 use super::login::token::Token;
 use crate::net::aws::Credentials;
+use crate::net::kerberos::Kerberos;
 use crate::net::secret::Secret;
 
 /// How connections are protected. The default is neither TLS nor authentication (`PLAINTEXT`).
@@ -40,6 +41,12 @@ pub(super) enum Sasl {
     },
     /// `AWS_MSK_IAM`.
     Iam(Arc<Credentials>),
+    /// `GSSAPI`.
+    Kerberos {
+        user: Arc<Kerberos>,
+        /// The first part of the brokers' principals.
+        service: String,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +65,7 @@ impl Sasl {
             Self::Password { mechanism: PasswordMechanism::ScramSha512, .. } => "SCRAM-SHA-512",
             Self::Token { .. } => "OAUTHBEARER",
             Self::Iam(_) => "AWS_MSK_IAM",
+            Self::Kerberos { .. } => "GSSAPI",
         }
     }
 }

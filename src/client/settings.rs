@@ -33,6 +33,8 @@ pub struct Settings {
     pub replica: Option<BrokerId>,
     /// A connection that was idle for so long is not used again.
     pub(super) max_idle: Duration,
+    /// `max.request.size`.
+    pub(crate) max_request_bytes: Option<usize>,
     /// Whether batches are written with a producer id.
     pub(crate) is_idempotent: bool,
     /// Whether `isolation.level` is `read_committed`.
@@ -138,6 +140,7 @@ impl Settings {
             rack: None,
             replica: None,
             max_idle: DEFAULT_MAX_IDLE,
+            max_request_bytes: None,
             is_idempotent: true,
             reads_committed: false,
             route: Route::default(),

@@ -1,13 +1,9 @@
-//! How long a call may take, and how long it pauses between attempts.
+//! How long a call may take.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-
-/// The pause before a request is repeated. It doubles each time, up to the longest one.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// A time limit below this is not divided between attempts.
 const SHORTEST_ATTEMPT: Duration = Duration::from_secs(2);
@@ -63,33 +59,5 @@ impl TimeLimit {
         let half = self.remaining() / 2;
         let deadline = if half < SHORTEST_ATTEMPT { self.end() } else { Instant::now() + half };
         Self::moving_with(deadline, self.excused.clone())
-    }
-}
-
-/// The growing pauses between attempts.
-#[derive(Debug)]
-pub(crate) struct Pauses {
-    next: Duration,
-}
-
-impl Pauses {
-    pub(crate) const fn new() -> Self {
-        Self { next: FIRST_PAUSE }
-    }
-
-    /// Returns the next pause, for a caller that waits in its own way.
-    pub(crate) fn take(&mut self) -> Duration {
-        let pause = self.next;
-        self.next = LONGEST_PAUSE.min(pause * 2);
-        pause
-    }
-
-    /// Sleeps and returns true, unless no time would be left for another attempt.
-    pub(crate) fn sleep_before(&mut self, deadline: Instant) -> bool {
-        if Instant::now() + self.next >= deadline {
-            return false;
-        }
-        std::thread::sleep(self.take());
-        true
     }
 }

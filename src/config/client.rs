@@ -81,6 +81,20 @@ pub(super) const SSH: Texts<Config> = Texts {
     },
 };
 
+pub(super) const OMIT_CONFIG: Texts<Config> = Texts {
+    syntax: "=NAME",
+    is_list: true,
+    show: |config| config.options.omitted_configs.clone(),
+    set: |config, name| {
+        let names = &mut config.options.omitted_configs;
+        match name {
+            Some(name) => names.push(name.to_owned()),
+            None => names.clear(),
+        }
+        Ok(())
+    },
+};
+
 /// Makes the paths of the client's file, of the folder of schemas and of keys absolute. Relative ones start from `directory`.
 pub(super) fn anchor_paths(config: &mut Config, directory: &Path) {
     let options = &mut config.options;

@@ -10,8 +10,8 @@ use super::{Config, archives, client, schemas};
 use crate::decode::AvroJson;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions};
 use crate::fs::options::{
-    ByTime, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Partitioner, Passthrough,
-    TimestampType, UpTo,
+    ByTime, Cache, CleanupPolicy, CompressionType, From, Isolation, Listing, OnDamage, Partitioner,
+    Passthrough, TimestampType, UpTo,
 };
 use crate::net::s3::Addressing;
 use crate::view::formats::encoding::Encoding;
@@ -199,7 +199,26 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "largest batch that is read, decompressed",
         of_mount!(Memory, options.max_decoded_bytes),
     ),
-    key("cache_dir", "where measurements are kept", optional!(Directory, options.cache_dir)),
+    key(
+        "cache",
+        "whether fetched records and measurements outlive the process",
+        Kind::Choice(
+            Cache::NAMES,
+            |config| Some(config.options.cache.name()),
+            |config, name| Cache::from_name(name).map(|choice| config.options.cache = choice),
+        ),
+    ),
+    key("cache_age", "how long fetched records stay unused in cache_dir", of_mount!(Time, options.cache_age)),
+    key(
+        "omit_config",
+        "a topic's setting that copy and restore leave out; may be repeated",
+        Kind::Texts(client::OMIT_CONFIG),
+    ),
+    key(
+        "cache_dir",
+        "where fetched records and measurements are kept",
+        optional!(Directory, options.cache_dir),
+    ),
     key("cache_limit", "how large cache_dir may grow", of_mount!(Size, options.cache_limit)),
     key(
         "unpack_limit",
@@ -295,6 +314,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "s3.profile",
         "the AWS profile with the credentials; else AWS's usual places",
         Kind::Texts(archives::PROFILE),
+    ),
+    key(
+        "s3.requester_pays",
+        "accept the bill for a bucket whose requesters pay",
+        of_mount!(Flag, options.archives.s3.requester_pays),
     ),
     key(
         "s3.anonymous",
@@ -422,6 +446,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "s3.region",
             "s3.profile",
             "s3.anonymous",
+            "s3.requester_pays",
             "s3.addressing_style",
             "s3.list_interval",
             "tiered_key",
@@ -462,6 +487,8 @@ const GROUPS: &[(&str, &[&str])] = &[
             "max_batch_bytes",
             "max_decoded_bytes",
             "max_read_rate",
+            "cache",
+            "cache_age",
             "cache_dir",
             "cache_limit",
             "unpack_limit",
@@ -477,6 +504,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "allow_delete",
             "allow_cluster_topics",
             "allow_create",
+            "omit_config",
             "append_to_open_transactions",
             "partitioner",
             "partitions",

@@ -10,6 +10,7 @@
 //! | `new_batch` | a complete batch that has no place in a log yet |
 //! | `key_hash` | the partition of a key |
 //! | [`batch_rewriter`] | writes a batch again with fewer records, for compaction |
+//! | `recut` | compares and shortens batches by their records |
 //! | [`message_set`] | the differences of magic 0 and 1 (before KIP-98) |
 //! | [`record`] | one record and its headers |
 //! | [`unchecked`] | reads entries and records without validation, for dumps of damaged logs |
@@ -57,6 +58,7 @@ pub mod node_record;
 pub mod partition_metadata;
 pub mod properties;
 pub mod record;
+pub(crate) mod recut;
 pub mod schema;
 pub mod snapshot;
 pub mod unchecked;

@@ -73,6 +73,10 @@ impl NewBatch {
         self.bytes.len()
     }
 
+    pub(crate) fn codec(&self) -> Codec {
+        Batch::peek(&self.bytes).map_or(Codec::None, |batch| batch.header.codec)
+    }
+
     /// Returns the bytes that `producer` sends.
     pub(crate) fn for_broker(&mut self, producer: BatchProducer) -> Bytes {
         self.stamp(producer, |_| {})

@@ -204,7 +204,7 @@ impl FsError {
 /// Returns the errno for a program that writes.
 fn errno_of_append(error: &AppendError) -> i32 {
     match error {
-        AppendError::TooLarge { .. } => libc::EMSGSIZE,
+        AppendError::TooLarge { .. } | AppendError::RequestTooLarge { .. } => libc::EMSGSIZE,
         AppendError::NoKey | AppendError::NoPartition { .. } => libc::EINVAL,
         AppendError::Partly { cause, .. } => errno_of_append(cause),
         AppendError::LockLost { .. } => libc::EROFS,

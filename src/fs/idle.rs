@@ -1,7 +1,7 @@
 //! Closes unused files and forgets deleted partitions, so that deleted segments keep neither disk space nor memory.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
@@ -11,6 +11,8 @@ use crate::log::catalog::Tree;
 const IDLE: Duration = Duration::from_secs(2);
 /// Groups and transactions stay in memory longer, since finding them again means reading whole topics.
 const IDLE_COORDINATORS: Duration = Duration::from_secs(600);
+/// The longest time between two looks for old records in the cache.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(600);
 
 impl Fs {
     /// Starts a thread that closes unused files and forgets deleted partitions. It ends with the file system.
@@ -18,7 +20,12 @@ impl Fs {
         let fs = Arc::downgrade(self);
         let work = move || {
             let (mut known, mut gone) = (Arc::default(), Vec::new());
+            let mut expired = SystemTime::now();
             while let Some(fs) = fs.upgrade() {
+                if !expired.elapsed().is_ok_and(|time| time < EXPIRY_INTERVAL.min(fs.options.cache_age / 4)) {
+                    fs.options.expire_cache();
+                    expired = SystemTime::now();
+                }
                 fs.source.close_idle(IDLE);
                 fs.contents.close_idle(IDLE);
                 fs.open_files.handles.expire_readers(IDLE);

@@ -223,7 +223,7 @@ impl Fs {
 
 /// Opens the cache. Without one, sizes are only measured more often.
 fn open_sidecars(options: &Options) -> Option<Sidecars> {
-    let directory = options.cache_dir.as_deref()?;
+    let directory = options.used_cache_dir()?;
     match Sidecars::open(directory, options.cache_limit) {
         Ok(sidecars) => Some(sidecars),
         Err(error) => {

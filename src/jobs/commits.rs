@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::client::{ErrorKind, Pauses};
+use crate::client::ErrorKind;
 use crate::fs::coordinators::answers::all_groups;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -11,6 +11,7 @@ use crate::jobs::selection::some_of;
 use crate::log::backup::topics::{Commit, Commits};
 use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::coordinators::groups::{Group, GroupType};
+use crate::net::retry::Pauses;
 use crate::units::Offset;
 use crate::view::reports::coordinators::gaps;
 
@@ -43,7 +44,9 @@ pub(super) fn read(fs: &Fs) -> GroupOffsets {
     let mut offsets = read_once(fs);
     let Some(cluster) = fs.source.services().coordinators else { return offsets };
     let mut pauses = Pauses::new();
-    while !offsets.faults.is_empty() && pauses.sleep_before(deadline) {
+    while !offsets.faults.is_empty()
+        && pauses.sleep_before(deadline, &"the offsets of some groups can't be read yet")
+    {
         offsets = read_once(fs);
     }
     if cluster.check_group_right(ANY_GROUP).is_err_and(|error| error.kind() == ErrorKind::NotAuthorized) {

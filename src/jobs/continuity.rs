@@ -1,5 +1,7 @@
 //! Finds out whether a log still has a batch that was read earlier. A log that was cut and has grown again looks fine by its offsets.
 
+use crate::format::batch::Batch;
+use crate::format::recut;
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
 use crate::units::{LeaderEpoch, Offset};
@@ -26,6 +28,17 @@ pub(super) fn is_replaced(
         return Ok(snapshot.end_of_epoch(LeaderEpoch(epoch))?.is_some_and(|end| end <= offset));
     };
     let current = LastBatch::of(&found.header);
+    // Files keep their batches, but a service may send the same records in another one.
+    if let Some(saved) =
+        last.record_crc.filter(|_| snapshot.partition.makes_segments() && current.crc != last.crc)
+        && let Some(now) = recut::checksum_at(
+            &Batch { bytes: &found.bytes, header: found.header },
+            offset,
+            &found.segment.limits(),
+        )
+    {
+        return Ok(current.leader_epoch != last.leader_epoch || now != saved);
+    }
     let is_comparable =
         evidence == Evidence::EpochOrBytes || last.leader_epoch.is_none() && current.offset == last.offset;
     let has_other_bytes =

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::bail;
 
+use crate::client::Intent;
 use crate::client::{Cluster, Settings};
 use crate::config::Config;
 use crate::format::names;
@@ -12,6 +13,7 @@ use crate::fs::appending::topics::cluster_of;
 use crate::fs::appending::{chosen_config, replicas_warning};
 use crate::fs::mounted::Fs;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::jobs::refused_configs;
 use crate::log::append::config::LogConfig;
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::remote::RemoteCluster;
@@ -186,9 +188,16 @@ impl<'a> Destination<'a> {
     /// Creates a topic. In data directories it also adds the partitions behind the topic's last one.
     pub(crate) fn create(&self, new: &NewTopic<'_>) -> anyhow::Result<()> {
         if let Some(remote) = &self.cluster {
-            let configs: Vec<_> =
-                new.configs.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-            return Ok(remote.create_topic_with(new.name, new.partitions, new.replicas, &configs)?);
+            let configs = new.configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+            let configs: Vec<_> = configs.filter(|(name, _)| !self.omits(name)).collect();
+            let validate = |configs: &[(&str, &str)]| {
+                remote
+                    .cluster
+                    .request_topic(new.name, new.partitions, new.replicas, configs, Intent::Validate)
+                    .map(drop)
+            };
+            let created = remote.create_topic_with(new.name, new.partitions, new.replicas, &configs);
+            return Ok(created.map_err(|error| refused_configs::explain(error, &configs, validate))?);
         }
         let Some(directory) = self.directories.first() else { bail!("{}: no data directory", self.spec) };
         if new.replicas.is_some_and(|replicas| replicas > 1) {
@@ -209,6 +218,11 @@ impl<'a> Destination<'a> {
         }
         let next = self.partitions(new.name)?.last().map_or(0, |last| last + 1);
         Ok(directory.create_partitions(new.name, next..new.partitions.unwrap_or(1), id, &others)?)
+    }
+
+    /// Whether the user wants a cluster's own default for this setting of a topic.
+    pub(super) fn omits(&self, config: &str) -> bool {
+        self.config.options.omitted_configs.iter().any(|name| name == config)
     }
 
     /// Returns the directories of a topic's partitions.

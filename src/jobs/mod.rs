@@ -10,6 +10,7 @@
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `continuity` | finds out whether a log still goes on from a batch |
 //! | `destination` | opens and creates the topics that are written to |
+//! | `refused_configs` | names the settings of a topic that a cluster refuses |
 //! | `observer`, `status` | warnings and progress; the exit status for a gap |
 
 pub(crate) mod backup;
@@ -20,6 +21,7 @@ pub(crate) mod copy;
 mod descriptions;
 pub(crate) mod destination;
 pub(crate) mod observer;
+mod refused_configs;
 pub(crate) mod restore;
 pub(crate) mod selection;
 pub(crate) mod status;

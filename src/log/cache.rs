@@ -8,11 +8,14 @@
 //! Each content has its own [`DiskCache`], so that a large download doesn't evict all measurements. Later processes find the entries
 //! that have a name. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced, so
 //! an owner has to check the bytes that an earlier process has left.
+//!
+//! With `-o cache=off`, no entry has a name, and fetched bytes stay in memory.
 
+pub(crate) mod contents;
 mod eviction;
+mod place;
 pub(in crate::log) mod room;
 
-use std::collections::VecDeque;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::fd::AsRawFd;
@@ -20,33 +23,31 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustix::fs::{AtFlags, CWD, FallocateFlags, fallocate, fstatvfs, linkat};
+use rustix::fs::{AtFlags, CWD, fstatvfs, linkat};
 
 use crate::client::{share_buffer, take_buffer};
 use crate::format::crc32c::Crc32c;
+use crate::log::cache::contents::{FETCHED, Label};
 use crate::log::cache::eviction::{Content, EXTENSION, WITH_HOLES};
+use crate::log::cache::place::{BLOCK_BYTES, Place, Places, WRITE_BYTES, write_at};
 use crate::log::cache::room::{Room, create_temporary, nameless_in};
-use crate::log::files::disk::DiskFile;
-use crate::log::files::read_full;
 
 /// Leaves room for connections and other files within the usual limit of 1024 descriptors.
 const MAX_OPEN: usize = 256;
 /// The limit for entries without a name. The directory for temporary files may be in memory.
 const MAX_NAMELESS_BYTES: u64 = 512 << 20;
+/// The limit while the cache is off.
+const MAX_MEMORY_BYTES: u64 = 256 << 20;
 /// A process that reads everything once may fill this part of the cache.
 const SCAN_SHARE: u64 = 4;
 /// An entry counts as at least this many bytes towards that share, since the number of files is limited too.
 const MIN_SHARE_BYTES: u64 = 64 << 10;
 /// Positions in a temporary file are never used twice, so a new one begins after this many bytes.
 const SPOOL_BYTES: u64 = 16 << 30;
-/// Disk space is freed in whole blocks.
-const BLOCK_BYTES: u64 = 4096;
-/// The kernel allocates page cache in pieces as large as a write. Pieces of a megabyte slow a first read by a tenth.
-const WRITE_BYTES: u64 = 128 * 1024;
 
 /// The cache of one process. By default it holds batches.
 #[derive(Debug, Default)]
@@ -60,6 +61,7 @@ pub(in crate::log) struct DiskCache {
     /// The bytes of the named entries that this process has saved or loaded, if it may use only a share of the cache.
     used_share: OnceLock<AtomicU64>,
     is_bypassed: AtomicBool,
+    source: OnceLock<Label>,
     open: Mutex<Places>,
     nameless: Mutex<Places>,
     /// The temporary file, and its first unused position.
@@ -73,23 +75,6 @@ pub(in crate::log) struct Entry {
     place: Mutex<Weak<Place>>,
 }
 
-/// The open file of an entry, or its part of the temporary file. It stays readable while it is kept.
-#[derive(Debug)]
-pub(in crate::log) struct Place {
-    file: Arc<File>,
-    position: u64,
-    /// The space in the temporary file, which is freed with this value.
-    reserved: u64,
-}
-
-/// Keeps places readable, the oldest first, each with its bytes.
-#[derive(Debug, Default)]
-struct Places {
-    kept: VecDeque<(Arc<Place>, u64)>,
-    bytes: u64,
-    last_added: Option<Instant>,
-}
-
 impl DiskCache {
     /// Creates the cache of the measurements in a directory.
     pub(in crate::log) fn for_measurements(directory: &Path, limit_bytes: u64) -> Self {
@@ -100,6 +85,16 @@ impl DiskCache {
     /// Keeps entries in this room from now on.
     pub(in crate::log) fn move_to(&self, room: Room) {
         *self.room.lock() = room;
+    }
+
+    /// Names the source of the entries for `topicfs cache`. Their paths have `id`.
+    pub(in crate::log) fn set_source(&self, id: &str, name: String) {
+        self.source.get_or_init(|| Label::new(id, name));
+    }
+
+    /// Whether fetched bytes stay in memory.
+    pub(in crate::log) fn is_off(&self) -> bool {
+        self.room.lock().directories.is_empty()
     }
 
     /// Returns how many bytes can be expected to stay in the cache.
@@ -141,7 +136,7 @@ impl DiskCache {
         match self.content {
             Content::Measurements => first,
             Content::Batches => {
-                first.filter(|first| *first != std::env::temp_dir()).map(|first| first.join("clusters"))
+                first.filter(|first| *first != std::env::temp_dir()).map(|first| first.join(FETCHED))
             }
         }
     }
@@ -165,7 +160,8 @@ impl DiskCache {
     pub(in crate::log) fn load(&self, folder: &Path, name: &str, limit: u64) -> Option<(Entry, Bytes)> {
         let path = self.path(folder, name)?;
         let (file, len) = open_file(&path).ok().filter(|(_, len)| *len <= limit)?;
-        let (mut buffer, used) = (take_buffer(), usize::try_from(len).ok()?);
+        let used = usize::try_from(len).ok()?;
+        let mut buffer = take_buffer(used);
         buffer.resize(buffer.len().max(used), 0);
         file.read_exact_at(&mut buffer[..used], 0).ok()?;
         let bytes = share_buffer(buffer, used);
@@ -196,7 +192,7 @@ impl DiskCache {
     ///
     /// # Errors
     /// If no directory can take the bytes.
-    pub(in crate::log) fn save(&self, folder: &Path, name: &str, bytes: &[u8]) -> io::Result<Entry> {
+    pub(in crate::log) fn save(&self, folder: &Path, name: &str, bytes: &Bytes) -> io::Result<Entry> {
         let Some(path) = self.path(folder, name) else { return self.set_aside(bytes, 0) };
         let written = write_file(&path, bytes).or_else(|error| {
             if error.kind() != io::ErrorKind::StorageFull {
@@ -215,6 +211,7 @@ impl DiskCache {
             }
         };
         let place = self.keep_open(file, bytes.len() as u64);
+        self.label();
         self.count_added(bytes.len() as u64);
         Ok(Entry { path: Some(path), place: Mutex::new(Arc::downgrade(&place)) })
     }
@@ -275,7 +272,10 @@ impl DiskCache {
             )?)
         };
         match link() {
-            Ok(()) => self.trim(),
+            Ok(()) => {
+                self.label();
+                self.trim();
+            }
             Err(error) => {
                 tracing::debug!(path = %path.display(), %error, "an entry of the cache gets no name");
             }
@@ -286,28 +286,42 @@ impl DiskCache {
     ///
     /// # Errors
     /// If no directory can take the bytes.
-    pub(in crate::log) fn set_aside(&self, bytes: &[u8], room: u64) -> io::Result<Entry> {
+    pub(in crate::log) fn set_aside(&self, bytes: &Bytes, room: u64) -> io::Result<Entry> {
+        if self.is_off() {
+            let place = Arc::new(Place::in_memory(bytes, room));
+            self.keep_nameless(&place, bytes.len());
+            return Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) });
+        }
         let reserved = room.max(bytes.len() as u64).next_multiple_of(BLOCK_BYTES);
         let place = self.reserve(reserved).map(Arc::new);
         let written = place.and_then(|place| self.write_nameless(&place, bytes, 0).map(|()| place));
         let place = written.map_err(|error| {
-            io::Error::new(error.kind(), format!("{error}; the option cache_dir chooses another place"))
+            io::Error::new(
+                error.kind(),
+                format!("{error}; the option cache_dir chooses another place, and cache=off needs none"),
+            )
         })?;
         Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) })
     }
 
     /// Writes more bytes to an entry without a name. Returns false if it is gone, or has no room for them.
     pub(in crate::log) fn append(&self, entry: &Entry, bytes: &[u8], position: u64) -> bool {
-        let place =
-            entry.place.lock().upgrade().filter(|place| position + bytes.len() as u64 <= place.reserved);
+        let place = entry.place.lock().upgrade();
         place.is_some_and(|place| self.write_nameless(&place, bytes, position).is_ok())
     }
 
     fn write_nameless(&self, place: &Arc<Place>, bytes: &[u8], position: u64) -> io::Result<()> {
-        write_at(&place.file, bytes, place.position + position)?;
+        place.append(bytes, position).map(|()| self.keep_nameless(place, bytes.len()))
+    }
+
+    fn keep_nameless(&self, place: &Arc<Place>, added: usize) {
         let limit = self.capacity().min(MAX_NAMELESS_BYTES);
-        self.nameless.lock().add(place, bytes.len() as u64, limit, usize::MAX);
-        Ok(())
+        self.nameless.lock().add(place, added as u64, limit, usize::MAX);
+    }
+
+    /// Writes the name of the source beside a new entry. `topicfs cache --clear` may have removed it since the last one.
+    fn label(&self) {
+        self.source.get().zip(self.root()).inspect(|(label, root)| label.write(root));
     }
 
     fn reserve(&self, reserved: u64) -> io::Result<Place> {
@@ -317,7 +331,13 @@ impl DiskCache {
             None => (Arc::new(self.create_nameless()?), 0),
         };
         *spool = Some((file.clone(), position + reserved));
-        Ok(Place { file, position, reserved })
+        Ok(Place::Spool { file, position, reserved })
+    }
+
+    /// Frees an entry in memory before its turn. The next download reuses its pages, which is faster than getting new ones.
+    pub(in crate::log) fn release(&self, entry: &Entry) {
+        let place = entry.place.lock().upgrade().filter(|place| matches!(**place, Place::Memory { .. }));
+        place.inspect(|place| self.nameless.lock().remove(place));
     }
 
     /// Opens an entry for reading. `None` if it is gone.
@@ -340,7 +360,7 @@ impl DiskCache {
     }
 
     fn keep_open(&self, file: File, len: u64) -> Arc<Place> {
-        let place = Arc::new(Place { file: Arc::new(file), position: 0, reserved: 0 });
+        let place = Arc::new(Place::File(file));
         // An open file takes disk space even after its eviction.
         let limit = self.capacity() / 4;
         self.open.lock().add(&place, len, limit, MAX_OPEN);
@@ -358,9 +378,9 @@ impl DiskCache {
     /// Deletes the entries that were used longest ago, until the cache is within its limit.
     fn trim(&self) {
         let limit = self.room.lock().limit_bytes;
-        let capacity = self
-            .root()
-            .map_or(limit.min(MAX_NAMELESS_BYTES), |root| eviction::trim(&root, self.content, limit));
+        let nameless = if self.is_off() { MAX_MEMORY_BYTES } else { MAX_NAMELESS_BYTES };
+        let capacity =
+            self.root().map_or(limit.min(nameless), |root| eviction::trim(&root, self.content, limit));
         self.capacity.store(capacity.max(1), Ordering::Relaxed);
         self.unchecked.store(eviction::headroom(capacity), Ordering::Relaxed);
     }
@@ -383,40 +403,6 @@ impl Entry {
     }
 }
 
-impl Place {
-    /// Fills `buffer` with the entry's bytes from `position` on. Returns false if another program has cut the file.
-    ///
-    /// # Errors
-    /// If the file can't be read.
-    pub(in crate::log) fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<bool> {
-        Ok(read_full(&*self.file, buffer, self.position + position)? == buffer.len())
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        if self.reserved > 0 {
-            let free = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-            let _ = fallocate(&*self.file, free, self.position, self.reserved);
-        }
-    }
-}
-
-impl Places {
-    /// Keeps a place that has got `len` more bytes, and drops the oldest ones above the limits.
-    fn add(&mut self, place: &Arc<Place>, len: u64, max_bytes: u64, max_count: usize) {
-        /// A reader needs the entry that was added last, however low the limit is.
-        const LEAST_KEPT: usize = 4;
-        // Many small writes to the same entries must not make the list long.
-        let len = len.max(BLOCK_BYTES / 16);
-        self.kept.push_back((place.clone(), len));
-        (self.bytes, self.last_added) = (self.bytes + len, Some(Instant::now()));
-        while self.kept.len() > LEAST_KEPT && (self.bytes > max_bytes || self.kept.len() > max_count) {
-            self.bytes -= self.kept.pop_front().map_or(0, |(_, len)| len);
-        }
-    }
-}
-
 /// Opens the file of an entry, and returns its length.
 pub(in crate::log) fn open_file(path: &Path) -> io::Result<(File, u64)> {
     let file = File::open(path)?;
@@ -436,18 +422,4 @@ fn write_file(path: &Path, bytes: &[u8]) -> io::Result<File> {
     })?;
     write_at(&file, bytes, 0).inspect_err(|_| drop(fs::remove_file(path)))?;
     Ok(file)
-}
-
-fn write_at(file: &File, mut bytes: &[u8], mut position: u64) -> io::Result<()> {
-    if bytes.len() as u64 > WRITE_BYTES {
-        // This is faster than reserving each block during the write.
-        DiskFile::allocate(file, position, bytes.len() as u64);
-    }
-    while !bytes.is_empty() {
-        let until_aligned = usize::try_from(WRITE_BYTES - position % WRITE_BYTES).unwrap_or(usize::MAX);
-        let (piece, rest) = bytes.split_at(bytes.len().min(until_aligned));
-        file.write_all_at(piece, position)?;
-        (bytes, position) = (rest, position + piece.len() as u64);
-    }
-    Ok(())
 }

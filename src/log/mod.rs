@@ -46,7 +46,7 @@ pub(crate) mod background;
 pub(crate) mod backup;
 pub mod batches;
 pub mod bounded;
-mod cache;
+pub(crate) mod cache;
 pub mod catalog;
 pub mod coordinators;
 pub mod counter;

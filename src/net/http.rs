@@ -6,7 +6,7 @@
 use std::fmt;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use rustls::ClientConfig;
 use ureq::config::Config;
@@ -19,6 +19,7 @@ use ureq::unversioned::transport::{
 use ureq::{Agent, Body, Proxy, ProxyProtocol};
 
 use super::proxy::ProxySetting;
+use super::retry::{Contact, Failure};
 use super::route::Route;
 use super::secret::Secret;
 use super::socket::Socket;
@@ -31,6 +32,9 @@ const DOCUMENT_LIMIT: Limit = (16 << 20, "the answer is larger than 16 MiB");
 
 /// The most connections that a [`Session`] keeps open while it doesn't use them.
 const KEPT_CONNECTIONS: usize = 32;
+
+/// A wrong `Retry-After` must not keep a mount from its server for days.
+const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 type Limit = (u64, &'static str);
 
@@ -63,6 +67,45 @@ pub(crate) enum HttpError {
     Lasting(&'static str),
 }
 
+/// Returns the least pause after which the request of an answer may be repeated. `None` if the answer is final.
+pub(crate) fn retry_after<B>(answer: &Response<B>) -> Option<Duration> {
+    let until_date = |text: &str| {
+        let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?;
+        SystemTime::try_from(date).ok()?.duration_since(SystemTime::now()).ok()
+    };
+    let text = answer.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+    let demanded =
+        text.and_then(|text| text.parse().ok().map(Duration::from_secs).or_else(|| until_date(text)));
+    // Proxies have codes of their own from 520 on.
+    let is_passing = matches!(answer.status().as_u16(), 408 | 429 | 500 | 502..=504 | 520..);
+    is_passing.then(|| demanded.unwrap_or_default().min(LONGEST_RETRY_AFTER))
+}
+
+/// Describes an answer that is no success by its status.
+pub(crate) fn refusal<B>(answer: &Response<B>) -> Failure<String> {
+    let retry_after = retry_after(answer);
+    let mut error = format!("HTTP status {}", answer.status().as_u16());
+    if let Some(seconds @ 1..) = retry_after.map(|pause| pause.as_secs()) {
+        error += &format!(" with Retry-After: {seconds}");
+    }
+    Failure { error, retry_after }
+}
+
+impl HttpError {
+    pub(crate) fn judge(self, contact: Contact) -> Failure<String> {
+        use io::ErrorKind::{ConnectionReset, Other, TimedOut};
+        match self {
+            Self::Lasting(cause) => Failure::lasting(cause.to_owned()),
+            Self::Io(error) => match (tls::explain(&error), error.kind()) {
+                (Some(cause), _) => Failure::lasting(format!("TLS: {cause}")),
+                (None, TimedOut) => Failure::passing("there was no answer in time".to_owned()),
+                (None, ConnectionReset | Other) => Failure::passing(error.to_string()),
+                (None, _) => contact.judge(error.to_string()),
+            },
+        }
+    }
+}
+
 impl Endpoint {
     /// Parses a URL without its scheme. `None` if it has no host, a bad port, credentials or blanks.
     pub(crate) fn new(rest: &str, tls: Option<Arc<ClientConfig>>, route: Route) -> Option<Self> {
@@ -80,29 +123,28 @@ impl Endpoint {
         Self { proxy: proxy.filter(|_| !route.has_tunnel()), uri, tls, route }
     }
 
-    /// Sends a form. Returns the status and the body of the answer.
+    /// Sends a form.
     pub(crate) fn post(
         &self,
         authorization: &Secret,
         form: &str,
         deadline: Instant,
-    ) -> Result<(u16, Vec<u8>), HttpError> {
+    ) -> Result<Response<Vec<u8>>, HttpError> {
         let request = Request::post(&self.uri)
             .header(header::AUTHORIZATION, authorization.reveal())
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(header::ACCEPT, "application/json");
-        let answer = self.send(request.body(form.into()).map_err(ureq::Error::from)?, deadline)?;
-        Ok((answer.status().as_u16(), answer.into_body()))
+        self.send(request.body(form.into()).map_err(ureq::Error::from)?, deadline)
     }
 
-    /// Requests a path below this URL, or posts JSON to it. Returns the status and the body of the answer.
+    /// Requests a path below this URL, or posts JSON to it.
     pub(crate) fn request(
         &self,
         path: &str,
         headers: &[(&str, Secret)],
         json: Option<&str>,
         deadline: Instant,
-    ) -> Result<(u16, Vec<u8>), HttpError> {
+    ) -> Result<Response<Vec<u8>>, HttpError> {
         let url = format!("{}/{path}", self.uri.to_string().trim_end_matches('/'));
         let request = match json {
             Some(_) => Request::post(url).header(header::CONTENT_TYPE, "application/json"),
@@ -114,8 +156,7 @@ impl Endpoint {
         let request = request.map_err(|_| {
             HttpError::Lasting("the URL or the login has a character that HTTP doesn't allow")
         })?;
-        let answer = self.send_within(request, DOCUMENT_LIMIT, deadline)?;
-        Ok((answer.status().as_u16(), answer.into_body()))
+        self.send_within(request, DOCUMENT_LIMIT, deadline)
     }
 
     /// Identifies the server: its URL, and the tunnel or redirect through which it is reached.
@@ -204,7 +245,9 @@ impl From<ureq::Error> for HttpError {
             }
             Error::Io(error) => Self::Io(error),
             // This text has only the status of the proxy's answer.
-            Error::ConnectProxyFailed(status) => Self::Io(io::Error::other(status)),
+            Error::ConnectProxyFailed(status) => {
+                Self::Io(io::Error::new(io::ErrorKind::ConnectionRefused, status))
+            }
             Error::LargeResponseHeader(..) => Self::Lasting("the headers of the answer are too large"),
             _ => Self::Lasting("the answer is not HTTP"),
         }

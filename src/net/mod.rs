@@ -2,9 +2,11 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `retry`, `gate` | when a request is repeated; how many are under way |
 //! | `http` | requests with `ureq` |
 //! | `proxy` | the HTTP proxy that the environment names for a host |
 //! | `aws` | AWS credentials, and signatures with them |
+//! | `kerberos` | tickets, from the system's GSSAPI library |
 //! | `s3` | lists and reads the objects of a bucket |
 //! | `stream` | a connection with or without TLS |
 //! | `route`, `socks`, `ssh` | the way to an address: directly, or through a tunnel |
@@ -17,10 +19,13 @@
 pub(crate) mod aws;
 #[cfg(test)]
 pub(crate) mod fake_server;
+pub(crate) mod gate;
 pub(crate) mod http;
+pub(crate) mod kerberos;
 pub(crate) mod program;
 mod proxy;
 pub(crate) mod renewed;
+pub(crate) mod retry;
 pub(crate) mod route;
 pub(crate) mod s3;
 pub(crate) mod secret;

@@ -4,6 +4,7 @@
 //! pair. So there is one login for all connections, and no port that other users of this machine could use. The master
 //! ends by itself when it was unused for a minute, also if topicfs was killed.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -11,14 +12,18 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Child, Command};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::program::{self, Captured};
+use super::retry::{Cooldown, Failure};
 
-/// Locked during a login, so that a password is asked for only once.
-static LOGIN: Mutex<()> = Mutex::new(());
+/// The failed logins, by destination. Locked during a login, so that a password is asked for only once.
+static LOGINS: Mutex<BTreeMap<String, Logins>> = Mutex::new(BTreeMap::new());
+
+/// The words with which `ssh` says that it has not reached the server. No server counts that as a failed login.
+const UNREACHED: [&str; 2] = ["connect to host", "Could not resolve hostname"];
 
 /// The options of the master. Keep-alives end it when the network has changed, so that the next connection logs in again.
 const MASTER: [&str; 6] = [
@@ -43,6 +48,34 @@ pub(super) struct Forwarder {
     messages: Captured,
 }
 
+/// The pauses between the logins at one destination.
+struct Logins {
+    /// Servers ban an address after a few refused logins, so these pauses get long.
+    refused: Cooldown<String>,
+    unreached: Cooldown<String>,
+}
+
+impl Logins {
+    fn new() -> Self {
+        Self {
+            refused: Cooldown::new(Duration::from_secs(4), Duration::from_secs(300)),
+            unreached: Cooldown::default(),
+        }
+    }
+
+    fn attempt(&mut self, log_in: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let is_unreached =
+            |failure: &Failure<String>| UNREACHED.iter().any(|words| failure.error.contains(words));
+        let result = self.refused.attempt(|| {
+            match self.unreached.attempt(|| log_in().map_err(|error| Failure::passing(error.to_string()))) {
+                Err(failure) if !is_unreached(&failure) => Err(failure),
+                not_refused => Ok(not_refused),
+            }
+        });
+        result.and_then(|not_refused| not_refused).map_err(|failure| io::Error::other(failure.error))
+    }
+}
+
 impl Ssh {
     pub(crate) fn new(destination: &str) -> Result<Self, &'static str> {
         let user = destination.trim_start_matches("ssh://").rsplit_once('@').map_or("", |(user, _)| user);
@@ -60,7 +93,7 @@ impl Ssh {
 
     /// Logs in, unless a master runs. Returns the option that names the master, or `None` if it is the user's own.
     pub(super) fn log_in(&self, deadline: Instant) -> io::Result<Option<String>> {
-        let _only_one = LOGIN.try_lock_until(deadline).ok_or(io::ErrorKind::TimedOut)?;
+        let mut logins = LOGINS.try_lock_until(deadline).ok_or(io::ErrorKind::TimedOut)?;
         let own = format!("-oControlPath={}/%C", socket_directory()?.display());
         if self.run(&[&own, "-Ocheck"], deadline).is_ok() {
             return Ok(Some(own));
@@ -69,7 +102,8 @@ impl Ssh {
             return Ok(None);
         }
         program::check_may_prompt()?;
-        self.run(&[&MASTER[..], &[&own]].concat(), deadline)?;
+        let logins = logins.entry(self.destination.clone()).or_insert_with(Logins::new);
+        logins.attempt(|| self.run(&[&MASTER[..], &[&own]].concat(), deadline))?;
         Ok(Some(own))
     }
 

@@ -1,4 +1,4 @@
-//! The only unsafe code of the `net` layer.
+//! The calls of the C library that the `net` layer needs.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -32,13 +32,17 @@ pub(super) fn prepare_look_up() {
         }
         static ONCE: std::sync::Once = std::sync::Once::new();
         ONCE.call_once(|| {
-            // `cfg(target_feature = "crt-static")` can't tell, since `packaging/build` gives that flag only to the binary's crate.
-            // SAFETY: the call only reads a value that the kernel has passed to the process.
-            let has_dynamic_loader = unsafe { libc::getauxval(libc::AT_BASE) } != 0;
-            if !has_dynamic_loader {
+            if is_static() {
                 // SAFETY: both strings are constants that end with NUL. `ONCE` holds back the look-ups of other threads.
                 unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
             }
         });
     }
+}
+
+/// Whether this program was linked statically, so that it can't load the system's libraries.
+pub(super) fn is_static() -> bool {
+    // `cfg(target_feature = "crt-static")` can't tell, since `packaging/build` gives that flag only to the binary's crate.
+    // SAFETY: the call only reads a value that the kernel has passed to the process.
+    unsafe { libc::getauxval(libc::AT_BASE) == 0 }
 }

@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
 
 use crate::config::{Config, directories};
 use crate::fs::mounted::Fs;
@@ -9,13 +12,12 @@ use crate::fs::options::Options;
 use crate::log::LogError;
 use crate::log::archive::Access;
 use crate::log::catalog::Catalog;
-use crate::mount::sys;
 
 pub(crate) fn open(source: &str, config: &Config) -> Result<Arc<Fs>, LogError> {
     let mut config = config.clone();
     let catalog = open_catalog(source, &mut config.options)?;
     let text = config.to_yaml();
-    config.options.cache_dir = config.options.cache_dir.or_else(default_cache_dir);
+    config.options.cache_dir = cache_dir(&config.options);
     catalog.unpack_in(config.options.unpack_room());
     Ok(Arc::new(Fs::of(catalog, config.options, text)))
 }
@@ -41,16 +43,22 @@ pub(crate) fn open_catalog(source: &str, options: &mut Options) -> Result<Catalo
     options.open_source(source, &archive_access(options))
 }
 
+/// Each way to a source begins here, so this also deletes the cache's old records.
 pub(crate) fn archive_access(options: &Options) -> Access {
-    let mut access = options.archive_access();
-    access.room.directories.splice(..0, default_cache_dir().filter(|_| options.cache_dir.is_none()));
-    access
+    static EXPIRED: Mutex<Option<(Option<PathBuf>, Instant)>> = Mutex::new(None);
+    let options = Options { cache_dir: cache_dir(options), ..options.clone() };
+    // A command may open thousands of paths.
+    let mut expired = EXPIRED.lock();
+    if !expired.as_ref().is_some_and(|(directory, at)| {
+        *directory == options.cache_dir && at.elapsed() < options.cache_age / 4
+    }) {
+        options.expire_cache();
+        *expired = Some((options.cache_dir.clone(), Instant::now()));
+    }
+    options.archive_access()
 }
 
-/// Returns the system's cache directory for root, and otherwise the user's own.
-fn default_cache_dir() -> Option<PathBuf> {
-    if sys::effective_uid() == 0 {
-        return Some(PathBuf::from("/var/cache/topicfs"));
-    }
-    directories::cache()
+/// Returns the directory that the options choose, or else the user's.
+pub(crate) fn cache_dir(options: &Options) -> Option<PathBuf> {
+    options.cache_dir.clone().or_else(directories::cache)
 }

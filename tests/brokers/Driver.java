@@ -162,6 +162,7 @@ public class Driver {
             case "console" -> Coordinators.format(w[1], w[2]);
             case "connect" -> Logins.connect(w[1]);
             case "delegation-token" -> Logins.delegationToken(w[1]);
+            case "property" -> q(String.valueOf(System.setProperty(w[1], w[2])));
             case "last-login" -> q(Logins.last);
             case "leader" -> awaitLeader(w[1], w[2], Integer.parseInt(w[3]), w[4]);
             default -> throw new IllegalArgumentException(w[0]);

@@ -56,6 +56,12 @@ fn brokers_providers_and_proxies_are_found_by_name() {
         chroot.arg(root).args(["/topicfs", "ls", source]);
         chroot
     };
+    let kerberos =
+        ls("kafka://broker.test:1", "").arg("-Xsecurity.protocol=SASL_PLAINTEXT").output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&kerberos.stderr).contains("`LINK=dynamic packaging/build` can"),
+        "{kerberos:?}"
+    );
     assert!(succeeds(&mut ls(&format!("kafka://broker.test:{}", broker.port()), "")).contains("orders"));
 
     let tls = certificate(root, "provider", "DNS:provider.test");

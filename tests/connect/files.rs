@@ -285,7 +285,11 @@ impl Lab {
         self.user.variables =
             vec![("KAFKA_OPTS", self.user.expand("-Xmx1g -Djava.security.auth.login.config=HOME/jaas.conf"))];
         self.user.reads(&[&self.file("SASL", PLAIN)]);
-        self.refuses("SASL", "security.protocol=SASL_PLAINTEXT", "(Kerberos), the default, is not supported");
+        self.refuses(
+            "SASL",
+            "security.protocol=SASL_PLAINTEXT",
+            "the default, GSSAPI (Kerberos), takes no password",
+        );
     }
 
     fn providers_and_flags(&mut self) {
@@ -342,12 +346,12 @@ impl Lab {
             "server.port=8080\napp.user=ann\nspring.kafka.bootstrap-servers=${{BROKERS:{address}}}\n\
              spring.kafka.security.protocol=SSL\nspring.kafka.consumer.security.protocol=SASL_SSL\n\
              spring.kafka.ssl.trust-store-location=classpath:/trust.store\nspring.kafka.properties[sasl.mechanism]=PLAIN\n\
-             spring.kafka.properties.sasl.jaas.config={jaas}\n#---\nspring.kafka.bootstrap-servers=127.0.0.1:1\n"
+             spring.kafka.properties.sasl.jaas.config={jaas}\n#---\nspring.config.activate.on-profile=other\nspring.kafka.bootstrap-servers=127.0.0.1:1\n"
         );
         let yaml = format!(
             "app: {{user: ann}}\nspring:\n  kafka:\n    bootstrapServers:\n      - {address}\n    ssl:\n      \
              trust-store-location: file:HOME/trust.store\n    properties:\n      security.protocol: SASL_SSL\n      \
-             sasl:\n        mechanism: PLAIN\n        jaas.config: >-\n          {jaas}\n---\nspring.kafka.bootstrap-servers: 127.0.0.1:1\n"
+             sasl:\n        mechanism: PLAIN\n        jaas.config: >-\n          {jaas}\n---\nspring.profiles: other\nspring.kafka.bootstrap-servers: 127.0.0.1:1\n"
         );
         let env = format!(
             "# Kafka\nPORT=8080\nexport KAFKA_BOOTSTRAP_SERVERS=\"{address}\"\nKAFKA_SECURITY_PROTOCOL=SASL_SSL # staging\n\

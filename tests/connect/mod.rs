@@ -2,6 +2,9 @@
 
 mod files;
 mod iam;
+mod kerberos;
+mod keys;
 mod names;
+mod spring;
 mod tunnels;
-mod user;
+pub mod user;

@@ -29,8 +29,7 @@ const JUDGES: [(&str, &str); 3] = [
 /// The reader that needs a broker.
 const RESTORE: &str = "restore";
 /// The commands that describe single files, change a source, or need none.
-const NO_READERS: &str =
-    "ls index manifest dump append recover clean reindex truncate umount demo config completions man help";
+const NO_READERS: &str = "ls index manifest dump append recover clean reindex truncate umount demo cache config completions man help";
 /// Each message about a fault has one of these.
 const FAULTS: [&str; 3] = ["are missing behind it", " says that ", "may hide newer commits"];
 /// These say what other copies have, which is no alarm.

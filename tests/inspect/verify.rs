@@ -990,9 +990,9 @@ fn verify_has_the_documented_exit_codes_and_summary() {
     assert!(line.starts_with(&expected) && line.lines().count() == 1, "{line}");
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stderr).starts_with("2 partitions, 6 segments, "));
-    let output = topicfs(&["verify", sound.to_str().unwrap(), "/nowhere"]);
+    let output = topicfs(&["verify", sound.to_str().unwrap(), "/proc/nowhere"]);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(2), String::new()));
-    assert_eq!(text(&output.stderr), "topicfs: /nowhere: no such file or directory\n");
+    assert_eq!(text(&output.stderr), "topicfs: /proc/nowhere: no such file or directory\n");
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn an_outage_fails_decoded_files_and_leaves_the_others() {
         (503, "HTTP status 503"),
         (401, "check basic.auth.user.info"),
         (200, "the answer is no schema"),
-        (0, "timed out"),
+        (0, "there was no answer in time"),
     ] {
         *registry.state() = State { outage: Some(outage), ..State::default() };
         let options = format!("-o {},cluster_timeout=1s", registry.option());

@@ -92,7 +92,7 @@ fn results_for_people_show_names_escaped_and_results_for_programs_exactly() {
     for user in users() {
         let topicfs = |words: &[&str]| {
             let mut command = topicfs_as(user);
-            command.args(words).arg(&data).env("XDG_CACHE_HOME", "/nowhere");
+            command.args(words).arg(&data).env("XDG_CACHE_HOME", "/proc/nowhere");
             command
         };
         let text = run(&mut topicfs(&["verify"]));

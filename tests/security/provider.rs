@@ -106,8 +106,11 @@ fn bad_answers_are_named_and_not_quoted() {
         (TOKEN.replace("0\r\n\r\n", ""), "the answer is cut off"),
         (format!("HTTP/1.1 200 OK\r\n\r\n{}", "hunter3 ".repeat(1 << 18)), "the answer is larger than 1 MiB"),
     ] {
-        let url = format!("http://127.0.0.1:{}/token", fake_server::start(vec![answer], None).0);
-        let messages = list(directory.path(), &settings(&broker, &url));
+        // An answer that is cut off is requested again until the time limit.
+        let (count, limit) =
+            if expected.ends_with("cut off") { (20, "request.timeout.ms=8000") } else { (1, "") };
+        let url = format!("http://127.0.0.1:{}/token", fake_server::start(vec![answer; count], None).0);
+        let messages = list(directory.path(), &(settings(&broker, &url) + limit));
         assert!(messages.contains(&format!("POST {url}: {expected}")), "{messages}");
     }
     assert!(redirected.try_recv().is_err());

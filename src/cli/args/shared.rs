@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, anyhow};
 use clap::Args;
 
+use super::tunnel::warn_if_local;
 use crate::config::{Caller, Config};
 
 /// The options that choose how data is shown. `mount` and the commands that work without a mount share them.
@@ -36,6 +37,11 @@ impl OptionArgs {
 
     /// Loads the configuration for a SOURCE that may be a name. Returns the SOURCE that it stands for.
     pub(crate) fn load_for(&self, source: &str) -> anyhow::Result<(String, Config)> {
+        self.load_for_destination(source).inspect(|(source, config)| warn_if_local(source, config))
+    }
+
+    /// Like [`Self::load_for`], for the second place of a command. A tunnel is usually meant for the first one.
+    pub(crate) fn load_for_destination(&self, source: &str) -> anyhow::Result<(String, Config)> {
         let (source, config) =
             Config::load_for(source, self.config.as_deref(), &self.options, Caller::Person)?;
         Ok((source, self.with_client_flags(config)?))
@@ -49,6 +55,7 @@ impl OptionArgs {
         common: &'a Config,
     ) -> anyhow::Result<(String, Cow<'a, Config>)> {
         if !source.starts_with('@') {
+            warn_if_local(source, common);
             return Ok((source.to_owned(), Cow::Borrowed(common)));
         }
         self.load_for(source).map(|(source, own)| (source, Cow::Owned(own)))

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::scram::{self, Scram};
 use super::token_command::Bearer;
-use super::{iam, token_provider};
+use super::{gssapi, iam, token_provider};
 use crate::client::error::{ClientError, ErrorKind};
 use crate::client::security::{PasswordMechanism, Sasl};
 use crate::net::secret::Secret;
@@ -20,17 +20,17 @@ const UNVERIFIED: &str = "the broker's answer doesn't prove that it knows the pa
 /// The broker's answer to a message: the next message, or an error with the broker's explanation.
 pub(in crate::client) type Answer = Result<Bytes, (ClientError, String)>;
 
-/// Exchanges the messages of the mechanism with the broker of this name. `send` sends one and returns the answer.
+/// Exchanges the messages of the mechanism with the broker of this name. `send_bytes` sends one and returns the answer.
 pub(in crate::client) fn exchange(
     sasl: &Sasl,
     broker: &str,
     deadline: Instant,
-    mut send: impl FnMut(Vec<u8>) -> Answer,
+    mut send_bytes: impl FnMut(Vec<u8>) -> Answer,
 ) -> Result<(), ClientError> {
     let failed =
         |reason: &str| ClientError::new(ErrorKind::Authentication, format!("{}: {reason}", sasl.mechanism()));
     let mut send = |message: &str, secret: &Secret| {
-        send(message.into()).map_err(|(error, explanation)| error.because(shown(&explanation, secret)))
+        send_bytes(message.into()).map_err(|(error, explanation)| error.because(shown(&explanation, secret)))
     };
     match sasl {
         Sasl::Password { username, password, .. } if !are_fields(&[username, password.reveal()]) => {
@@ -60,6 +60,11 @@ pub(in crate::client) fn exchange(
             let refusal: serde_json::Value = serde_json::from_slice(&refusal).unwrap_or_default();
             let code = token_provider::error_code(&refusal["status"]).unwrap_or("no error code of OAuth");
             Err(failed(&format!("the broker refuses the token: {code}")))
+        }
+        Sasl::Kerberos { user, service } => {
+            gssapi::exchange(user, format!("{service}@{broker}"), deadline, |message| {
+                send_bytes(message).map_err(|(error, _)| error)
+            })
         }
         Sasl::Iam(credentials) => {
             let message = iam::message(credentials, broker, deadline)?;

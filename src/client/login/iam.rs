@@ -44,10 +44,8 @@ fn presign(
     region: &str,
     deadline: Instant,
 ) -> Result<Vec<(&'static str, String)>, ClientError> {
-    let credential = credentials.get(deadline).map_err(|error| {
-        let kind = if error.is_passing { ErrorKind::Unreachable } else { ErrorKind::Authentication };
-        ClientError::new(kind, format!("AWS credentials: {}", error.reason))
-    })?;
+    let credential =
+        credentials.get(deadline).map_err(|failure| ClientError::of_issuer("AWS credentials", &failure))?;
     let request =
         Request { host, region, service: "kafka-cluster", action: "kafka-cluster:Connect", lifetime_s: 900 };
     Ok(aws::presign(request, &credential, jiff::Timestamp::now()))

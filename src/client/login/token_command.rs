@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
-use crate::client::error::{ClientError, ErrorKind};
+use crate::client::error::ClientError;
 use crate::net::program;
 use crate::net::renewed::Renewed;
 use crate::net::secret::Secret;
@@ -34,10 +34,9 @@ impl TokenCommand {
     }
 
     pub(super) fn token(&self, deadline: Instant) -> Result<Bearer, ClientError> {
-        let result =
-            self.current.get(deadline, || self.run(deadline)).unwrap_or_else(|| Err("timed out".to_owned()));
-        result
-            .map_err(|reason| ClientError::new(ErrorKind::Authentication, format!("token_command: {reason}")))
+        let bearer =
+            self.current.get(deadline, |contact| self.run(deadline).map_err(|cause| contact.judge(cause)));
+        bearer.map_err(|failure| ClientError::of_issuer("token_command", &failure))
     }
 
     fn run(&self, deadline: Instant) -> Result<(Bearer, Option<Duration>), String> {

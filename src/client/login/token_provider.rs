@@ -6,9 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::client::error::{ClientError, ErrorKind};
-use crate::net::http::{Endpoint, HttpError};
-use crate::net::renewed::Renewed;
+use crate::client::error::ClientError;
+use crate::net::http::{self, Endpoint};
+use crate::net::renewed::{Issued, Renewed};
+use crate::net::retry::Contact;
 use crate::net::secret::Secret;
 
 /// An identity provider that exchanges a client's id and secret for a token (RFC 6749, section 4.4; KIP-768).
@@ -27,33 +28,25 @@ impl Provider {
     }
 
     pub(super) fn token(&self, deadline: Instant) -> Result<Secret, ClientError> {
-        let timed_out = || Err(ClientError::of_io(&std::io::ErrorKind::TimedOut.into()));
-        let token = self.current.get(deadline, || self.request(deadline)).unwrap_or_else(timed_out);
-        token.map_err(|error| error.in_request(&format!("POST {}", self.endpoint), None))
+        let token = self.current.get(deadline, |contact| self.request(deadline, contact));
+        token.map_err(|failure| ClientError::of_issuer(&format!("POST {}", self.endpoint), &failure))
     }
 
-    /// Returns a new token and its lifetime.
-    fn request(&self, deadline: Instant) -> Result<(Secret, Option<Duration>), ClientError> {
+    fn request(&self, deadline: Instant, contact: Contact) -> Issued<Secret> {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("grant_type", "client_credentials");
         form.extend_pairs(self.scope.iter().map(|scope| ("scope", scope)));
-        let (status, body) = self.endpoint.post(&self.authorization, &form.finish(), deadline).map_err(
-            |error| match error {
-                HttpError::Io(error) => ClientError::of_io(&error),
-                HttpError::Lasting(reason) => ClientError::new(ErrorKind::Other, reason),
-            },
-        )?;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if let Some(token) = answer["access_token"].as_str().filter(|_| status == 200) {
+        let response = self.endpoint.post(&self.authorization, &form.finish(), deadline);
+        let response = response.map_err(|error| error.judge(contact))?;
+        let answer: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        if let Some(token) = answer["access_token"].as_str().filter(|_| response.status() == 200) {
             // Some providers write the number as a string.
             let seconds = answer["expires_in"].to_string().trim_matches('"').parse::<u32>();
             let lifetime = seconds.ok().map(|seconds| Duration::from_secs(seconds.into()));
             return Ok((Secret::new(token), lifetime));
         }
         let code = error_code(&answer["error"]).unwrap_or("the answer has no access_token");
-        let kind =
-            if status == 429 || status >= 500 { ErrorKind::Unreachable } else { ErrorKind::Authentication };
-        Err(ClientError::new(kind, format!("HTTP status {status}: {code}")))
+        Err(http::refusal(&response).map(|status| format!("{status}: {code}")))
     }
 }
 
@@ -81,9 +74,9 @@ mod tests {
     use std::sync::mpsc::Receiver;
 
     use super::*;
-    use crate::client::Settings;
     use crate::client::login::token::Token;
     use crate::client::security::Sasl;
+    use crate::client::{ErrorKind, Settings};
     use crate::net::fake_server;
 
     /// Starts a provider that gives these statuses and bodies in turn. Returns its URL and the requests.
@@ -144,9 +137,12 @@ mod tests {
             "sasl.oauthbearer.token.endpoint.url={url}?key=hunter2\nsasl.jaas.config=M required clientId=a clientSecret=hunter2;"
         ));
         assert!(get(&token).unwrap_err().is_passing());
+        let wait_for_cooldown = || std::thread::sleep(Duration::from_millis(100));
+        wait_for_cooldown();
         let refused = get(&token).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::Authentication);
         assert_eq!(refused.to_string(), format!("POST {url}: HTTP status 401: invalid_client"));
+        wait_for_cooldown();
         assert_eq!([(); 3].map(|()| get(&token).unwrap()), ["expired", "valid", "valid"]);
     }
 }

@@ -1,8 +1,10 @@
 //! Reads the keys of a client's file. Its content tells the syntax: Java's, librdkafka's, Spring's, or that of `.env`.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use super::spring;
+use super::{spring, spring_profiles};
+use crate::client::options::ClientOptions;
 use crate::client::settings::SettingsError;
 use crate::format::properties::{Properties, has_utf16_mark};
 
@@ -43,7 +45,7 @@ pub(crate) fn is_client_file(bytes: &[u8]) -> bool {
     (!bytes.contains(&0) || has_utf16_mark(bytes)) && syntax(bytes).is_some()
 }
 
-pub(super) fn parse(bytes: &[u8]) -> Result<Values, SettingsError> {
+pub(super) fn parse(bytes: &[u8], path: &Path, options: &ClientOptions) -> Result<Values, SettingsError> {
     if has_utf16_mark(bytes) {
         return Err(SettingsError::Utf16);
     }
@@ -53,8 +55,14 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Values, SettingsError> {
     let plain = text.split(['\n', '\r']).filter_map(|line| line.trim().split_once('='));
     let plain = plain.filter(|(key, _)| !key.starts_with('#')).map(|(key, value)| (key.trim(), value.trim()));
     match syntax(bytes).unwrap_or(Syntax::Kafka) {
-        Syntax::SpringYaml => spring::of_yaml(&text),
-        Syntax::SpringProperties => spring::of_properties(&text),
+        // YAML may have whole keys such as `spring.profiles.active: prod`, which look like properties.
+        Syntax::SpringProperties
+            if path.extension().is_some_and(|extension| extension == "yml" || extension == "yaml") =>
+        {
+            spring_profiles::settings(spring::of_yaml(&text)?, path, options)
+        }
+        Syntax::SpringYaml => spring_profiles::settings(spring::of_yaml(&text)?, path, options),
+        Syntax::SpringProperties => spring_profiles::settings(spring::of_properties(&text)?, path, options),
         Syntax::Environment => Ok(plain.filter_map(variable).collect()),
         Syntax::Kafka if plain.clone().any(|(key, _)| OF_LIBRDKAFKA.contains(&key)) => Ok(owned(plain)),
         Syntax::Kafka => Ok(owned(Properties::parse(bytes)?.iter())),

@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::file::Values;
+use super::file::{self, Values};
+use super::spring_profiles::ACTIVE;
 use super::{jaas, references};
 use crate::client::options::ClientOptions;
 use crate::client::settings::SettingsError;
@@ -39,11 +40,12 @@ pub(super) fn value(key: &'static str, reason: impl Into<String>) -> SettingsErr
 }
 
 impl<'a> Keys<'a> {
-    pub(super) fn new(
-        mut file: Values,
-        directory: &Path,
-        options: &'a ClientOptions,
-    ) -> Result<Self, SettingsError> {
+    /// `text` is the content of the client's file at `path`.
+    pub(super) fn new(text: &[u8], path: &Path, options: &'a ClientOptions) -> Result<Self, SettingsError> {
+        let directory = path.parent().unwrap_or(Path::new(""));
+        let mut file = file::parse(text, path, options)?;
+        // Only a file of Spring has this key. For any other, `-X` with it has no effect.
+        let asked = RefCell::new(file.remove(ACTIVE).map(|_| ACTIVE).into_iter().collect());
         let mut given: Values = options.properties.iter().cloned().collect();
         let here = std::env::current_dir().unwrap_or_default();
         // A reference that is overridden needn't resolve.
@@ -51,7 +53,7 @@ impl<'a> Keys<'a> {
         references::resolve(&mut file, directory, &mut given, &here)?;
         let (given, file) =
             (Layer { values: given, directory: here }, Layer { values: file, directory: directory.into() });
-        let mut keys = Self { given, file, jaas: Values::new(), options, asked: RefCell::default() };
+        let mut keys = Self { given, file, jaas: Values::new(), options, asked };
         let protocol = keys.get("security.protocol").unwrap_or_default().to_ascii_uppercase();
         if protocol.starts_with("SASL") || options.token_command.is_some() {
             keys.jaas = keys.read_jaas()?;
@@ -136,7 +138,13 @@ impl<'a> Keys<'a> {
 
     /// Whether `KAFKA_OPTS` must be ignored, since it may be meant for another cluster.
     fn has_login_without_jaas(&self) -> bool {
-        let keys = ["sasl.username", "sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.config"];
+        let keys = [
+            "sasl.username",
+            "sasl.oauthbearer.token.endpoint.url",
+            "sasl.oauthbearer.config",
+            "sasl.kerberos.keytab",
+            "sasl.kerberos.principal",
+        ];
         self.options.token_command.is_some()
             || self.given.find(&keys).or_else(|| self.file.find(&keys)).is_some()
     }

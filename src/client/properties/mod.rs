@@ -6,19 +6,22 @@
 //! | module | content |
 //! |---|---|
 //! | `file`, `spring` | the keys of a file, in each syntax |
+//! | `spring_profiles` | the parts of Spring's files that are active |
 //! | `references` | `${env:NAME}` and the other config providers |
 //! | `jaas` | the options of a login module |
 //! | `keys` | looks a setting up in the command line, the login module and the file |
-//! | `tls`, `sasl`, `oauth`, `registry` | the settings of each subject |
+//! | `tls`, `sasl`, `oauth`, `kerberos`, `registry` | the settings of each subject |
 
 mod file;
 mod jaas;
+mod kerberos;
 mod keys;
 mod oauth;
 mod references;
 mod registry;
 mod sasl;
 mod spring;
+mod spring_profiles;
 mod tls;
 
 use std::path::Path;
@@ -29,7 +32,6 @@ use super::security::Security;
 use super::settings::{Settings, SettingsError};
 pub(crate) use file::is_client_file;
 use keys::{Keys, value};
-pub(super) use references::check_no_secret;
 
 impl Settings {
     /// Parses the text of a `client.properties` with Java's names, or of a `kcat.conf` with librdkafka's.
@@ -39,20 +41,20 @@ impl Settings {
     /// # Errors
     /// If a value or a file can't be used, or if there is no `bootstrap.servers`.
     pub fn from_properties(text: impl AsRef<[u8]>, directory: &Path) -> Result<Self, SettingsError> {
-        Self::assemble(None, text.as_ref(), directory, &ClientOptions::default())
+        Self::assemble(None, text.as_ref(), &directory.join("application"), &ClientOptions::default())
     }
 
     /// Combines an `address`, which overrides `bootstrap.servers`, with the `text` of a client's file and the options.
     pub(crate) fn assemble(
         address: Option<&str>,
         text: &[u8],
-        directory: &Path,
+        path: &Path,
         options: &ClientOptions,
     ) -> Result<Self, SettingsError> {
         if options.route.proxy.is_some() && options.route.ssh.is_some() {
             return Err(value("-o proxy", "it can't be combined with -o ssh; an empty value unsets either"));
         }
-        let keys = Keys::new(file::parse(text)?, directory, options)?;
+        let keys = Keys::new(text, path, options)?;
         let brokers = keys.first_of(&[], &file::BOOTSTRAP).unwrap_or_default();
         let mut settings = address.map_or_else(|| Self::with_bootstrap(brokers), Self::from_address)?;
         if let Some(id) = keys.get("client.id") {
@@ -65,6 +67,7 @@ impl Settings {
             settings.timeout = Duration::from_millis(ms);
         }
         settings.max_idle = max_idle(&keys)?.unwrap_or(settings.max_idle);
+        settings.max_request_bytes = max_request_bytes(&keys)?;
         settings.is_idempotent = keys.flag("enable.idempotence")?.unwrap_or(true);
         settings.reads_committed = reads_committed(&keys)?;
         settings.security = security(&keys)?;
@@ -81,12 +84,36 @@ impl Settings {
     }
 }
 
+impl ClientOptions {
+    /// Adds a `KEY=VALUE`.
+    ///
+    /// # Errors
+    /// If the text has another form, or contains a secret. The message doesn't quote the value.
+    pub(crate) fn add_property(&mut self, text: &str) -> Result<(), String> {
+        let is_key =
+            |key: &str| key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        let pair = text.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
+        let (key, value) = pair
+            .filter(|(key, _)| !key.is_empty() && is_key(key))
+            .ok_or("expected KEY=VALUE, such as client.id=me")?;
+        references::check_no_secret(key, value)?;
+        self.properties.push((key.to_owned(), value.to_owned()));
+        Ok(())
+    }
+}
+
 fn max_idle(keys: &Keys<'_>) -> Result<Option<Duration>, SettingsError> {
     const KEY: &str = "connections.max.idle.ms";
     let Some(text) = keys.get(KEY) else { return Ok(None) };
     let ms: i64 = text.parse().map_err(|_| value(KEY, "it is not a number of milliseconds"))?;
     // No limit is -1 for Java, and 0 for librdkafka.
     Ok(Some(if ms > 0 { Duration::from_millis(ms.unsigned_abs()) } else { Duration::MAX }))
+}
+
+fn max_request_bytes(keys: &Keys<'_>) -> Result<Option<usize>, SettingsError> {
+    // The second name is librdkafka's.
+    let Some(found) = keys.find(&["max.request.size", "message.max.bytes"]) else { return Ok(None) };
+    found.value.parse().map(Some).map_err(|_| value(found.key, "it is not a number of bytes"))
 }
 
 fn reads_committed(keys: &Keys<'_>) -> Result<bool, SettingsError> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::keys::{Keys, value};
-use super::oauth;
+use super::{kerberos, oauth};
 use crate::client::login::token::Token;
 use crate::client::security::{PasswordMechanism, Sasl};
 use crate::client::settings::SettingsError;
@@ -32,8 +32,6 @@ pub(super) fn login(keys: &Keys<'_>) -> Result<Sasl, SettingsError> {
 }
 
 fn credentials(keys: &Keys<'_>) -> Result<Sasl, SettingsError> {
-    const KERBEROS: &str = "GSSAPI (Kerberos), the default, is not supported. Use a listener with PLAIN, SCRAM or \
-                            OAUTHBEARER, or a client certificate";
     let has_command = keys.options.token_command.is_some();
     let name = keys.first_of(&[], &[MECHANISM, "sasl.mechanisms"]);
     let is_iam = keys
@@ -50,11 +48,17 @@ fn credentials(keys: &Keys<'_>) -> Result<Sasl, SettingsError> {
         "PLAIN" => PasswordMechanism::Plain,
         "SCRAM-SHA-256" => PasswordMechanism::ScramSha256,
         "SCRAM-SHA-512" => PasswordMechanism::ScramSha512,
-        "GSSAPI" => return Err(value(MECHANISM, KERBEROS)),
+        "GSSAPI" if name.is_none() && keys.first_of(&["password"], &["sasl.password"]).is_some() => {
+            return Err(value(
+                MECHANISM,
+                "the default, GSSAPI (Kerberos), takes no password. Set PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+            ));
+        }
+        "GSSAPI" => return kerberos::login(keys),
         _ => {
             return Err(value(
                 MECHANISM,
-                "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM",
+                "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM",
             ));
         }
     };

@@ -1,6 +1,4 @@
 //! Takes a consumer's settings from Spring Boot's `application.properties` or `application.yml`.
-//!
-//! Only the first document counts. Later ones belong to profiles, and the file doesn't say which of them are active.
 
 use serde::Deserialize;
 use serde_yaml::Value;
@@ -27,18 +25,23 @@ const NAMES: [(&str, &str); 13] = [
     ("ssl.truststorepassword", "ssl.truststore.password"),
 ];
 
+/// Of the settings below it, only the size of requests is taken.
+const PRODUCER: &str = "spring.kafka.producer.";
+
 /// The YAML parser would need minutes for 100,000 nested brackets.
 const MAX_BRACKETS: usize = 5000;
 /// The most placeholders that are replaced in all of Kafka's settings. The limit ends circles, too.
 const MAX_PLACEHOLDERS: usize = 200;
 
-pub(super) fn of_properties(text: &str) -> Result<Values, SettingsError> {
-    let first: Vec<_> =
-        text.lines().take_while(|line| !["#---", "!---"].contains(&line.trim_end())).collect();
-    of_consumer(&owned(Properties::parse(first.join("\n").as_bytes())?.iter()))
+/// Returns the documents of a file, with Spring's own keys.
+pub(super) fn of_properties(text: &str) -> Result<Vec<Values>, SettingsError> {
+    let lines: Vec<_> = text.lines().collect();
+    let documents = lines.split(|line| ["#---", "!---"].contains(&line.trim_end()));
+    documents.map(|lines| Ok(owned(Properties::parse(lines.join("\n").as_bytes())?.iter()))).collect()
 }
 
-pub(super) fn of_yaml(text: &str) -> Result<Values, SettingsError> {
+/// Like [`of_properties`].
+pub(super) fn of_yaml(text: &str) -> Result<Vec<Values>, SettingsError> {
     if text.matches(['[', '{']).count() > MAX_BRACKETS {
         return Err(SettingsError::Key {
             key: "YAML".to_owned(),
@@ -50,10 +53,12 @@ pub(super) fn of_yaml(text: &str) -> Result<Values, SettingsError> {
         key: format!("line {}", error.location().map_or(1, |place| place.line())),
         reason: "this is not valid YAML".to_owned(),
     };
-    let first = serde_yaml::Deserializer::from_str(text).next().map(Value::deserialize);
-    let mut all = Values::new();
-    flatten(&first.transpose().map_err(invalid)?.unwrap_or_default(), "", &mut all);
-    of_consumer(&all)
+    let flat = |document| {
+        let mut all = Values::new();
+        flatten(&Value::deserialize(document).map_err(invalid)?, "", &mut all);
+        Ok(all)
+    };
+    serde_yaml::Deserializer::from_str(text).map(flat).collect()
 }
 
 /// Joins nested keys with dots, and the items of lists with commas.
@@ -77,15 +82,17 @@ fn flatten(value: &Value, key: &str, all: &mut Values) {
 }
 
 /// As in Spring, `consumer.` overrides the common settings, and `properties` overrides the named ones.
-fn of_consumer(all: &Values) -> Result<Values, SettingsError> {
+pub(super) fn of_consumer(all: &Values) -> Result<Values, SettingsError> {
     let (mut values, mut placeholders) = (Values::new(), 0);
-    for prefix in ["spring.kafka.", "spring.kafka.consumer."] {
+    for prefix in ["spring.kafka.", PRODUCER, "spring.kafka.consumer."] {
         let own = all.iter().filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value)));
         let named = own.clone().filter_map(|(name, value)| Some((java_name(name)?, value)));
         let free = own.filter_map(|(name, value)| {
             Some((name.strip_prefix("properties")?.trim_matches(['.', '[', ']']), value))
         });
-        for (key, value) in named.chain(free) {
+        for (key, value) in
+            named.chain(free).filter(|(key, _)| prefix != PRODUCER || *key == "max.request.size")
+        {
             let mut value = expand(value, all, &mut placeholders)
                 .map_err(|reason| SettingsError::Key { key: key.to_owned(), reason })?;
             if key.ends_with(".location") {
@@ -99,13 +106,19 @@ fn of_consumer(all: &Values) -> Result<Values, SettingsError> {
     Ok(values)
 }
 
+/// Removes the dashes and capitals from the keys that Spring binds loosely. Those below `properties` are Kafka's, and stay.
+pub(super) fn canonical(key: &str) -> String {
+    let is_loose =
+        key.starts_with("spring.config.") || key.starts_with("spring.kafka.") && !key.contains(".properties");
+    if is_loose { key.replace(['-', '_'], "").to_ascii_lowercase() } else { key.to_owned() }
+}
+
 fn java_name(name: &str) -> Option<&'static str> {
-    let name = name.replace(['-', '_'], "").to_ascii_lowercase();
     NAMES.iter().find(|(own, _)| *own == name).map(|(_, java)| *java)
 }
 
 /// Replaces each `${NAME:DEFAULT}` by a variable of the environment, by another key of the file, or by its default.
-fn expand(value: &str, all: &Values, placeholders: &mut usize) -> Result<String, String> {
+pub(super) fn expand(value: &str, all: &Values, placeholders: &mut usize) -> Result<String, String> {
     substitute(value, |reference| {
         *placeholders += 1;
         if *placeholders > MAX_PLACEHOLDERS {
@@ -114,7 +127,8 @@ fn expand(value: &str, all: &Values, placeholders: &mut usize) -> Result<String,
         let (name, default) =
             reference.split_once(':').map_or((reference, None), |(name, rest)| (name, Some(rest)));
         let variable = name.to_ascii_uppercase().replace('-', "").replace('.', "_");
-        match (std::env::var(name).or_else(|_| std::env::var(&variable)), all.get(name), default) {
+        match (std::env::var(name).or_else(|_| std::env::var(&variable)), all.get(&canonical(name)), default)
+        {
             (Ok(value), ..) => Ok(Some(value)),
             (_, Some(value), _) => expand(value, all, placeholders).map(Some),
             (_, None, Some(default)) => Ok(Some(default.to_owned())),

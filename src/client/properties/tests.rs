@@ -44,7 +44,12 @@ fn tokens_come_from_a_file_or_are_unsecured() {
 #[test]
 fn settings_that_cannot_work_are_refused_with_their_key() {
     for (text, key) in [
-        ("", "sasl.mechanism: GSSAPI"),
+        ("sasl.password=a", "sasl.mechanism: the default, GSSAPI"),
+        ("sasl.kerberos.keytab=missing.keytab", "sasl.kerberos.keytab: "),
+        (
+            "sasl.kerberos.service.name=a\nsasl.jaas.config=M required serviceName=b;",
+            "sasl.kerberos.service.name: ",
+        ),
         ("sasl.mechanism=PLAIN", "sasl.username: "),
         ("sasl.mechanism=OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url: "),
         (

@@ -189,3 +189,14 @@ impl CleanupPolicy {
         }
     }
 }
+
+choice! {
+    /// Whether later processes find what this one has fetched and measured.
+    Cache {
+        /// It is kept in `cache_dir`.
+        #[default]
+        On = "on",
+        /// Nothing outlives the process.
+        Off = "off",
+    }
+}

@@ -9,7 +9,7 @@ mod schema_places;
 pub mod topic_configs;
 pub mod topic_options;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use crate::fs::names::time_names::{Clock, argument};
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::log::LogError;
 use crate::log::archive::{self, ArchiveOptions};
+use crate::log::cache::contents;
 use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::page_cache;
 use crate::log::files::unpacked::Room;
@@ -29,8 +30,8 @@ use crate::units::Timestamp;
 use crate::view::formats::format::Formats;
 pub use crate::view::snapshot::Isolation;
 pub use choices::{
-    ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough, TimestampType,
-    UpTo,
+    ByTime, Cache, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough,
+    TimestampType, UpTo,
 };
 
 /// The users who may read a mount.
@@ -68,6 +69,10 @@ pub struct Options {
     pub max_batch_bytes: usize,
     /// The largest batch that is read, in bytes after decompression.
     pub max_decoded_bytes: usize,
+    /// Whether `cache_dir` is used.
+    pub cache: Cache,
+    /// Fetched records are deleted when they were not used for this long.
+    pub cache_age: Duration,
     /// Where measurements are saved; by default the user's cache directory.
     pub cache_dir: Option<PathBuf>,
     /// The maximum size of the cache in bytes.
@@ -90,6 +95,8 @@ pub struct Options {
     pub cleaner_backoff_ms: u64,
     /// The maximum memory for the keys of a partition during compaction, in bytes.
     pub dedupe_buffer_bytes: usize,
+    /// The settings that a cluster is never asked to give a topic.
+    pub omitted_configs: Vec<String>,
     /// Whether topics may be deleted.
     pub allow_delete: bool,
     /// Whether topics may be created and deleted in the data directory of a cluster.
@@ -175,8 +182,25 @@ impl Options {
         KeySpace::new(self.by_key_max_memory, self.directories())
     }
 
+    /// Returns `cache_dir`, unless the cache is off.
+    pub(in crate::fs) fn used_cache_dir(&self) -> Option<&Path> {
+        self.cache_dir.as_deref().filter(|_| self.cache == Cache::On)
+    }
+
+    /// Deletes the fetched records that were not used for `cache_age`, also while the cache is off.
+    pub(crate) fn expire_cache(&self) {
+        if let Some(Err(error)) =
+            self.cache_dir.as_deref().map(|directory| contents::expire(directory, self.cache_age))
+        {
+            tracing::warn!("the cache keeps records beyond cache_age: {error}");
+        }
+    }
+
     fn directories(&self) -> Vec<PathBuf> {
-        self.cache_dir.iter().cloned().chain([std::env::temp_dir()]).collect()
+        match self.cache {
+            Cache::On => self.cache_dir.iter().cloned().chain([std::env::temp_dir()]).collect(),
+            Cache::Off => Vec::new(),
+        }
     }
 }
 
@@ -195,6 +219,9 @@ impl Default for Options {
             measure_wait: Duration::from_secs(10),
             max_batch_bytes: 128 << 20,
             max_decoded_bytes: 256 << 20,
+            omitted_configs: Vec::new(),
+            cache: Cache::On,
+            cache_age: Duration::from_secs(24 * 3600),
             cache_dir: None,
             cache_limit: 1 << 30,
             unpack_limit: 8 << 30,

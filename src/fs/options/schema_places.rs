@@ -22,8 +22,7 @@ impl Options {
             .transpose()
             .map(|registry| {
                 let cache = self
-                    .cache_dir
-                    .as_deref()
+                    .used_cache_dir()
                     .and_then(|directory| Sidecars::open(directory, self.cache_limit).ok());
                 RegistryPlace::new(registry, cache, self.cluster_timeout.unwrap_or(REGISTRY_TIMEOUT))
             });

@@ -1,9 +1,12 @@
 //! Collects the batches of a turn as they are: also markers, aborted and empty ones.
 
+use crate::format::batch::{Batch, Limits};
+use crate::format::recut;
 use crate::log::LogError;
 use crate::log::backup::names::SegmentName;
 use crate::log::backup::topics::LastBatch;
 use crate::reader::work::{InBatch, Order, Work};
+use crate::units::Offset;
 use crate::view::records::visible::BatchDamage;
 
 const TURN_BYTES: usize = 1 << 20;
@@ -14,6 +17,7 @@ pub(super) struct Collecting;
 pub(super) struct Batches {
     pub(super) bytes: Vec<u8>,
     pub(super) facts: Vec<BatchFacts>,
+    limits: Limits,
 }
 
 pub(super) struct BatchFacts {
@@ -22,6 +26,46 @@ pub(super) struct BatchFacts {
     pub(super) name: SegmentName,
     /// Whether compaction has removed some of its records.
     pub(super) is_thinned: bool,
+}
+
+impl Batches {
+    /// Removes the records before `start` from the first batch. `None` if it has none, or can't be cut.
+    pub(super) fn cut_before(&mut self, start: Offset) -> Option<()> {
+        let first = self.facts.first_mut().filter(|first| first.name.base < start)?;
+        let mut shorter = Vec::new();
+        recut::cut(
+            &Batch::peek(&self.bytes[..first.len]).ok()?,
+            &(start..first.name.end),
+            &self.limits,
+            &mut shorter,
+        )?;
+        let batch = Batch::peek(&shorter).ok()?;
+        let old = std::mem::replace(first, BatchFacts::new(&batch, start, batch.header.record_count?.into()));
+        self.bytes.splice(..old.len, shorter);
+        Some(())
+    }
+
+    /// Returns the [`recut::checksum`] of a record in the last batch.
+    pub(super) fn checksum_at(&self, offset: Offset) -> Option<u32> {
+        let last = &self.bytes[self.bytes.len() - self.facts.last()?.len..];
+        recut::checksum_at(&Batch::peek(last).ok()?, offset, &self.limits)
+    }
+}
+
+impl BatchFacts {
+    fn new(batch: &Batch<'_>, first: Offset, records: i64) -> Self {
+        let header = &batch.header;
+        let last = LastBatch::of(header);
+        let name = SegmentName {
+            end: header.last_offset.next(),
+            newest: (header.max_timestamp, header.last_offset),
+            last_epoch: last.leader_epoch,
+            last_crc: last.crc,
+            has_transactions: header.is_transactional,
+            ..SegmentName::empty(first)
+        };
+        Self { len: batch.bytes.len(), name, is_thinned: first.plus(records) < name.end }
+    }
 }
 
 impl Work for Collecting {
@@ -51,20 +95,8 @@ impl Work for Collecting {
                 })
             })?,
         };
-        let last = LastBatch::of(header);
-        let name = SegmentName {
-            end: header.last_offset.next(),
-            newest: (header.max_timestamp, header.last_offset),
-            last_epoch: last.leader_epoch,
-            last_crc: last.crc,
-            has_transactions: header.is_transactional,
-            ..SegmentName::empty(first)
-        };
-        batches.facts.push(BatchFacts {
-            len: batch.bytes.len(),
-            name,
-            is_thinned: first.plus(records) < name.end,
-        });
+        batches.facts.push(BatchFacts::new(batch, first, records));
+        batches.limits = reader.segment.limits();
         batches.bytes.extend_from_slice(batch.bytes);
         Ok(None)
     }

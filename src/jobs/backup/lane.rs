@@ -140,14 +140,17 @@ impl Lane {
     }
 
     /// Adds the batches of a turn. Returns false if the partition has to be taken anew.
-    pub(super) fn add(&mut self, batches: &Batches, publisher: &Publisher<'_>) -> anyhow::Result<bool> {
+    pub(super) fn add(&mut self, batches: &mut Batches, publisher: &Publisher<'_>) -> anyhow::Result<bool> {
+        // Some services cut their batches anew for each fetch. The last saved record was compared, so the log goes on behind it.
+        if self.attempt.log.last_batch.is_some_and(|last| last.record_crc.is_some()) {
+            batches.cut_before(self.attempt.end());
+        }
         // Batches are written together, up to the end of a segment.
         let mut unwritten = 0..0;
         for BatchFacts { len, name, is_thinned } in &batches.facts {
             let expected = self.attempt.end();
             let is_lost = self.attempt.close_losses(expected..name.base);
             let is_compacted = *is_thinned || name.base > expected && !is_lost;
-            // Some services cut their batches anew for each fetch.
             let overlaps = name.base < expected
                 && (self.attempt.log.last_batch.is_some() || self.attempt.open.is_some());
             if overlaps || is_compacted && !self.takes_compaction() {
@@ -190,6 +193,15 @@ impl Lane {
         self.attempt.log.add(&segment.name, segment.bytes);
         self.attempt.segments.push(segment);
         Ok(())
+    }
+
+    /// Notes the record with which the log ends, if it is in these batches. Only a live cluster may send it in another batch later.
+    pub(super) fn note_last_record(&mut self, batches: &Batches) {
+        if let Some(last) =
+            self.attempt.log.last_batch.as_mut().filter(|_| self.view.partition.makes_segments())
+        {
+            last.record_crc = batches.checksum_at(Offset(last.offset)).or(last.record_crc);
+        }
     }
 
     /// Chooses the next step, after all offsets below `end` were read.

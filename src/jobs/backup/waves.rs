@@ -255,7 +255,7 @@ impl Receiver<Batches> for Waves<'_> {
     fn take(
         &mut self,
         piece: &Piece,
-        Turn { output, offsets, mut gaps, .. }: Turn<Batches>,
+        Turn { mut output, offsets, mut gaps, .. }: Turn<Batches>,
     ) -> anyhow::Result<()> {
         self.observer.advance(count(&offsets));
         self.read = (self.read.0 + output.bytes.len() as u64, self.read.1.saturating_add(count(&offsets)));
@@ -265,7 +265,7 @@ impl Receiver<Batches> for Waves<'_> {
         let open_bytes = |lane: &Lane| lane.attempt.open.as_ref().map_or(0, |open| open.draft.bytes);
         let lane = &mut self.lanes[piece.lane];
         self.open_bytes -= open_bytes(lane);
-        if !lane.add(&output, self.publisher)? {
+        if !lane.add(&mut output, self.publisher)? {
             lane.step = Step::Anew;
             lane.attempt.open = None;
             self.is_dropped[piece.lane] = true;
@@ -274,6 +274,7 @@ impl Receiver<Batches> for Waves<'_> {
         deleted.inspect(|deleted| lane.attempt.move_start(Offset(deleted.end)));
         if !piece.is_open() || self.open_bytes > 2 * WAVE_BYTES {
             lane.end_segment(self.publisher)?;
+            lane.note_last_record(&output);
         }
         self.open_bytes += open_bytes(lane);
         match failure {

@@ -85,7 +85,12 @@ impl Work for Packing<'_> {
         let InBatch { reader, batch, .. } = input;
         let mut result = Ok(());
         let mut new_ids = Vec::new();
+        let mut last = LastBatch::of(&batch.header);
         let damage = input.visit(|records| {
+            // With an epoch, a later run needs no record to notice a truncation.
+            if let Some(record) = last.leader_epoch.is_none().then(|| records.clone().last()).flatten() {
+                last = last.ending_with(&record);
+            }
             new_ids = self
                 .meanings
                 .as_ref()
@@ -100,7 +105,7 @@ impl Work for Packing<'_> {
         packed.read_bytes += batch.bytes.len();
         // A message set doesn't tell its count.
         packed.stored_records += u64::from(batch.header.record_count.unwrap_or(u32::MAX));
-        packed.last = Some(LastBatch::of(&batch.header));
+        packed.last = Some(last);
         Ok(damage)
     }
 

@@ -16,6 +16,7 @@ impl Transfer<'_> {
                 )
             }
             AppendError::TooLarge { limit } => self.too_large(limit + 1),
+            error @ AppendError::RequestTooLarge { .. } => error.to_string(),
             AppendError::Cluster(error) if error.code() == Some(code::INVALID_TIMESTAMP) => {
                 let limits =
                     ["after", "before"].map(|side| format!("message.timestamp.{side}.max.ms={}", i64::MAX));

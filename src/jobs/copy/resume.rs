@@ -188,7 +188,7 @@ impl Transfer<'_> {
                 passed.add(record.offset..record.offset.next());
                 place.end += 1;
                 place.records += 1;
-                place.last = Some(LastBatch::of(header));
+                place.last = Some(LastBatch::of(header).ending_with(record));
                 if hashes.len() == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
             if let Some(restoring) = self.restoring {

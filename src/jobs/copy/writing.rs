@@ -14,7 +14,6 @@ use super::request::Request;
 use super::source::Source;
 use super::state::{OpenRequests, RestoreState, State, StateFile};
 use super::{continuity, topic};
-use crate::client::Pauses;
 use crate::decode::{Meanings, NewIds};
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicChoices;
@@ -25,6 +24,7 @@ use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::append::topic_producer::{TopicProducer, code};
 use crate::log::append::{now, repetition};
+use crate::net::retry::Pauses;
 use crate::units::{Offset, ProducerId, Timestamp};
 use crate::view::reports::configs::ConfigSource;
 
@@ -117,7 +117,7 @@ impl Transfer<'_> {
             };
             if failure.is_none()
                 || (self.observer.is_stopped)()
-                || !pauses.sleep_before(*deadline.get_or_insert(Instant::now() + timeout))
+                || !pauses.sleep_before(*deadline.get_or_insert(Instant::now() + timeout), &error)
             {
                 let cause = failure.map_or_else(|| with_causes(&error), |failure| failure.to_string());
                 let job = if self.restoring.is_some() { "restore" } else { "copy" };

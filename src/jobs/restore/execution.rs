@@ -114,7 +114,12 @@ impl Restore<'_> {
         // A topic with other records is refused before its configuration changes.
         let state = transfer.first_state()?;
         self.observer.advance(state.partitions.values().map(|place| place.next.abs_diff(place.first)).sum());
-        transfer.configs = TopicConfigs::of(&TopicChoices::default(), self.loosen(plan)?);
+        // The user's codec applies to the batches too, since the destination may refuse the source's.
+        let compression_type = self.destination.config.options.chosen_for(&plan.name).compression_type;
+        transfer.configs = TopicConfigs::of(
+            &TopicChoices { compression_type, ..TopicChoices::default() },
+            self.loosen(plan)?,
+        );
         let state = transfer.run(state)?;
         check_running()?;
         Ok(Loaded { plan, state, map: restoring.map, _lock: file })

@@ -12,19 +12,21 @@ use std::time::Instant;
 use anyhow::{Context as _, bail, ensure};
 
 use super::plan::{Configs, Plan, Restore, Target, TopicPlan};
-use crate::client::{ClientError, Config, ConfigChanges, ConfigSource, ErrorKind, Intent, Pauses, Topic};
+use crate::client::{ClientError, Config, ConfigChanges, ConfigSource, ErrorKind, Intent, Topic};
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::copy::topic::is_source;
 use crate::jobs::descriptions::chosen_configs;
+use crate::jobs::refused_configs;
 use crate::log::append::now;
 use crate::log::metadata::TopicInCluster;
 use crate::log::notes::SavedConfigs;
 use crate::log::side_by_side::Crew;
+use crate::net::retry::Pauses;
 use crate::units::PartitionId;
 
 const NO_LIMIT: &str = "9223372036854775807";
 const DEFAULT_RETENTION_MS: &str = "604800000";
-/// With these, a broker neither deletes nor changes a record. A restore can't do without them.
+/// With these, a broker neither deletes nor changes a record. A restore does without one only if the user omits it.
 const KEEPING: [(&str, &str); 4] = [
     (CLEANUP_POLICY, "delete"),
     (RETENTION_MS, "-1"),
@@ -84,9 +86,11 @@ impl Restore<'_> {
         };
         let chosen = chosen_configs(&self.destination.config.options, &topic.name);
         let mut optional = self.source_configs(topic, &target);
-        optional.retain(|name, _| !chosen.contains_key(name) && !target.configs.contains_key(name));
+        optional.retain(|name, _| {
+            !chosen.contains_key(name) && !target.configs.contains_key(name) && !self.destination.omits(name)
+        });
         let mut required = std::mem::take(&mut target.configs);
-        required.extend(chosen);
+        required.extend(chosen.into_iter().filter(|(name, _)| !self.destination.omits(name)));
         required.extend(KEEPING.iter().filter_map(|(name, _)| optional.remove_entry(*name)));
         let validate = |configs: &Configs| match target.present_partitions {
             Some(_) => cluster.alter_configs(&topic.name, &as_changes(configs), Intent::Validate),
@@ -95,7 +99,11 @@ impl Restore<'_> {
         let refused = |name: &str, error| {
             self.observer.warn(format!("{} doesn't get the source's {name}: {error}", topic.name));
         };
-        target.configs = most_accepted(required, optional, validate, refused)?;
+        target.configs = most_accepted(required.clone(), optional, validate, refused).map_err(|error| {
+            refused_configs::explain(error, &as_pairs(&required), |some| {
+                validate(&owned(some.iter().copied()))
+            })
+        })?;
         Ok(target)
     }
 
@@ -153,9 +161,18 @@ impl Restore<'_> {
         Ok(target)
     }
 
+    fn is_for_loading(&self, configs: &Configs) -> bool {
+        let keeping = self.keeping();
+        !keeping.is_empty() && keeping.into_iter().all(|pair| has(configs, pair))
+    }
+
+    fn keeping(&self) -> Vec<(&'static str, &'static str)> {
+        KEEPING.into_iter().filter(|(name, _)| !self.destination.omits(name)).collect()
+    }
+
     /// Replaces the values that an interrupted restore has set for loading.
     fn undo_loading(&self, topic: &TopicPlan, target: &mut Target) -> anyhow::Result<()> {
-        if !is_for_loading(&target.configs) {
+        if !self.is_for_loading(&target.configs) {
             return Ok(());
         }
         let saved = self.saved_configs(&topic.name)?;
@@ -179,7 +196,7 @@ impl Restore<'_> {
     /// Whether an earlier attempt has begun to fill a topic. Without its state, the configuration for loading shows that.
     pub(super) fn is_resumed(&self, topic: &str) -> anyhow::Result<bool> {
         let present = SavedConfigs::of(self.destination.own_configs(topic));
-        Ok(self.request.resume && is_for_loading(&present.own) || self.saved_configs(topic)?.is_some())
+        Ok(self.request.resume && self.is_for_loading(&present.own) || self.saved_configs(topic)?.is_some())
     }
 
     /// Returns the real configuration that an earlier attempt has planned for a topic which exists.
@@ -272,8 +289,15 @@ impl Restore<'_> {
             |configs: &Configs| cluster.alter_configs(&topic.name, &as_changes(configs), Intent::Change);
         // A record that this keeps out is named when it is refused.
         let refused = |name: &str, error| tracing::debug!(name, %error, "a limit can't be lifted");
-        let taking = TAKING.into_iter().filter(|(name, _)| topic.target.may_have(name));
-        let set = most_accepted(owned(KEEPING.into_iter()), owned(taking), alter, refused)?;
+        let taking = TAKING
+            .into_iter()
+            .filter(|(name, _)| topic.target.may_have(name) && !self.destination.omits(name));
+        let keeping = self.keeping();
+        let validate = |some: &[(&str, &str)]| {
+            cluster.alter_configs(&topic.name, &as_changes(&owned(some.iter().copied())), Intent::Validate)
+        };
+        let set = most_accepted(owned(keeping.iter().copied()), owned(taking), alter, refused)
+            .map_err(|error| refused_configs::explain(error, &keeping, validate))?;
         let deadline = Instant::now() + cluster.settings().timeout;
         let mut pauses = Pauses::new();
         loop {
@@ -286,10 +310,8 @@ impl Restore<'_> {
             if let Some(configs) = known.found.pop().filter(|_| !is_late) {
                 return Ok(TopicInCluster::reported(None, configs));
             }
-            ensure!(
-                pauses.sleep_before(deadline),
-                "the brokers have not taken the configuration for loading"
-            );
+            let cause = "the brokers have not taken the configuration for loading";
+            ensure!(pauses.sleep_before(deadline, &cause), cause);
         }
     }
 
@@ -297,6 +319,7 @@ impl Restore<'_> {
         let loading = KEEPING.into_iter().chain(TAKING).filter(|(config, _)| target.may_have(config));
         let mut changes: ConfigChanges = loading.map(|(config, _)| (config.to_owned(), None)).collect();
         changes.append(&mut as_changes(&target.configs));
+        changes.retain(|config, _| !self.destination.omits(config));
         self.remote
             .cluster
             .alter_configs(name, &changes, Intent::Change)
@@ -353,10 +376,6 @@ fn most_accepted(
         }
     }
     Ok(accepted)
-}
-
-fn is_for_loading(configs: &Configs) -> bool {
-    KEEPING.into_iter().all(|pair| has(configs, pair))
 }
 
 fn has(configs: &Configs, (name, value): (&str, &str)) -> bool {

@@ -23,7 +23,7 @@ use crate::format::snapshot::{self, ProducerEntry};
 use crate::log::LogError;
 use crate::log::append::active::{ActiveSegment, WriteError};
 use crate::log::append::bounds::OpenLog;
-use crate::log::append::config::{LogConfig, NEVER, most_uncompressed};
+use crate::log::append::config::{LogConfig, NEVER, fits_alone, most_uncompressed};
 use crate::log::append::lock::DirectoryLock;
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::indexing::{IndexBuilder, MAX_SEGMENT_BYTES};
@@ -502,7 +502,9 @@ impl Appending<'_> {
             return Ok(());
         }
         self.append()?;
-        if self.state.builder.push(record, most) {
+        if fits_alone(record, self.appender.config.compression, self.limit)
+            && self.state.builder.push(record, usize::MAX)
+        {
             return Ok(());
         }
         Err(AppendError::TooLarge { limit: self.limit })

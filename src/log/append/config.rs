@@ -1,8 +1,10 @@
 //! How a partition's log is written. Fields are named after Kafka's topic configurations.
 
 use crate::format::batch::Codec;
+use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
 use crate::log::derived::indexing::DEFAULT_INTERVAL_BYTES;
+use crate::units::{LeaderEpoch, Offset};
 
 /// The configuration of one log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +70,23 @@ pub(super) const fn most_uncompressed(codec: Codec, limit: usize) -> usize {
         Codec::None => limit,
         _ => limit.saturating_sub(limit / 64 + 128),
     }
+}
+
+/// Whether a record alone makes a batch of at most `limit` bytes. As in a broker, its size counts after compression.
+pub(crate) fn fits_alone(record: &NewRecord<'_>, compression: Compression, limit: usize) -> bool {
+    let len = BatchBuilder::len_alone(record);
+    len <= most_uncompressed(compression.codec, limit)
+        || len <= largest_record(compression.codec, limit) && {
+            let mut builder = BatchBuilder::new(compression);
+            builder.push(record, usize::MAX)
+                && builder.finish(Offset(0), LeaderEpoch(-1)).is_ok_and(|batch| batch.len() <= limit)
+        }
+}
+
+/// The size above which a record is refused without an attempt to compress it to `limit` bytes. It bounds the memory of a writer.
+pub(crate) fn largest_record(codec: Codec, limit: usize) -> usize {
+    const MAX_COMPRESSED_RECORD: usize = 32 << 20;
+    if codec == Codec::None { limit } else { limit.max(MAX_COMPRESSED_RECORD) }
 }
 
 impl Default for LogConfig {

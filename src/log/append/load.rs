@@ -13,6 +13,8 @@ use crate::log::side_by_side::Crew;
 use crate::units::{Offset, PartitionId};
 
 const UNCOMPRESSED: Compression = Compression { codec: Codec::None, level: None };
+/// Such a batch fits into a request of the default size. Larger ones gain nothing, and consumers need memory for them.
+const MAX_BATCH_BYTES: usize = 999_000;
 /// Each thread has an encoder, which may take megabytes.
 const MAX_THREADS: usize = 8;
 
@@ -70,8 +72,7 @@ enum Ended {
 
 impl Packer {
     pub(crate) fn new(config: &LogConfig) -> Self {
-        // Larger batches gain nothing, and consumers need memory for them.
-        let batch_bytes = config.max_batch_bytes().min(LogConfig::KAFKAS.max_message_bytes);
+        let batch_bytes = config.max_batch_bytes().min(MAX_BATCH_BYTES);
         Self {
             compression: config.compression,
             batch_bytes,
@@ -184,4 +185,15 @@ pub(super) fn split_large(
         }
     }
     Ok(())
+}
+
+/// Halves batches until each has at most `limit` bytes, or only one record.
+pub(super) fn split_to(batches: &mut VecDeque<NewBatch>, limit: usize) {
+    let mut rest = std::mem::take(batches);
+    while let Some(batch) = rest.pop_front() {
+        match (batch.count > 1 && batch.len() > limit).then(|| batch.halves()) {
+            Some(Ok(halves)) => halves.into_iter().rev().for_each(|half| rest.push_front(half)),
+            _ => batches.push_back(batch),
+        }
+    }
 }

@@ -17,7 +17,7 @@ use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
 use crate::format::new_batch::NewBatch;
 use crate::log::append::appender::AppendError;
-use crate::log::append::config::{LogConfig, most_uncompressed};
+use crate::log::append::config::{LogConfig, fits_alone, most_uncompressed};
 use crate::log::append::load::Load;
 use crate::log::append::topic_producer::TopicProducer;
 use crate::log::files::disk;
@@ -88,6 +88,8 @@ pub struct Producing<'a> {
     producer: &'a PartitionProducer,
     state: MutexGuard<'a, ProducerState>,
     config: ProducerConfig,
+    /// The largest batch that fits into a request.
+    request_room: usize,
     now: Timestamp,
     appended: u64,
 }
@@ -159,7 +161,14 @@ impl PartitionProducer {
         if state.compression != config.compression {
             (state.builder, state.compression) = (BatchBuilder::new(config.compression), config.compression);
         }
-        Producing { producer: self, state, config, now, appended: 0 }
+        Producing {
+            producer: self,
+            state,
+            config,
+            request_room: self.cluster.max_batch_bytes(&self.name.topic),
+            now,
+            appended: 0,
+        }
     }
 
     /// Waits until the batch that is being sent is answered, and refuses records from now on.
@@ -246,12 +255,12 @@ impl Producing<'_> {
         if is_invalid {
             return Err(AppendError::NoKey);
         }
-        let most = most_uncompressed(compression.codec, limit);
+        let most = most_uncompressed(compression.codec, limit.min(self.request_room));
         if self.state.builder.push(record, most) {
             return Ok(());
         }
         self.append()?;
-        if self.state.builder.push(record, most) {
+        if fits_alone(record, compression, limit) && self.state.builder.push(record, usize::MAX) {
             return Ok(());
         }
         Err(AppendError::TooLarge { limit })

@@ -10,12 +10,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::client::{At, ClientError, Cluster, ErrorKind, Intent, Pauses};
+use crate::client::{At, ClientError, Cluster, ErrorKind, Intent};
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
 use crate::log::append::producer::{ChosenConfig, PartitionProducer};
 use crate::log::append::topic_log::TopicLog;
 use crate::log::append::topic_producer::TopicProducer;
+use crate::net::retry::Pauses;
 use crate::units::{PartitionId, TopicPartition};
 
 /// How long a new topic may be unknown to the broker that is asked.
@@ -112,7 +113,7 @@ impl RemoteCluster {
                 _ => Ok(()),
             });
             match known {
-                Err(error) if error.kind() == ErrorKind::Gone && pauses.sleep_before(deadline) => {}
+                Err(error) if error.kind() == ErrorKind::Gone && pauses.sleep_before(deadline, &error) => {}
                 known => return known,
             }
         }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::format::batch_builder::NewRecord;
+use crate::format::compression::encoder::Compression;
 use crate::log::append::appender::{AppendError, Appender, Appending};
 use crate::log::append::producer::{PartitionProducer, Producing};
 use crate::log::append::routing::Origin;
@@ -52,6 +53,14 @@ impl Sink {
             Self::Log(appender) => appender.config().max_batch_bytes(),
             Self::Cluster(producer) => producer.config().max_batch_bytes,
             Self::Topic(topic) => topic.log.config.max_batch_bytes(),
+        }
+    }
+
+    pub(crate) fn compression(&self) -> Compression {
+        match self {
+            Self::Log(appender) => appender.config().compression,
+            Self::Cluster(producer) => producer.config().compression,
+            Self::Topic(topic) => topic.log.config.compression,
         }
     }
 

@@ -12,12 +12,14 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
-use crate::client::{ClientError, Cluster, ErrorCode, ErrorKind, Pauses, Produced};
+use crate::client::{ClientError, Cluster, ErrorCode, ErrorKind, Produced};
+use crate::format::batch::Codec;
 use crate::format::batch_builder::BatchProducer;
 use crate::format::new_batch::NewBatch;
 use crate::log::append::appender::AppendError;
-use crate::log::append::load::{Load, Stored, StoredPart, split_large};
+use crate::log::append::load::{Load, Stored, StoredPart, split_large, split_to};
 use crate::log::append::repetition;
+use crate::net::retry::Pauses;
 use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 
 /// How many batches of a producer a broker remembers.
@@ -33,10 +35,12 @@ pub(crate) mod code {
     pub(super) const INVALID_TOPIC: ErrorCode = ErrorCode(17);
     pub(super) const RECORD_LIST_TOO_LARGE: ErrorCode = ErrorCode(18);
     pub(crate) const INVALID_TIMESTAMP: ErrorCode = ErrorCode(32);
+    pub(super) const UNSUPPORTED_FOR_MESSAGE_FORMAT: ErrorCode = ErrorCode(43);
     pub(super) const POLICY_VIOLATION: ErrorCode = ErrorCode(44);
     pub(super) const OUT_OF_ORDER_SEQUENCE_NUMBER: ErrorCode = ErrorCode(45);
     pub(super) const DUPLICATE_SEQUENCE_NUMBER: ErrorCode = ErrorCode(46);
     pub(crate) const UNKNOWN_PRODUCER_ID: ErrorCode = ErrorCode(59);
+    pub(super) const UNSUPPORTED_COMPRESSION_TYPE: ErrorCode = ErrorCode(76);
     pub(super) const INVALID_RECORD: ErrorCode = ErrorCode(87);
 }
 
@@ -133,6 +137,7 @@ impl TopicProducer {
         if self.is_closed {
             return Stored { error: Some(AppendError::Closed { path: self.topic.clone().into() }), ..stored };
         }
+        let refusals = self.fit_into_requests(&mut load);
         let timeout = self.cluster.settings().timeout;
         let (mut deadline, mut pauses, mut failed_at) = (Instant::now() + timeout, Pauses::new(), None);
         while !load.is_empty() {
@@ -167,7 +172,7 @@ impl TopicProducer {
             failed_at = Some(Instant::now());
             // New metadata may name other leaders for all partitions.
             self.sequences.values_mut().for_each(|sequence| sequence.is_confirmed = false);
-            if !has_progress && !pauses.sleep_before(deadline) {
+            if !has_progress && !pauses.sleep_before(deadline, &error) {
                 for partition in std::mem::take(&mut load).into_keys() {
                     let error = failure(error.clone(), stored.partitions.entry(partition).or_default());
                     self.begin_epoch(partition);
@@ -175,7 +180,30 @@ impl TopicProducer {
                 }
             }
         }
+        for (partition, error) in refusals {
+            stored.partitions.entry(partition).or_default();
+            stored.fail(partition, error);
+        }
         stored
+    }
+
+    /// Divides the batches that no request has room for. A partition ends before a record above the user's own limit, and gets an error.
+    fn fit_into_requests(&self, load: &mut Load) -> Vec<(PartitionId, AppendError)> {
+        let largest = self.cluster.max_batch_bytes(&self.topic);
+        let mut refusals = Vec::new();
+        load.retain(|partition, batches| {
+            split_to(batches, largest);
+            let too_large = batches.iter().position(|batch| batch.len() > largest);
+            if let Some((index, limit)) = too_large.zip(self.cluster.settings().max_request_bytes) {
+                refusals.push((
+                    *partition,
+                    AppendError::RequestTooLarge { bytes: batches[index].len() + limit - largest, limit },
+                ));
+                batches.truncate(index);
+            }
+            !batches.is_empty()
+        });
+        refusals
     }
 
     /// Gives a producer id to the partitions that need one.
@@ -308,7 +336,7 @@ impl TopicProducer {
         if error.is_passing() && (is_recognised || !is_in_doubt) {
             Ok(Some(error))
         } else {
-            Err(failure(error, pending.stored))
+            Err(failure(name_refused_feature(error, pending.batches.front()), pending.stored))
         }
     }
 
@@ -361,6 +389,22 @@ fn failure(error: ClientError, stored: &StoredPart) -> AppendError {
     if is_clear { AppendError::Cluster(error) } else { AppendError::Unconfirmed { error } }
 }
 
+/// Adds the option that helps if a broker refuses the way in which a batch is written.
+fn name_refused_feature(error: ClientError, batch: Option<&NewBatch>) -> ClientError {
+    match (error.code(), batch.map_or(Codec::None, NewBatch::codec)) {
+        (Some(code::UNSUPPORTED_FOR_MESSAGE_FORMAT), Codec::None) => {
+            error.with_advice("-X enable.idempotence=false writes without a producer id")
+        }
+        // Event Hubs answers with the second code.
+        (Some(code::UNSUPPORTED_COMPRESSION_TYPE | code::UNSUPPORTED_FOR_MESSAGE_FORMAT), codec) => error
+            .with_advice(&format!(
+                "The batch has the codec {}; -o compression.type=uncompressed leaves it out",
+                codec.name()
+            )),
+        _ => error,
+    }
+}
+
 /// Whether the broker expects another sequence number.
 fn is_sequence_refused(error: &ClientError) -> bool {
     matches!(error.code(), Some(code::OUT_OF_ORDER_SEQUENCE_NUMBER | code::UNKNOWN_PRODUCER_ID))
@@ -376,6 +420,8 @@ pub fn is_content_refused(error: &ClientError) -> bool {
                 | code::INVALID_TIMESTAMP
                 | code::POLICY_VIOLATION
                 | code::INVALID_RECORD
+                | code::UNSUPPORTED_FOR_MESSAGE_FORMAT
+                | code::UNSUPPORTED_COMPRESSION_TYPE
         )
     )
 }

@@ -8,9 +8,9 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::format::batch_builder::{BatchBuilder, NewRecord};
+use crate::format::batch_builder::NewRecord;
 use crate::log::append::appender::AppendError;
-use crate::log::append::config::most_uncompressed;
+use crate::log::append::config::fits_alone;
 use crate::log::append::load::{Packer, Stored};
 use crate::log::append::routing::{Origin, Router, Routes};
 use crate::log::append::topic_log::TopicLog;
@@ -74,8 +74,8 @@ impl TopicAppending<'_> {
         if config.needs_keys && record.key.is_none() {
             return Err(AppendError::NoKey);
         }
-        let (len, limit) = (BatchBuilder::len_alone(record), config.max_batch_bytes());
-        if len > most_uncompressed(config.compression.codec, limit) {
+        let limit = config.max_batch_bytes();
+        if !fits_alone(record, config.compression, limit) {
             return Err(AppendError::TooLarge { limit });
         }
         let chosen = self.routes.choose(record.key, origin);

@@ -367,7 +367,14 @@ fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option
     let id = hash((file.id(), state.len, state.changed));
     let show = progress(root, state.len);
     let tree = match packing {
-        Some(packing) => unpacking::read(&file, packing, id, &cache_in(&access.room), &show)?,
+        Some(packing) => {
+            let cache = cache_in(&access.room);
+            cache.set_source(
+                &format!("{id:016x}"),
+                root.canonicalize().as_deref().unwrap_or(root).display().to_string(),
+            );
+            unpacking::read(&file, packing, id, &cache, &show)?
+        }
         None => tar::read(TarFile::in_place(file)?, id, &show)?,
     };
     let (tree, bucket) = (Arc::new(tree), attached::locate(root).and_then(|place| place.archive.bucket));

@@ -16,6 +16,7 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use crate::client::{reuse_buffers, share_buffer, take_buffer};
 use crate::format::crc32c::crc32c;
 use crate::log::background::Kind;
+use crate::log::cache::contents::OBJECTS;
 use crate::log::cache::{DiskCache, Entry};
 use crate::log::files::attached::tree::{Content, hash};
 use crate::log::files::{ReadAt, horizon};
@@ -85,7 +86,9 @@ struct Part {
 
 impl Remote {
     pub(super) fn new(bucket: Arc<Bucket>, cache: DiskCache) -> Self {
-        Self { id: hash(bucket.identity()), bucket, cache, on_replaced: OnceLock::new() }
+        let id = hash(bucket.identity());
+        cache.set_source(&format!("{id:016x}"), bucket.name());
+        Self { id, bucket, cache, on_replaced: OnceLock::new() }
     }
 }
 
@@ -122,7 +125,7 @@ impl Object {
     }
 
     fn folder(&self) -> PathBuf {
-        format!("objects/{:016x}{:016x}", self.remote.id, self.number).into()
+        format!("{OBJECTS}/{:016x}{:016x}", self.remote.id, self.number).into()
     }
 
     /// The first call finds the ranges that earlier processes have left.
@@ -204,10 +207,14 @@ impl Object {
     }
 
     fn fetch(&self, range: &Range<u64>) -> io::Result<Entry> {
-        let (mut buffer, len) = (take_buffer(), usize::try_from(range.end - range.start).unwrap_or(0));
+        let len = usize::try_from(range.end - range.start).unwrap_or(0);
+        let mut buffer = take_buffer(len);
         buffer.resize(buffer.len().max(len), 0);
         self.remote.bucket.read(&self.listed, range.start, &mut buffer[..len])?;
         let bytes = share_buffer(buffer, len);
+        if self.remote.cache.is_off() {
+            return self.remote.cache.set_aside(&bytes, 0);
+        }
         self.remote.cache.save(&self.folder(), &name_in_cache(range, crc32c(&bytes)), &bytes)
     }
 
@@ -247,6 +254,7 @@ impl Object {
         if !place.map_or(Ok(false), |place| place.read(&mut buffer[..len], position - part.range.start))? {
             // The cache has evicted the part. It may be too small to keep one, so this read bypasses it.
             self.state().remove(&part);
+            self.state().remove_evicted();
             self.remote.bucket.read(&self.listed, position, &mut buffer[..len])?;
         }
         Ok(len)
@@ -299,6 +307,11 @@ impl State {
             start = before.range.start;
         }
         start
+    }
+
+    /// Drops the parts that the cache has lost, so that they are fetched ahead again.
+    fn remove_evicted(&mut self) {
+        self.parts.retain(|_, part| !matches!(part.result.get(), Some(Ok(entry)) if !entry.exists()));
     }
 
     fn remove(&mut self, part: &Arc<Part>) {

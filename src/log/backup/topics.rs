@@ -6,6 +6,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::format::batch::Header;
+use crate::format::record::Record;
+use crate::format::recut;
 use crate::log::backup::names::{RunNumber, SegmentName};
 use crate::log::notes::{Description, Loss};
 use crate::units::{Offset, PartitionId, Timestamp};
@@ -88,6 +90,9 @@ pub(crate) struct LastBatch {
     pub(crate) leader_epoch: Option<i32>,
     /// `None` if compaction has rewritten the batch.
     pub(crate) crc: Option<u32>,
+    /// The [`recut::checksum`] of the record at `offset`, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) record_crc: Option<u32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,6 +122,7 @@ impl Log {
             offset: name.end.plus(-1).0,
             leader_epoch: name.last_epoch,
             crc: name.last_crc,
+            record_crc: None,
         });
         self.has_transactions |= name.has_transactions;
         self.small_segments = if bytes < SMALL_SEGMENT_BYTES { self.small_segments + 1 } else { 0 };
@@ -126,6 +132,16 @@ impl Log {
 impl LastBatch {
     pub(crate) fn of(header: &Header) -> Self {
         let leader_epoch = header.leader_epoch.map(|epoch| epoch.0);
-        Self { offset: header.last_offset.0, leader_epoch, crc: header.is_as_written().then_some(header.crc) }
+        Self {
+            offset: header.last_offset.0,
+            leader_epoch,
+            crc: header.is_as_written().then_some(header.crc),
+            record_crc: None,
+        }
+    }
+
+    /// Adds the checksum of a record, if it is the last one of the batch.
+    pub(crate) fn ending_with(self, record: &Record<'_>) -> Self {
+        Self { record_crc: (record.offset.0 == self.offset).then(|| recut::checksum(record)), ..self }
     }
 }

@@ -31,10 +31,10 @@ pub(super) enum Content {
     Measurements,
 }
 
-struct CachedFile {
-    used: SystemTime,
-    len: u64,
-    path: PathBuf,
+pub(super) struct CachedFile {
+    pub(super) used: SystemTime,
+    pub(super) len: u64,
+    pub(super) path: PathBuf,
 }
 
 impl Content {
@@ -48,7 +48,7 @@ impl Content {
     }
 
     /// Whether topicfs has made a file that has a fitting name. Other programs begin names with an MD5 hash too.
-    fn is_own(self, path: &Path) -> bool {
+    pub(super) fn is_own(self, path: &Path) -> bool {
         let mut magic = [0; 7];
         // A process that was killed may have left a file without its header.
         let is_temporary = || {
@@ -74,8 +74,7 @@ pub(super) const fn headroom(limit: u64) -> u64 {
 /// Deletes the files in `root` that were used longest ago, until they are within `limit` bytes. Returns the limit, or less if
 /// the disk is small.
 pub(super) fn trim(root: &Path, content: Content, limit: u64) -> u64 {
-    let mut files = Vec::new();
-    find_files(root, content, &mut files);
+    let mut files = files_in(root, content);
     files.sort_unstable_by_key(|file| file.used);
     let (mut total, mut count) = (files.iter().map(|file| file.len).sum::<u64>(), files.len());
     // The cache uses at most half of the space that is available to it, since other programs need the disk too.
@@ -94,6 +93,13 @@ pub(super) fn trim(root: &Path, content: Content, limit: u64) -> u64 {
         }
     }
     limit
+}
+
+/// Returns the files that have the name of an entry.
+pub(super) fn files_in(root: &Path, content: Content) -> Vec<CachedFile> {
+    let mut files = Vec::new();
+    find_files(root, content, &mut files);
+    files
 }
 
 /// Adds the entries below a directory, and deletes the segments that earlier releases have cached there. Returns whether it

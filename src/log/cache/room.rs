@@ -6,10 +6,13 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rustix::fs::{MemfdFlags, memfd_create};
+
 /// Where fetched and unpacked segments are stored.
 #[derive(Debug, Clone)]
 pub struct Room {
     /// The first of these directories that can be written to is used. It is created for the user alone if it is missing.
+    /// Without any, nothing outlives the process.
     pub directories: Vec<PathBuf>,
     /// The largest total size in bytes.
     pub limit_bytes: u64,
@@ -22,17 +25,18 @@ impl Default for Room {
 }
 
 /// Creates a file without a name in the first directory that takes it. The system removes it when it is closed, even after a crash.
+///
+/// Without a directory, the one for temporary files takes it, or else the memory.
 pub(in crate::log) fn nameless_in(directories: &[PathBuf]) -> io::Result<File> {
-    let mut failed = io::Error::new(io::ErrorKind::NotFound, "there is no directory for temporary files");
-    for directory in directories {
-        match create_nameless(directory) {
-            Ok(file) => return Ok(file),
-            Err(error) => {
-                failed = io::Error::new(error.kind(), format!("in {}: {error}", directory.display()));
-            }
-        }
-    }
-    Err(failed)
+    let Some((last, others)) = directories.split_last() else {
+        let in_memory = |_| Ok(memfd_create("topicfs", MemfdFlags::CLOEXEC)?.into());
+        return create_nameless(&std::env::temp_dir()).or_else(in_memory);
+    };
+    let file = others
+        .iter()
+        .find_map(|directory| create_nameless(directory).ok())
+        .map_or_else(|| create_nameless(last), Ok);
+    file.map_err(|error| io::Error::new(error.kind(), format!("in {}: {error}", last.display())))
 }
 
 fn create_nameless(directory: &Path) -> io::Result<File> {

@@ -3,10 +3,11 @@
 //! Requests for credentials never take a tunnel. Behind it, the address of the instance's metadata would lead to the
 //! credentials of another machine.
 
+mod process;
+mod profiles;
 mod services;
 mod signature;
 
-use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures_executor::block_on;
@@ -19,7 +20,10 @@ use reqsign_core::{Context, ErrorKind, ProvideCredential, SignRequest, Signer};
 use ureq::http::request::Parts;
 
 use super::renewed::Renewed;
+use super::retry::{Contact, Failure};
 use super::secret::Secret;
+pub(in crate::net) use profiles::variable;
+use profiles::{Profiles, Section};
 use services::Services;
 pub(in crate::net) use signature::RESERVED;
 pub(crate) use signature::{Request, presign, query};
@@ -28,7 +32,7 @@ pub(crate) use signature::{Request, presign, query};
 const RENEW_EARLY: Duration = Duration::from_secs(300);
 
 /// The user's choice of credentials, and the current ones.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Credentials {
     /// If it is set, only this profile is used.
     profile: Option<String>,
@@ -48,72 +52,96 @@ pub(crate) struct Role {
     pub(crate) keys: Option<Credential>,
 }
 
-/// There are no credentials.
-#[derive(Debug)]
-pub(crate) struct AwsError {
-    pub(crate) reason: String,
-    /// Whether another attempt may succeed.
-    pub(crate) is_passing: bool,
-}
-
 impl Credentials {
     pub(crate) fn new(profile: Option<String>, role: Option<Role>) -> Self {
-        Self { profile, role, current: Renewed::default() }
+        Self { profile, role, current: Renewed::with_margin(RENEW_EARLY) }
     }
 
     /// Returns credentials that are valid for some more minutes, if their issuer has such.
-    pub(crate) fn get(&self, deadline: Instant) -> Result<Credential, AwsError> {
-        let renew = || {
-            let services = Services::new(deadline);
-            let found = block_on(self.request(&services.context()));
-            let credential = explain(found, services.failure())?;
-            let left =
-                |end: SystemTime| end.duration_since(SystemTime::now() + RENEW_EARLY).unwrap_or_default();
+    pub(crate) fn get(&self, deadline: Instant) -> Result<Credential, Failure<String>> {
+        self.current.get(deadline, |contact| {
+            let services = Services::new(deadline, contact);
+            let mut credential = match self.role.as_ref().and_then(|role| role.keys.clone()) {
+                Some(keys) => keys,
+                None => self.find(&services)?,
+            };
+            if let Some(role) = &self.role {
+                credential = role.assume(&credential, &services)?;
+            }
+            let left = |end: SystemTime| end.duration_since(SystemTime::now()).unwrap_or_default();
             let lifetime = credential.expires_in.map(|end| left(end.as_system_time()));
             Ok((credential, lifetime))
-        };
-        let timed_out = || AwsError { reason: io::ErrorKind::TimedOut.to_string(), is_passing: true };
-        self.current.get(deadline, renew).ok_or_else(timed_out)?
+        })
     }
 
     /// Returns the region of the environment or of the profile.
     pub(crate) fn region(&self) -> Option<String> {
         let config = self.profile.iter().fold(SharedConfig::new(), SharedConfig::with_profile);
-        block_on(config.resolve_region(&Services::new(Instant::now()).context())).ok().flatten()
+        block_on(config.resolve_region(&offline())).ok().flatten()
     }
 
-    /// Returns the region and the endpoint of the environment or of the profile.
+    /// Returns the region of the environment or of the profile, and all profiles.
     ///
     /// # Errors
     /// If a file of the profile is malformed. Ignoring it could send requests to another server.
-    pub(super) fn region_and_endpoint(&self) -> Result<(Option<String>, Option<String>), &'static str> {
+    pub(super) fn region_and_profiles(&self) -> Result<(Option<String>, Profiles), &'static str> {
         let config = self.profile.iter().fold(SharedConfig::new(), SharedConfig::with_profile);
-        let profile = block_on(config.load(&Services::new(Instant::now()).context()));
+        let profile = block_on(config.load(&offline()));
         let profile = profile.map_err(|_| "AWS's file `config` or `credentials` is malformed")?;
-        Ok((profile.region().map(str::to_owned), profile.endpoint_url().map(str::to_owned)))
+        Ok((profile.region().map(str::to_owned), Profiles::load(self.profile.as_deref())))
     }
 
-    async fn request(&self, context: &Context) -> reqsign_core::Result<Option<Credential>> {
+    /// Asks the first source that is set up. If it fails, no later one is asked: its credentials would be somebody else's.
+    fn find(&self, services: &Services) -> Result<Credential, Failure<String>> {
+        let is_set = |name| variable(name).is_some();
+        let profiles = Profiles::load(self.profile.as_deref());
+        let has_web_identity = is_set("AWS_WEB_IDENTITY_TOKEN_FILE") && is_set("AWS_ROLE_ARN");
+        if self.profile.is_none() && is_set("AWS_ACCESS_KEY_ID") && is_set("AWS_SECRET_ACCESS_KEY") {
+            profiles.warn_if_missing();
+        } else {
+            profiles.check_exists().map_err(Failure::lasting)?;
+            if let Some((command, roles)) =
+                profiles.process().filter(|(_, roles)| !roles.is_empty() || !has_web_identity)
+            {
+                let own = process::run(command, services.deadline);
+                let own =
+                    own.map_err(|cause| services.contact.judge(format!("credential_process: {cause}")))?;
+                return roles
+                    .iter()
+                    .try_fold(own, |own, role| Role::of(role, self.region()).assume(&own, services));
+            }
+        }
         let chain = DefaultCredentialProvider::builder();
         let chain = match &self.profile {
             Some(profile) => chain.with_profile(profile).no_env().no_ecs().no_imds(),
+            None if has_web_identity => chain.no_ecs().no_imds(),
+            None if is_set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+                || is_set("AWS_CONTAINER_CREDENTIALS_FULL_URI") =>
+            {
+                chain.no_imds()
+            }
             None => chain,
         };
-        let own = match self.role.as_ref().and_then(|role| role.keys.clone()) {
-            Some(keys) => Some(keys),
-            None => chain.build().provide_credential(context).await?,
-        };
-        match (own, &self.role) {
-            (Some(own), Some(role)) => role.assume(&own, context).await,
-            (own, _) => Ok(own),
-        }
+        let found = block_on(chain.no_process().build().provide_credential(&services.context()));
+        explain(found, services.failure())
     }
 }
 
 impl Role {
-    async fn assume(&self, own: &Credential, context: &Context) -> reqsign_core::Result<Option<Credential>> {
+    fn of(profile: &Section, sts_region: Option<String>) -> Self {
+        Self {
+            arn: profile.get("role_arn").cloned().unwrap_or_default(),
+            session_name: profile.get("role_session_name").map_or("topicfs", String::as_str).to_owned(),
+            external_id: profile.get("external_id").map(Secret::new),
+            sts_region,
+            keys: None,
+        }
+    }
+
+    fn assume(&self, own: &Credential, services: &Services) -> Result<Credential, Failure<String>> {
         /// The region in which requests to the global endpoint of STS are signed.
         const GLOBAL: &str = "us-east-1";
+        let context = services.context();
         let mut keys = StaticCredentialProvider::new(&own.access_key_id, &own.secret_access_key);
         if let Some(token) = &own.session_token {
             keys = keys.with_session_token(token);
@@ -128,7 +156,8 @@ impl Role {
         if let Some(region) = &self.sts_region {
             role = role.with_region(region.clone()).with_regional_sts_endpoint();
         }
-        role.provide_credential(context).await
+        let found = block_on(role.provide_credential(&context));
+        explain(found, services.failure())
     }
 }
 
@@ -137,28 +166,32 @@ pub(super) fn sign_for_s3(
     request: &mut Parts,
     credential: &Credential,
     region: &str,
-) -> Result<(), AwsError> {
-    let context = Services::new(Instant::now()).context();
+) -> Result<(), Failure<String>> {
+    let context = offline();
     let signed =
         block_on(RequestSigner::new("s3", region).sign_request(&context, request, Some(credential), None));
     let reason = "they have expired, or have a character that HTTP doesn't allow";
-    signed.map_err(|_| AwsError { reason: reason.to_owned(), is_passing: false })
+    signed.map_err(|_| Failure::lasting(reason.to_owned()))
+}
+
+/// Returns the services for work that sends no request.
+fn offline() -> Context {
+    Services::new(Instant::now(), Contact::First).context()
 }
 
 /// The chain hides most failures, and its other messages may quote an answer. So `failure`, which is ours, comes first.
 fn explain(
     found: reqsign_core::Result<Option<Credential>>,
-    failure: Option<AwsError>,
-) -> Result<Credential, AwsError> {
+    failure: Option<Failure<String>>,
+) -> Result<Credential, Failure<String>> {
     const REMEDY: &str = "set AWS_PROFILE or AWS_ACCESS_KEY_ID, or log in with `aws sso login`";
     let reason = match (found, failure) {
         (Ok(Some(credential)), _) => return Ok(credential),
-        (_, Some(failure)) => {
-            return Err(AwsError { reason: format!("{}; {REMEDY}", failure.reason), ..failure });
-        }
+        (_, Some(failure)) if failure.is_passing() => return Err(failure),
+        (_, Some(failure)) => format!("{}; {REMEDY}", failure.error),
         (Err(error), None) if error.kind() == ErrorKind::ConfigInvalid => error.to_string(),
         (Err(_), None) => format!("they are invalid or have expired; {REMEDY}"),
         (Ok(None), None) => format!("there are none; {REMEDY}"),
     };
-    Err(AwsError { reason, is_passing: false })
+    Err(Failure::lasting(reason))
 }

@@ -1,4 +1,4 @@
-//! Gives `reqsign` the environment, files, HTTP, programs and hashes. Its interface is async, but each call here simply blocks.
+//! Gives `reqsign` the environment, files, HTTP and hashes. Its interface is async, but each call here simply blocks.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -8,44 +8,47 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use reqsign_core::crypto::CryptoProvider;
-use reqsign_core::{CommandExecute, CommandOutput, Context, Env, Error, FileRead, HttpSend, Result};
+use reqsign_core::{Context, Env, Error, FileRead, HttpSend, Result};
 use ring::{digest, hmac};
 use ureq::http::{Request, Response};
 
-use super::AwsError;
-use crate::net::http::{Endpoint, HttpError};
-use crate::net::program;
+use super::profiles::variable;
+use crate::net::http::{self, Endpoint};
+use crate::net::retry::{Contact, Failure};
 use crate::net::route::Route;
 use crate::net::tls::TlsSettings;
 
 /// Outside of EC2, nothing answers at the address of the instance's metadata. AWS's own tools wait as briefly.
 const METADATA_TIME: Duration = Duration::from_secs(2);
+/// STS reports these with the status 400.
+const PASSING_CODES: [&str; 2] = ["<Code>Throttling", "<Code>IDPCommunicationError"];
 
 /// The services for one attempt to get credentials.
 #[derive(Debug, Clone)]
 pub(super) struct Services {
-    deadline: Instant,
-    /// The first request or program that has failed.
-    failure: Arc<Mutex<Option<AwsError>>>,
+    pub(super) deadline: Instant,
+    pub(super) contact: Contact,
+    /// The first request that has failed.
+    failure: Arc<Mutex<Option<Failure<String>>>>,
 }
 
 impl Services {
-    pub(super) fn new(deadline: Instant) -> Self {
-        Self { deadline, failure: Arc::default() }
+    pub(super) fn new(deadline: Instant, contact: Contact) -> Self {
+        Self { deadline, contact, failure: Arc::default() }
     }
 
     pub(super) fn context(&self) -> Context {
         let context =
             Context::new().with_env(self.clone()).with_crypto(self.clone()).with_file_read(self.clone());
-        context.with_http_send(self.clone()).with_command_execute(self.clone())
+        context.with_http_send(self.clone())
     }
 
-    pub(super) fn failure(&self) -> Option<AwsError> {
+    pub(super) fn failure(&self) -> Option<Failure<String>> {
         self.failure.lock().take()
     }
 
-    fn fail(&self, failure: AwsError) -> Error {
-        let error = Error::unexpected(&failure.reason);
+    fn fail(&self, failure: Failure<String>) -> Error {
+        let error = Error::unexpected(&failure.error);
         self.failure.lock().get_or_insert(failure);
         error
     }
@@ -54,7 +57,7 @@ impl Services {
 /// The library's own `OsEnv` would look the user up, which can abort a static binary.
 impl Env for Services {
     fn var(&self, name: &str) -> Option<String> {
-        std::env::var(name).ok()
+        variable(name)
     }
 
     fn vars(&self) -> HashMap<String, String> {
@@ -76,34 +79,26 @@ impl FileRead for Services {
 
 impl HttpSend for Services {
     async fn http_send(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
-        let lasting = |reason| self.fail(AwsError { reason, is_passing: false });
+        let lasting = |reason| self.fail(Failure::lasting(reason));
         let tls = (request.uri().scheme_str() == Some("https")).then(|| TlsSettings::default().config());
         let endpoint =
             Endpoint::of(request.uri().clone(), tls.transpose().map_err(lasting)?, Route::default());
         let is_metadata = request.uri().path().starts_with("/latest/");
         let deadline =
             if is_metadata { self.deadline.min(Instant::now() + METADATA_TIME) } else { self.deadline };
-        let answer = endpoint.send(request.map(Vec::from), deadline).map_err(|error| match error {
-            HttpError::Io(error) => {
-                self.fail(AwsError { reason: format!("{endpoint}: {error}"), is_passing: true })
-            }
-            HttpError::Lasting(reason) => lasting(format!("{endpoint}: {reason}")),
+        let fail = |failure: Failure<String>| self.fail(failure.map(|cause| format!("{endpoint}: {cause}")));
+        let answer = endpoint.send(request.map(Vec::from), deadline).map_err(|error| {
+            let failure = error.judge(self.contact);
+            fail(if is_metadata { self.contact.judge(failure.error) } else { failure })
         })?;
-        let status = answer.status();
-        if !status.is_success() {
-            let is_passing = status.is_server_error() || status == 429;
-            self.fail(AwsError { reason: format!("{endpoint}: HTTP status {status}"), is_passing });
+        if !answer.status().is_success() {
+            let refusal = http::refusal(&answer);
+            let body = String::from_utf8_lossy(answer.body());
+            let has_passing_code =
+                !refusal.is_passing() && PASSING_CODES.iter().any(|code| body.contains(code));
+            fail(if has_passing_code { Failure::passing(refusal.error) } else { refusal });
         }
         Ok(answer.map(Bytes::from))
-    }
-}
-
-impl CommandExecute for Services {
-    async fn command_execute(&self, name: &str, words: &[&str]) -> Result<CommandOutput> {
-        let stdout = program::output(program::command(name).args(words), self.deadline);
-        let failed =
-            |error| self.fail(AwsError { reason: format!("credential_process: {error}"), is_passing: false });
-        Ok(CommandOutput { status: 0, stdout: stdout.map_err(failed)?, stderr: Vec::new() })
     }
 }
 

@@ -16,17 +16,17 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use ureq::Body;
-use ureq::http::{HeaderName, Response, StatusCode, header};
+use ureq::http::{HeaderName, HeaderValue, Response, StatusCode, header};
 
 use super::aws::{self, Credentials};
+use super::gate::Gate;
 use super::http::HttpError;
+use super::retry::{self, Contact, Pauses};
 use super::route::Route;
-use super::tls;
 pub(crate) use listing::{Depth, ListedObject};
 use refusal::{Action, Refusal};
 pub(crate) use server::{Addressing, S3Options};
@@ -35,8 +35,9 @@ use server::{Location, Server};
 /// The beginning of a bucket's address: `s3://BUCKET/PREFIX`.
 pub(crate) const SCHEME: &str = "s3://";
 
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// Each request takes a file descriptor, and a process usually has 1,024.
+const MAX_REQUESTS: usize = 96;
+const REQUEST_PAYER: HeaderName = HeaderName::from_static("x-amz-request-payer");
 /// A page of 1,000 keys has at most a few megabytes.
 const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 
@@ -49,7 +50,9 @@ pub(crate) struct Bucket {
     /// `None` for anonymous access. Replaced when the server refuses them, so that a new login is found.
     credentials: Option<RwLock<Arc<Credentials>>>,
     timeout: Duration,
-    has_answered: AtomicBool,
+    requester_pays: bool,
+    contact: Mutex<Contact>,
+    gate: Gate,
     traffic: Mutex<BucketTraffic>,
 }
 
@@ -79,13 +82,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The reason why one attempt has failed.
-#[derive(Debug)]
-enum Failure {
-    /// Another attempt may succeed.
-    Passing(io::Error),
-    Lasting(io::Error),
-}
+type Failure = retry::Failure<io::Error>;
 
 impl Bucket {
     /// Sends no request. A request is repeated until `timeout` has passed.
@@ -106,7 +103,9 @@ impl Bucket {
             credentials: (!options.is_anonymous).then(|| RwLock::new(Arc::new(credentials))),
             location,
             timeout,
-            has_answered: AtomicBool::new(false),
+            requester_pays: options.requester_pays,
+            contact: Mutex::default(),
+            gate: Gate::new(MAX_REQUESTS),
             traffic: Mutex::default(),
         })
     }
@@ -114,6 +113,11 @@ impl Bucket {
     /// Tells this bucket from one with the same name on another server.
     pub(crate) fn identity(&self) -> String {
         self.location.identity()
+    }
+
+    /// Names the bucket for people.
+    pub(crate) fn name(&self) -> String {
+        format!("{SCHEME}{}", self.location.bucket)
     }
 
     pub(crate) fn traffic(&self) -> BucketTraffic {
@@ -161,7 +165,7 @@ impl Bucket {
         headers.extend(object.etag.as_ref().map(|etag| (header::IF_MATCH, format!("\"{etag}\""))));
         let target = server::escaped(&object.key);
         self.request(Request { headers: &headers, ..Request::new(Action::Read, &target) }, |answer| {
-            check_range(&answer, object, &range).map_err(Failure::Lasting)?;
+            check_range(&answer, object, &range).map_err(Failure::lasting)?;
             let mut body = answer.into_body().into_reader();
             body.read_exact(buffer).map_err(ureq::Error::from)?;
             self.traffic.lock().read_bytes += buffer.len() as u64;
@@ -176,7 +180,7 @@ impl Bucket {
         let bytes = self.request(Request::new(Action::Read, &server::escaped(key)), |answer| {
             match answer.into_body().with_config().limit(limit).read_to_vec() {
                 Err(ureq::Error::BodyExceedsLimit(_)) => {
-                    Err(Failure::Lasting(ErrorKind::FileTooLarge.into()))
+                    Err(Failure::lasting(ErrorKind::FileTooLarge.into()))
                 }
                 bytes => Ok(bytes?),
             }
@@ -187,34 +191,45 @@ impl Bucket {
         }
     }
 
-    /// Repeats a request, with growing pauses, until `receive` accepts an answer or the time is over.
+    /// Repeats a request until `receive` accepts an answer or the time is over.
     fn request<T>(
         &self,
         request: Request<'_>,
-        mut receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
+        receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
     ) -> io::Result<T> {
+        let cause = match self.gate.pass(|| self.repeat(request, receive)) {
+            Some(Err(failure)) if failure.is_passing() => failure.error.to_string(),
+            Some(result) => return result.map_err(|failure| failure.error),
+            None => "earlier requests have failed".to_owned(),
+        };
+        let message =
+            format!("{} has given no usable answer for {:?}: {cause}", self.server.read(), self.timeout);
+        Err(io::Error::new(ErrorKind::TimedOut, message))
+    }
+
+    fn repeat<T>(
+        &self,
+        request: Request<'_>,
+        mut receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         // An upload on a slow link may take longer than the limit, so its time counts from the first failure.
         let mut deadline = request.body.is_none().then(|| Instant::now() + self.timeout);
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = Pauses::new();
         loop {
             let server = self.server.read().clone();
-            let error = match self.attempt(&server, request).and_then(&mut receive) {
+            let answer = self.attempt(&server, request, deadline.unwrap_or(Instant::now() + self.timeout));
+            let failure = match answer.and_then(&mut receive) {
                 Ok(received) => return Ok(received),
-                Err(failure) => {
-                    self.traffic.lock().failures += 1;
-                    match failure {
-                        Failure::Lasting(error) => return Err(error),
-                        Failure::Passing(error) => error,
-                    }
-                }
+                Err(failure) => failure,
             };
-            if Instant::now() + pause >= *deadline.get_or_insert(Instant::now() + self.timeout) {
-                let message = format!("{server} has given no usable answer for {:?}: {error}", self.timeout);
-                return Err(io::Error::new(ErrorKind::TimedOut, message));
+            self.traffic.lock().failures += 1;
+            let named = retry::Failure {
+                error: format!("{server}: {}", failure.error),
+                retry_after: failure.retry_after,
+            };
+            if !pauses.sleep_after(&named, *deadline.get_or_insert(Instant::now() + self.timeout)) {
+                return Err(failure);
             }
-            tracing::debug!(%server, %error, "a request is repeated");
-            std::thread::sleep(pause);
-            pause = LONGEST_PAUSE.min(pause * 2);
         }
     }
 
@@ -222,10 +237,15 @@ impl Bucket {
         &self,
         server: &Server,
         Request { action, target, headers, body }: Request<'_>,
+        deadline: Instant,
     ) -> Result<Response<Body>, Failure> {
         let mut request = server.request(action.method(), target, headers)?;
+        if self.requester_pays {
+            request.headers.insert(REQUEST_PAYER, HeaderValue::from_static("requester"));
+        }
         if let Some(credentials) = self.credentials() {
-            aws::sign_for_s3(&mut request, &credentials.get(Instant::now() + self.timeout)?, &server.region)?;
+            let credential = credentials.get(deadline).map_err(without_credentials)?;
+            aws::sign_for_s3(&mut request, &credential, &server.region).map_err(without_credentials)?;
         }
         match action {
             Action::List => self.traffic.lock().listings += 1,
@@ -233,7 +253,7 @@ impl Bucket {
             Action::Create | Action::Delete => {}
         }
         let answer = server.send(request, body).map_err(|error| self.unreached(server, error))?;
-        self.has_answered.store(true, Ordering::Relaxed);
+        *self.contact.lock() = Contact::Proven;
         if answer.status().is_success() {
             return Ok(answer);
         }
@@ -244,20 +264,11 @@ impl Bucket {
         self.credentials.as_ref().map(|current| current.read().clone())
     }
 
-    /// Until a server has answered once, a refused connection or an unknown name means a wrong address.
     fn unreached(&self, server: &Server, error: HttpError) -> Failure {
-        let lasting = |cause: String| Failure::Lasting(io::Error::other(format!("{server}: {cause}")));
-        match error {
-            HttpError::Lasting(cause) => lasting(cause.to_owned()),
-            HttpError::Io(error) => match (tls::explain(&error), error.kind()) {
-                (Some(cause), _) => lasting(cause),
-                (_, ErrorKind::TimedOut | ErrorKind::ConnectionReset | ErrorKind::Other) => {
-                    Failure::Passing(error)
-                }
-                _ if self.has_answered.load(Ordering::Relaxed) => Failure::Passing(error),
-                _ => lasting(error.to_string()),
-            },
-        }
+        let failure = error.judge(*self.contact.lock());
+        // `request` names the server once the time is over.
+        let place = if failure.is_passing() { String::new() } else { format!("{server}: ") };
+        failure.map(|cause| io::Error::other(place + &cause))
     }
 
     fn refused(&self, server: &Server, action: Action, refusal: &Refusal) -> Failure {
@@ -266,31 +277,30 @@ impl Bucket {
             return match self.location.server(Some(region)).ok().filter(|_| server.is_region_guessed) {
                 Some(right) => {
                     *self.server.write() = Arc::new(right);
-                    Failure::Passing(io::Error::other(message))
+                    Failure::passing(io::Error::other(message))
                 }
-                None => Failure::Lasting(io::Error::other(format!("{message}: use -o s3.region={region}"))),
+                None => Failure::lasting(io::Error::other(format!("{message}: use -o s3.region={region}"))),
             };
         }
         if let Some(credentials) = self.credentials.as_ref().filter(|_| refusal.is_about_credentials()) {
             *credentials.write() = Arc::new(Credentials::new(self.location.profile.clone(), None));
         }
         let error = refusal.explain(action, self.credentials().as_deref());
-        if refusal.is_passing() { Failure::Passing(error) } else { Failure::Lasting(error) }
+        Failure { error, retry_after: refusal.retry_after }
     }
 }
 
-impl From<aws::AwsError> for Failure {
-    fn from(error: aws::AwsError) -> Self {
-        let message = format!("AWS credentials: {}. A public bucket needs -o s3.anonymous", error.reason);
-        Self::Lasting(io::Error::new(ErrorKind::PermissionDenied, message))
-    }
+fn without_credentials(failure: retry::Failure<String>) -> Failure {
+    let hint = if failure.is_passing() { "" } else { ". A public bucket needs -o s3.anonymous" };
+    failure
+        .map(|reason| io::Error::new(ErrorKind::PermissionDenied, format!("AWS credentials: {reason}{hint}")))
 }
 
 impl From<ureq::Error> for Failure {
     fn from(error: ureq::Error) -> Self {
         match HttpError::from(error) {
-            HttpError::Io(error) => Self::Passing(error),
-            HttpError::Lasting(cause) => Self::Lasting(io::Error::other(cause)),
+            HttpError::Io(error) => Self::passing(error),
+            HttpError::Lasting(cause) => Self::lasting(io::Error::other(cause)),
         }
     }
 }

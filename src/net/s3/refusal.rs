@@ -1,12 +1,14 @@
 //! Explains an answer that is no success. The server's own text is never shown, since it may quote a token.
 
 use std::io::{self, ErrorKind, Read};
+use std::time::Duration;
 
 use serde::Deserialize;
 use ureq::Body;
 use ureq::http::{Method, Response, StatusCode};
 
 use crate::net::aws::Credentials;
+use crate::net::http;
 
 const MAX_ERROR_BYTES: u64 = 64 * 1024;
 
@@ -39,6 +41,8 @@ pub(super) struct Refusal {
     pub(super) region: Option<String>,
     /// Whether the missing right is the one for the object's key in KMS. The code is the usual one then.
     is_about_kms: bool,
+    /// See [`http::retry_after`].
+    pub(super) retry_after: Option<Duration>,
 }
 
 #[derive(Default, Deserialize)]
@@ -51,6 +55,7 @@ struct Document {
 
 impl Refusal {
     pub(super) fn of(answer: Response<Body>) -> Self {
+        let retry_after = http::retry_after(&answer);
         let (head, body) = answer.into_parts();
         let mut bytes = Vec::new();
         // Without the document, the status still tells much.
@@ -62,17 +67,15 @@ impl Refusal {
         let region =
             in_header.map(str::to_owned).or(document.region).filter(|name| !name.is_empty() && is_word(name));
         let is_misplaced = head.status.is_redirection() || head.status == StatusCode::BAD_REQUEST;
+        let has_passing_code =
+            ["RequestTimeout", "ConditionalRequestConflict"].contains(&document.code.as_str());
         Self {
+            retry_after: retry_after.or(has_passing_code.then_some(Duration::ZERO)),
             status: head.status,
             code: Some(document.code).filter(|code| is_word(code)).unwrap_or_default(),
             region: region.filter(|_| is_misplaced),
             is_about_kms: document.message.contains("kms:Decrypt"),
         }
-    }
-
-    pub(super) fn is_passing(&self) -> bool {
-        matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504)
-            || ["RequestTimeout", "ConditionalRequestConflict"].contains(&self.code.as_str())
     }
 
     /// Whether other credentials may help.
@@ -112,9 +115,10 @@ impl Refusal {
             (_, 401 | 403, _) if credentials.is_none() => {
                 (PermissionDenied, "the bucket allows no anonymous access")
             }
-            (_, 401 | 403, Action::List) => {
-                (PermissionDenied, "the user lacks the right s3:ListBucket for this prefix")
-            }
+            (_, 401 | 403, Action::List) => (
+                PermissionDenied,
+                "the user lacks the right s3:ListBucket for this prefix, or the bucket needs -o s3.requester_pays",
+            ),
             (_, 401 | 403, Action::Read) => (PermissionDenied, "the user lacks the right s3:GetObject"),
             (_, 401 | 403, Action::Create) => (
                 PermissionDenied,
@@ -124,6 +128,7 @@ impl Refusal {
             (_, 300..=399, _) => {
                 (Other, "the server redirects to another one: check s3.region and s3.endpoint")
             }
+            _ if self.retry_after > Some(Duration::ZERO) => (Other, "the server demands a pause"),
             _ => (Other, "the server has refused the request"),
         };
         let separator = if self.code.is_empty() { "" } else { " " };

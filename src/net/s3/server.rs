@@ -11,7 +11,7 @@ use ureq::Body;
 use ureq::http::request::Parts;
 use ureq::http::{HeaderName, Method, Request, Response};
 
-use crate::net::aws::{Credentials, RESERVED};
+use crate::net::aws::{Credentials, RESERVED, variable};
 use crate::net::http::{Endpoint, HttpError, Session};
 use crate::net::route::Route;
 use crate::net::secret::SecretFile;
@@ -30,6 +30,8 @@ pub(crate) struct S3Options {
     pub(crate) profile: Option<String>,
     pub(crate) addressing: Addressing,
     pub(crate) is_anonymous: bool,
+    /// Whether the user agrees to be billed for the requests.
+    pub(crate) requester_pays: bool,
 }
 
 /// Where a URL has the bucket's name.
@@ -45,7 +47,7 @@ pub(crate) enum Addressing {
 /// Everything that decides the URL, except a region that only the server knows.
 #[derive(Debug)]
 pub(super) struct Location {
-    bucket: String,
+    pub(super) bucket: String,
     endpoint: Option<String>,
     region: Option<String>,
     pub(super) profile: Option<String>,
@@ -91,12 +93,18 @@ impl Location {
             return Err("expected s3://BUCKET/PREFIX. The option s3.endpoint names another server than AWS"
                 .to_owned());
         }
-        let (region, endpoint) = credentials.region_and_endpoint()?;
+        let (region, profiles) = credentials.region_and_profiles()?;
+        if options.is_anonymous {
+            profiles.warn_if_missing();
+        }
+        let endpoint = match &options.endpoint {
+            Some(url) => Some(url.clone()),
+            None => profiles.s3_endpoint(variable)?,
+        };
         let is_set = |text: &String| !text.is_empty();
-        let of_s3 = std::env::var("AWS_ENDPOINT_URL_S3").ok();
         Ok(Self {
             bucket: bucket.to_owned(),
-            endpoint: [options.endpoint.clone(), of_s3, endpoint].into_iter().flatten().find(is_set),
+            endpoint,
             region: [options.region.clone(), region].into_iter().flatten().find(is_set),
             profile: options.profile.clone(),
             addressing: options.addressing,

@@ -51,7 +51,7 @@ impl Bucket {
         };
         self.request(request, |answer| {
             if encryption.is_some() && !answer.headers().contains_key(ENCRYPTION) {
-                return Err(Failure::Lasting(io::Error::other(
+                return Err(Failure::lasting(io::Error::other(
                     "the server has stored the object without encryption",
                 )));
             }

@@ -6,11 +6,12 @@ use md5::{Digest, Md5};
 use p12_keystore::Pkcs12Archive;
 use p12_keystore::error::Error;
 
-use super::der::{OCTET_STRING, SEQUENCE, content, encode};
+use super::ciphers;
+use super::der::{OCTET_STRING, SEQUENCE, content, element, encode};
 
 const WRONG_PASSWORD: &str = "ssl.key.password is wrong, or the key is damaged";
-const UNSUPPORTED: &str =
-    "its key has an encryption that is not supported. Encrypt it again with openssl pkcs8 -topk8";
+const TOO_SLOW: &str =
+    "its encryption takes too many iterations or too much memory. Encrypt it again with openssl pkcs8 -topk8";
 
 /// Decrypts an `ENCRYPTED PRIVATE KEY`.
 ///
@@ -18,11 +19,24 @@ const UNSUPPORTED: &str =
 /// PKCS12 has these rules and the newer PBES2, but only for whole stores. So the key is put into a store.
 pub(super) fn decrypt_pkcs8(encrypted: &[u8], password: &str) -> Result<Vec<u8>, &'static str> {
     let archive = Pkcs12Archive::from_pkcs12(&store_with(encrypted).ok_or(WRONG_PASSWORD)?, password);
-    let archive = archive.map_err(|error| match error {
-        Error::UnsupportedEncryptionScheme => UNSUPPORTED,
-        _ => WRONG_PASSWORD,
+    let archive = archive.map_err(|error| {
+        ciphers::unsupported_in(encrypted).unwrap_or(match error {
+            Error::UnsupportedEncryptionScheme => ciphers::UNKNOWN,
+            Error::InvalidParameters => TOO_SLOW,
+            _ if has_unknown_scheme(encrypted) => ciphers::UNKNOWN,
+            _ => WRONG_PASSWORD,
+        })
     })?;
     Ok(archive.keys.first().ok_or(WRONG_PASSWORD)?.key.as_der().to_vec())
+}
+
+/// Whether a key is encrypted by PBES2, with parameters that the library can't parse.
+fn has_unknown_scheme(encrypted: &[u8]) -> bool {
+    let scheme = content(encrypted, SEQUENCE)
+        .and_then(|(parts, _)| element(parts))
+        .map_or(&[][..], |(first, _)| first);
+    memchr::memmem::find(scheme, pkcs5::pbes2::PBES2_OID.as_bytes()).is_some()
+        && pkcs5::EncryptionScheme::try_from(scheme).is_err()
 }
 
 /// Builds a PKCS12 store (RFC 7292) with one encrypted key and no checksum.
@@ -43,7 +57,7 @@ pub(super) fn decrypt_traditional(
     encrypted: &[u8],
     password: &str,
 ) -> Result<Vec<u8>, &'static str> {
-    let (cipher, digits) = header.split_once(',').ok_or(UNSUPPORTED)?;
+    let (cipher, digits) = header.split_once(',').ok_or_else(|| ciphers::unsupported_name(header))?;
     let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
     let iv: Vec<u8> = (0..digits.len()).step_by(2).map_while(byte).collect();
     // OpenSSL's EVP_BytesToKey with one round.
@@ -55,7 +69,8 @@ pub(super) fn decrypt_traditional(
         "AES-192-CBC" => cbc::<aes::Aes192>(&key, &iv, encrypted),
         "AES-256-CBC" => cbc::<aes::Aes256>(&key, &iv, encrypted),
         "DES-EDE3-CBC" => cbc::<des::TdesEde3>(&key, &iv, encrypted),
-        _ => return Err(UNSUPPORTED),
+        "DES-CBC" => cbc::<des::Des>(&key, &iv, encrypted),
+        _ => return Err(ciphers::unsupported_name(cipher)),
     };
     // With a wrong password, the padding is still right once in 256 times.
     decrypted

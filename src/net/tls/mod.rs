@@ -6,13 +6,14 @@
 //! |---|---|
 //! | `store` | files with certificates and keys, told apart by their content |
 //! | `pem`, `jks`, `pkcs12` | the three formats of these files |
-//! | `encrypted_key` | PEM keys with a password |
+//! | `encrypted_key`, `ciphers` | PEM keys with a password; the encryptions that are refused |
 //! | `identity`, `ec_key` | the client's key and its certificates |
 //! | `verifier`, `revocation` | the check of the server's certificate |
 //! | `algorithms` | the versions and cipher suites that the settings allow |
 //! | `der` | elements of ASN.1 |
 
 pub(crate) mod algorithms;
+mod ciphers;
 mod der;
 mod ec_key;
 mod encrypted_key;

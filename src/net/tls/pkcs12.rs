@@ -4,13 +4,16 @@ use p12_keystore::error::Error;
 use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
+use super::ciphers;
 use super::store::Contents;
 
 pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Contents, &'static str> {
     let store = KeyStore::from_pkcs12(bytes, password, Pkcs12ImportPolicy::Relaxed);
     let mut contents = Contents::default();
     let certificate = |one: &Certificate| CertificateDer::from(one.as_der().to_vec());
-    for (_, entry) in store.map_err(|error| fault(&error))?.entries() {
+    for (_, entry) in
+        store.map_err(|error| ciphers::unsupported_in(bytes).unwrap_or(fault(&error)))?.entries()
+    {
         match entry {
             KeyStoreEntry::Certificate(one) => contents.certificates.push(certificate(one)),
             KeyStoreEntry::PrivateKeyChain(chain) => {

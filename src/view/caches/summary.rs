@@ -147,6 +147,14 @@ impl RecordCounts {
 }
 
 impl Summary {
+    /// Whether decompressing these batches takes much longer than rendering their records.
+    pub(in crate::view) fn has_slow_codec(&self) -> bool {
+        CODECS
+            .iter()
+            .zip(&self.codecs)
+            .any(|(codec, sizes)| matches!(codec, Codec::Gzip | Codec::Zstd) && sizes.batches > 0)
+    }
+
     /// Adds a batch.
     pub fn add(&mut self, header: &Header, counted: &BatchCounts) {
         self.batches += 1;

@@ -107,7 +107,7 @@ impl<'a> Frontier<'a> {
         )
     }
 
-    /// Like [`Self::advance`], on all cores. This pays if records are decoded, which takes much longer than copying their output.
+    /// Like [`Self::advance`], on all cores. This pays if records are decoded or have a slow codec, which takes much longer than copying their output.
     pub(super) fn render_on_all_cores(&mut self, scan: Scan<'_>, bytes: u64) -> Result<(), LogError> {
         let (reader, stop) = (self.reader, self.at.position.plus(bytes));
         let (is_enough, all_bytes) = (AtomicBool::new(false), AtomicUsize::new(0));

@@ -295,7 +295,9 @@ impl SegmentMap {
             && !snapshot.is_background()
             && len > start.position.plus(PARALLEL_RENDER_BYTES).0
             && format.is_some_and(|format| {
-                snapshot.renderer.schemas_for(format).is_some() && snapshot.renderer.has_decoded(format)
+                self.measured.read().summary.has_slow_codec()
+                    || snapshot.renderer.schemas_for(format).is_some()
+                        && snapshot.renderer.has_decoded(format)
             });
         // In a bucket the steps begin small and double, so that a few records don't cost megabytes.
         let least = if snapshot.partition.has_far_files() { FIRST_FAR_STEP_BYTES } else { STEP_BYTES };

@@ -79,7 +79,8 @@ impl WriteError {
             } => false,
             // Two more columns would make another one the key.
             Self::Append(AppendError::NoKey) => format == LineFormat::Jsonl,
-            Self::Line { .. } | Self::Append(AppendError::TooLarge { .. }) => true,
+            Self::Line { .. }
+            | Self::Append(AppendError::TooLarge { .. } | AppendError::RequestTooLarge { .. }) => true,
             Self::Append(_) | Self::Partly { .. } | Self::Ended => false,
         }
     }
@@ -88,7 +89,7 @@ impl WriteError {
     pub(super) fn too_long(&self) -> Option<LineError> {
         match self {
             Self::Line { error: error @ LineError::TooLong { .. }, .. } => Some(error.clone()),
-            Self::Append(AppendError::TooLarge { limit }) => {
+            Self::Append(AppendError::TooLarge { limit } | AppendError::RequestTooLarge { limit, .. }) => {
                 Some(LineError::TooLong { len: limit.saturating_add(1), most: *limit })
             }
             _ => None,

@@ -9,8 +9,10 @@
 pub use crate::view::lines::refusal::WriteError;
 
 use crate::decode::Encoder;
+use crate::format::batch::Codec;
 use crate::format::batch_builder::BatchBuilder;
 use crate::log::append::appender::AppendError;
+use crate::log::append::config::{fits_alone, largest_record};
 use crate::log::append::routing::Origin;
 use crate::log::append::sink::{Sink, SinkAppending};
 use crate::units::Timestamp;
@@ -72,15 +74,21 @@ pub struct Written {
     pub refused: Option<WriteError>,
 }
 
+/// The limit for a line that may be longer than its record.
+fn longest_line(sink: &Sink) -> usize {
+    largest_record(sink.compression().codec, sink.max_batch_bytes().saturating_mul(LINE_FACTOR))
+}
+
 impl LineWriter {
     /// Creates a writer for lines of this format.
     pub fn new(format: LineFormat, sink: impl Into<Sink>) -> Self {
         let sink = sink.into();
-        let most = sink.max_batch_bytes();
         let most = match format {
-            LineFormat::Tsv | LineFormat::Csv | LineFormat::Jsonl => most.saturating_mul(LINE_FACTOR),
-            // The unfinished value must fit into a batch when the file is closed.
-            LineFormat::Text | LineFormat::Nul | LineFormat::Blob => BatchBuilder::longest_value(most),
+            LineFormat::Tsv | LineFormat::Csv | LineFormat::Jsonl => longest_line(&sink),
+            // The unfinished value must fit into a batch when the file is closed. With a codec, only the whole value tells that.
+            LineFormat::Text | LineFormat::Nul | LineFormat::Blob => {
+                BatchBuilder::longest_value(largest_record(sink.compression().codec, sink.max_batch_bytes()))
+            }
         };
         let mut reader = LineReader::new(format, !matches!(sink, Sink::Topic(_)));
         reader.table.is_compacted = sink.needs_keys();
@@ -101,8 +109,7 @@ impl LineWriter {
         reader.types.encodings = options.csv.encodings;
         reader.types.may_have_rules = options.may_have_rules;
         if reader.types.may_change_values() {
-            self.assembler =
-                LineAssembler::new(reader.format, self.to.sink.max_batch_bytes().saturating_mul(LINE_FACTOR));
+            self.assembler = LineAssembler::new(reader.format, longest_line(&self.to.sink));
         }
         (reader.table.options, reader.options) = (options.csv.clone(), options);
         self
@@ -217,17 +224,18 @@ impl LineWriter {
     /// Checks whether [`Self::end_record`] would refuse the unfinished record, as far as that is known without appending it.
     pub(crate) fn check_unfinished(&mut self) -> Result<(), WriteError> {
         let (reader, rest) = (&mut self.to.reader, self.assembler.rest());
+        let compression = self.to.sink.compression();
+        let is_size_known = !reader.types.may_change_values() && compression.codec == Codec::None;
         // Other formats are checked while they are written.
-        if !reader.format.has_keys() && (rest.is_empty() || !reader.types.may_change_values()) {
+        if !reader.format.has_keys() && (rest.is_empty() || is_size_known) {
             return Ok(());
         }
         let before = (reader.table.clone(), reader.types.encoder.warnings.clone());
         let record = reader.read(rest).and_then(|record| reader.table.check_end().map(|()| record));
         (reader.table, reader.types.encoder.warnings) = before;
         let Some(record) = record.map_err(|error| WriteError::of_line(rest, error))? else { return Ok(()) };
-        let len: usize = [&record.key, &record.value].into_iter().flatten().map(|bytes| bytes.len()).sum();
         let limit = self.to.sink.max_batch_bytes();
-        if len > BatchBuilder::longest_value(limit) {
+        if !fits_alone(&record.as_new(&record.headers(), Timestamp(0)), compression, limit) {
             return Err(AppendError::TooLarge { limit }.into());
         }
         Ok(self.to.sink.reserve(self.reserved, self.reserved, record.key.is_some())?)

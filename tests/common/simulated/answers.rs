@@ -87,6 +87,9 @@ impl State {
             (partition.leader_id, partition.error_code) =
                 (BrokerId(-1), ResponseError::LeaderNotAvailable.code());
         }
+        if self.hides_history {
+            return described.with_name(Some(topic()));
+        }
         described
             .with_name(Some(topic()))
             .with_topic_id("00000000-0000-0000-0000-000000000003".parse().unwrap())

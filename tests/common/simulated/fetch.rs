@@ -8,10 +8,13 @@ use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{EpochEndOffset, FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse};
+use kafka_protocol::records::Compression;
 use parking_lot::{Condvar, MutexGuard};
 
 use super::answers::topic;
+use super::log::Batch;
 use super::{Damage, Fault, Log, State};
+use crate::common::batches::Plan;
 
 /// The session epochs of a full request that wants a session, and of one that doesn't.
 const NEW_SESSION: i32 = 0;
@@ -167,6 +170,9 @@ impl State {
                 Ok(data
                     .with_diverging_epoch(EpochEndOffset::default().with_epoch(epoch).with_end_offset(end)))
             }
+            Outcome::Batches(batches) if self.cuts_anew && !batches.is_empty() => {
+                Ok(data.with_records(Some(self.cut_anew(requested).into())))
+            }
             Outcome::Batches(batches) => {
                 Ok(data.with_records(Some(self.send(requested, batches, room).into())))
             }
@@ -200,6 +206,23 @@ impl State {
             damage.apply(&mut bytes[positions], chosen, &mut self.numbers);
         }
         *room = Room { bytes: room.bytes.saturating_sub(bytes.len()), is_empty: false };
+        self.traffic.batch_bytes += bytes.len();
+        bytes
+    }
+
+    /// Returns a few batches of any length and codec. The first one may begin before the requested offset.
+    fn cut_anew(&mut self, requested: &FetchPartition) -> Vec<u8> {
+        let log = &self.logs[requested.partition as usize];
+        let first = requested.fetch_offset - [0, 0, 3][self.numbers.below(3)];
+        let mut records = log.records().filter(|record| record.offset >= first).cloned().peekable();
+        let mut bytes = Vec::new();
+        for _ in 0..=self.numbers.below(3) {
+            if records.peek().is_some() {
+                let own = records.by_ref().take(4 + self.numbers.below(30)).collect();
+                let plan = Plan::of(own, [Compression::None, Compression::Lz4][self.numbers.below(2)]);
+                bytes.extend(Batch::new(plan, if self.hides_history { -1 } else { 0 }).bytes);
+            }
+        }
         self.traffic.batch_bytes += bytes.len();
         bytes
     }

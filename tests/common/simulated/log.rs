@@ -38,7 +38,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    fn new(plan: Plan, epoch: i32) -> Self {
+    pub(super) fn new(plan: Plan, epoch: i32) -> Self {
         let mut bytes = batches::encode(&plan).remove(0).bytes;
         bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
         Self { plan, epoch, bytes, was_damaged: false }

@@ -48,6 +48,10 @@ pub struct State {
     /// The brokers accept connections, but answer nothing.
     pub is_silent: bool,
     pub writes: Writes,
+    /// The brokers make other batches for each fetch, as some services do.
+    pub cuts_anew: bool,
+    /// The topic has no id, and new batches have no leader epoch. So a client can only compare records.
+    pub hides_history: bool,
     traffic: Traffic,
     ports: Vec<i32>,
     sessions: fetch::Sessions,
@@ -73,6 +77,8 @@ impl SimulatedCluster {
             faults: Vec::new(),
             fetch_max_bytes: 55 << 20,
             is_silent: false,
+            cuts_anew: false,
+            hides_history: false,
             writes: Writes::default(),
             traffic: Traffic::default(),
             ports: Vec::new(),

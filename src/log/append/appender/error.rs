@@ -15,6 +15,16 @@ pub enum AppendError {
         /// The largest batch in bytes.
         limit: usize,
     },
+    /// The record alone makes a request above the client's `max.request.size`.
+    #[error(
+        "the record needs a request of {bytes} bytes, and the client's max.request.size is {limit}; -X max.request.size=BYTES raises it"
+    )]
+    RequestTooLarge {
+        /// The size of that request.
+        bytes: usize,
+        /// The largest request in bytes.
+        limit: usize,
+    },
     /// The directory or its lock file was moved or replaced, so another writer may use the directory.
     #[error(
         "{}: moved, removed or replaced after it was locked, so another writer may use the data directory. Nothing more is written \

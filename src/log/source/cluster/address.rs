@@ -42,7 +42,7 @@ pub(crate) fn registry_of(spec: &str, options: &ClientOptions) -> Result<Option<
         Some(file) => (file, read_given(file).map_err(|error| not_a_source(file, &error.to_string()))?),
         None => client_file(source).map_or((Path::new("the registry"), Vec::new()), |text| (source, text)),
     };
-    let registry = Registry::assemble(&text, place.parent().unwrap_or(Path::new("")), options);
+    let registry = Registry::assemble(&text, place, options);
     registry.map_err(|error| not_a_source(place, &error.to_string()))
 }
 
@@ -86,7 +86,7 @@ fn settings_of_cluster(spec: &str, options: &ClientOptions) -> Result<Option<Set
             }
         },
     };
-    let settings = Settings::assemble(address, &text, place.parent().unwrap_or(Path::new("")), options);
+    let settings = Settings::assemble(address, &text, place, options);
     settings.map(Some).map_err(|error| refused(place, error))
 }
 

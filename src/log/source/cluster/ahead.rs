@@ -17,9 +17,11 @@ use crate::log::source::cluster::outages::CHECK_INTERVAL;
 use crate::log::source::cluster::partition::{ClusterPartition, State};
 use crate::log::source::cluster::queues::Work;
 use crate::log::source::cluster::readers::Reader;
+use crate::log::source::cluster::runs::Stored;
 use crate::log::source::cluster::shared::Shared;
 use crate::log::source::cluster::sweep::{PAUSE, Progress, Start};
 use crate::log::source::cluster::wants::{Want, Wants};
+use crate::net::retry;
 use crate::units::Offset;
 
 /// The size of a reader's first fetch. It is a little more than the largest batch that brokers accept by default.
@@ -32,6 +34,8 @@ const MIN_FETCH_BYTES: u64 = 32 << 10;
 const MAX_AHEAD_BYTES: u64 = 192 << 20;
 /// The bytes that may be fetched ahead, beyond as many as were read.
 const HEAD_START_BYTES: u64 = 256 << 10;
+/// Without a cache, the records of a longer read are not kept for a second one.
+const LONG_READ_BYTES: u64 = 32 << 20;
 
 impl State {
     /// Moves a reader into the run at `offsets.start`. Returns the bytes of that run, and whether the partition has to be queued.
@@ -40,6 +44,12 @@ impl State {
         let (from, extent) = (run.from, run.extent());
         let reader = self.readers.at(offsets.start).filter(|reader| reader.run.end == offsets.start)?;
         let has_read_on = !reader.run.is_empty();
+        // The reader may still render the run that it leaves, but not the one before that.
+        let passed =
+            self.runs.holding(reader.run.start.plus(-1)).filter(|_| reader.read_bytes > LONG_READ_BYTES);
+        if let Some(Stored::Cached(entry, _)) = passed.map(|run| run.stored()) {
+            shared.cache.release(&entry);
+        }
         (reader.run, reader.until) = (from..extent.next, offsets.end);
         reader.read_bytes += extent.len;
         // A run is also short where a broker's segment ends, so a long read doesn't begin small again.
@@ -137,6 +147,7 @@ impl Shared {
                 self.outages.give_up(partition, &mut state, &failure);
                 break failure;
             }
+            state.wants.trouble.failure.as_ref().inspect(|failure| retry::notice(began, &failure.cause));
             partition.changed.wait_for(&mut state, left.min(CHECK_INTERVAL));
         };
         state.wants.cancel(from);

@@ -195,7 +195,15 @@ impl Checked {
     fn doubt_until(&self, end: usize, records: &[u8], expected: &Expected) -> Option<Self> {
         let is_sure = self.is_placed && !self.bytes.is_empty();
         let sure = if is_sure { self.clone() } else { Self::nothing(expected) };
-        let doubt = Some(Doubt(hash(0, records.get(sure.bytes.end..end).unwrap_or_default())));
+        // Of a sound batch only the fields outside its checksum are in doubt. A broker may cut the rest differently each time.
+        let add = |before, entry| match read(entry, expected) {
+            Some((first, batch)) => hash(
+                hash(before, &first.0.to_be_bytes()),
+                &batch.epoch.map_or(-1, |epoch| epoch.0).to_be_bytes(),
+            ),
+            None => hash(before, entry),
+        };
+        let doubt = Some(Doubt(entries(records.get(sure.bytes.end..end).unwrap_or_default()).fold(0, add)));
         (doubt != expected.doubted).then_some(Self { doubt, ..sure })
     }
 

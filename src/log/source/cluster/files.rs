@@ -6,9 +6,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use bytes::Bytes;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-use crate::client::{FetchOptions, Pauses};
+use crate::client::FetchOptions;
 use crate::log::files::ReadAt;
 use crate::log::source::cluster::check::{Expected, check, fingerprint};
 use crate::log::source::cluster::failures::Failure;
@@ -17,6 +18,7 @@ use crate::log::source::cluster::partition::ClusterPartition;
 use crate::log::source::cluster::runs::{Extent, Run, Stored, copy_from};
 use crate::log::source::cluster::shared::Shared;
 use crate::log::source::{FileState, OpenFile, SegmentId};
+use crate::net::retry::Pauses;
 use crate::units::{Offset, Timestamp};
 
 /// Returns the state of a file whose newest record has this time.
@@ -41,7 +43,7 @@ impl OpenRun {
         if self.run.read(&self.shared.cache, buffer, position)? {
             return Ok(());
         }
-        let bytes = self.same_batches(self.run.extent())?;
+        let bytes = Bytes::from(self.same_batches(self.run.extent())?);
         let entry = if self.shared.cache.take_share(bytes.len() as u64) {
             self.shared.save(&self.partition, &self.run, &bytes)?
         } else {
@@ -68,6 +70,7 @@ impl OpenRun {
 
     /// Returns the batches that the cluster has at the run's offsets.
     fn fetch_again(&self, extent: Extent) -> Result<Vec<u8>, Failure> {
+        const SILENT: &str = "the broker has records, but doesn't send them";
         let log_start = self.partition.state.lock().offsets().start;
         let mut expected = Expected::within(self.run.from.max(log_start)..extent.next, self.shared.limits);
         let (mut bytes, mut pauses, mut progressed) = (Vec::new(), Pauses::new(), Instant::now());
@@ -76,18 +79,20 @@ impl OpenRun {
             let options = FetchOptions { max_bytes, ..self.shared.fetch_options(FETCH_WAIT) };
             let fetched = self.shared.cluster.fetch(&self.partition.info.name, expected.from, options);
             let fetched = fetched.map_err(|error| Failure::from(&error))?;
-            let checked = check(&fetched.records, &expected);
-            bytes.extend_from_slice(fetched.records.get(checked.bytes).unwrap_or_default());
+            // The run may have been cut like this. The caller compares the result.
+            let records = self
+                .shared
+                .cut_to(&fetched.records, &(self.run.from..extent.next), |_, _| true)
+                .unwrap_or(fetched.records);
+            let checked = check(&records, &expected);
+            bytes.extend_from_slice(records.get(checked.bytes).unwrap_or_default());
             (expected.from, expected.doubted) = (checked.offsets.end, checked.doubt);
             if checked.conflict.is_some() {
                 break;
             } else if !checked.offsets.is_empty() {
                 progressed = Instant::now();
-            } else if !pauses.sleep_before(progressed + self.shared.cluster.settings().timeout) {
-                return Err(Failure::new(
-                    io::ErrorKind::TimedOut,
-                    "the broker has records, but doesn't send them",
-                ));
+            } else if !pauses.sleep_before(progressed + self.shared.cluster.settings().timeout, &SILENT) {
+                return Err(Failure::new(io::ErrorKind::TimedOut, SILENT));
             }
         }
         Ok(bytes)

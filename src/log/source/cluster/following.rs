@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use crate::client::{BrokerId, ClientError, FetchSession, Fetched, Metadata, Pauses};
+use crate::client::{BrokerId, ClientError, FetchSession, Fetched, Metadata};
 use crate::log::source::cluster::answers::Need;
 use crate::log::source::cluster::failures::is_out_of_range;
 use crate::log::source::cluster::followed::{FollowedSet, WatchedPartition};
@@ -20,6 +20,7 @@ use crate::log::source::cluster::partition::ClusterPartition;
 use crate::log::source::cluster::queues::Work;
 use crate::log::source::cluster::shared::Shared;
 use crate::log::watch::{Watch, Watched};
+use crate::net::retry::Pauses;
 use crate::units::Offset;
 
 /// How long a broker may hold back its answer. A partition that is followed later joins after at most this long.

@@ -105,11 +105,13 @@ impl Shared {
         sender: (BrokerId, Need),
     ) -> Option<Checked> {
         let expected = self.expected(at, fetched.high_watermark);
-        let checked = expected.map(|expected| check(&fetched.records, &Expected { doubted, ..expected }));
+        let mut records = fetched.records.clone();
+        let checked =
+            expected.map(|expected| self.check_answer(at, &mut records, &Expected { doubted, ..expected }));
         if let Some(checked) = &checked {
             at.partition.topic.note_batches(checked);
             at.partition.state.lock().is_irregular |= checked.is_irregular;
-            self.store(at, checked, &fetched.records, keep);
+            self.store(at, checked, &records, keep);
         }
         let mut state = at.partition.state.lock();
         if let Some(bounds) = at.bounds_in(&state) {
@@ -119,6 +121,18 @@ impl Shared {
             }
         }
         checked
+    }
+
+    /// Checks an answer. If other runs have some of its records, those are removed from it.
+    fn check_answer(&self, at: &Position, records: &mut Bytes, expected: &Expected) -> Checked {
+        let checked = check(records, expected);
+        let is_odd = checked.doubt.is_some() || checked.conflict.is_some();
+        let Some(shorter) = is_odd.then(|| self.without_overlaps(&at.partition, records, expected)).flatten()
+        else {
+            return checked;
+        };
+        *records = shorter;
+        check(records, expected)
     }
 
     fn store(&self, at: &Position, checked: &Checked, records: &Bytes, keep: Keep) {

@@ -17,6 +17,7 @@
 //! | `queues` | the threads of each broker, and the pauses between attempts |
 //! | `offsets` | requests for offsets, and which partitions share one |
 //! | `validation` | notices that a new leader lacks records that were fetched |
+//! | `recut` | tells the same records in other batches from a truncation |
 //! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
 //! | `fetcher`, `intake` | requests for records; makes a run of an answer |
 //! | `log_end` | finds out whether a log ends in offsets without a batch |
@@ -39,6 +40,7 @@ mod outages;
 mod partition;
 mod queues;
 mod readers;
+mod recut;
 mod runs;
 mod saved;
 mod shared;

@@ -19,6 +19,7 @@ use crate::log::source::cluster::queues::Work;
 use crate::log::source::cluster::shared::Shared;
 use crate::log::source::cluster::walks::{Reach, Walk};
 use crate::log::source::on_demand::{Detail, caller};
+use crate::net::retry;
 use crate::units::{Offset, Timestamp};
 
 /// The time limit of [`Patience::Short`].
@@ -148,6 +149,7 @@ impl Shared {
             if left.is_zero() {
                 return Err(self.stop_waiting(partition, &mut state, began));
             }
+            state.questions.failure.as_ref().inspect(|failure| retry::notice(began, &failure.cause));
             partition.changed.wait_for(&mut state, left.min(CHECK_INTERVAL));
         }
     }

@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::client::{BrokerId, Pauses, reuse_buffers};
+use crate::client::{BrokerId, reuse_buffers};
 use crate::log::source::cluster::partition::ClusterPartition;
 use crate::log::source::cluster::shared::Shared;
+use crate::net::retry::Pauses;
 
 /// How long a thread waits for more work before it ends.
 const IDLE_TIME: Duration = Duration::from_millis(500);

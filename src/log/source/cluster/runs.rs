@@ -125,6 +125,12 @@ impl Run {
         }
     }
 
+    /// Returns all batches; `None` if the cache has lost them.
+    pub(super) fn read_all(&self, cache: &DiskCache) -> Option<Vec<u8>> {
+        let mut bytes = vec![0; usize::try_from(self.extent().len).ok()?];
+        self.read(cache, &mut bytes, 0).ok()?.then_some(bytes)
+    }
+
     /// Whether the batches can be read without fetching them again.
     pub(super) fn is_local(&self) -> bool {
         match self.stored() {

@@ -59,7 +59,7 @@ impl Shared {
     }
 
     /// Writes the batches of a run to the cache, under a name if later processes may use them.
-    pub(super) fn save(&self, partition: &ClusterPartition, run: &Run, bytes: &[u8]) -> io::Result<Entry> {
+    pub(super) fn save(&self, partition: &ClusterPartition, run: &Run, bytes: &Bytes) -> io::Result<Entry> {
         let (from, extent, fetched) = (run.from, run.extent(), run.fetched);
         // A later process asks the broker again about damage, since its disk may have been repaired.
         let Some((folder, last)) =
@@ -80,13 +80,20 @@ impl Shared {
             let (_, run) = loaded.as_ref()?;
             let last = run.extent().last?;
             let (next, evidence) = (last.offset.next(), Evidence::Batch(last));
-            Some(Claim { partition: &at.partition, term: at.term, from: run.from, next, evidence })
+            Some(Claim {
+                partition: &at.partition,
+                term: at.term,
+                from: run.from,
+                next,
+                evidence,
+                run: Some(run.clone()),
+            })
         });
         let mut verdicts = self.judge(broker, &claims.collect::<Vec<_>>()).into_iter();
         let (mut served, mut others) = (Vec::new(), Vec::new());
         for (job, loaded) in jobs.into_iter().zip(loaded) {
             let is_served = loaded.is_some_and(|(saved, run)| match verdicts.next() {
-                Some(Ok(None)) => job.at.add(run),
+                Some(Ok(None)) => Arc::into_inner(run).is_some_and(|run| job.at.add(run)),
                 Some(Ok(Some(_))) => {
                     job.at.partition.topic.store.remove(&self.cache, &saved);
                     false
@@ -100,7 +107,7 @@ impl Shared {
     }
 
     /// Reads the saved run that holds a position. The result has at least one batch. A file that is of no use is deleted.
-    fn load(&self, at: &Position) -> Option<(SavedRun, Run)> {
+    fn load(&self, at: &Position) -> Option<(SavedRun, Arc<Run>)> {
         let topic = &at.partition.topic;
         let saved = topic.store.holding(&self.cache, at.partition.info.name.partition, at.from)?;
         let expected = self.expected(at, saved.next)?;
@@ -118,6 +125,6 @@ impl Shared {
         if run.is_none() {
             topic.store.remove(&self.cache, &saved);
         }
-        Some((saved, run?))
+        Some((saved, Arc::new(run?)))
     }
 }

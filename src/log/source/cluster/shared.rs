@@ -38,6 +38,8 @@ pub(super) struct Shared {
     pub(super) is_closed: AtomicBool,
     /// See [`OnDemand::begin_scan`](crate::log::source::on_demand::OnDemand::begin_scan).
     pub(super) is_scan: AtomicBool,
+    /// Set once a broker has sent the same records in other batches, see [`recut`](super::recut).
+    pub(super) cuts_anew: AtomicBool,
     /// How often a reader has come to its next run.
     pub(super) entered_runs: AtomicU64,
     /// Shared by the threads that write runs to the cache. A command waits for them before it ends.
@@ -56,6 +58,11 @@ struct KnownPartitions {
 
 impl Shared {
     pub(super) fn new(path: Arc<Path>, cluster: Cluster, limits: Limits) -> Self {
+        let cache = DiskCache::default();
+        cache.set_source(
+            cluster.last_metadata().cluster_id.as_deref().unwrap_or_default(),
+            path.display().to_string(),
+        );
         Self {
             topics: Topics::new(cluster.clone(), path.clone()),
             outages: Outages::new(&cluster),
@@ -63,7 +70,8 @@ impl Shared {
             path,
             cluster,
             limits,
-            cache: DiskCache::default(),
+            cache,
+            cuts_anew: AtomicBool::new(false),
             known: Mutex::default(),
             queues: Queues::default(),
             followed: Followed::default(),

@@ -6,19 +6,21 @@
 //! An empty answer, a time-out or a new leader never drops a run.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::client::{At, BrokerId, ClientError, EpochEnd, FetchPosition, Fetched};
-use crate::format::batch::Header;
+use crate::format::batch::{Batch, Header};
 use crate::log::source::cluster::check::{LastBatch, entries, fingerprint};
 use crate::log::source::cluster::failures::{Failure, is_out_of_range};
 use crate::log::source::cluster::offsets::Asked;
 use crate::log::source::cluster::partition::{ClusterPartition, Term};
+use crate::log::source::cluster::runs::Run;
 use crate::log::source::cluster::shared::Shared;
 use crate::units::{LeaderEpoch, Offset};
 
 /// Offsets that were seen, and that the log of `term` may lack.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Claim<'a> {
     pub(super) partition: &'a ClusterPartition,
     pub(super) term: Term,
@@ -26,6 +28,8 @@ pub(super) struct Claim<'a> {
     pub(super) from: Offset,
     pub(super) next: Offset,
     pub(super) evidence: Evidence,
+    /// The run that has the batch of the evidence.
+    pub(super) run: Option<Arc<Run>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -60,8 +64,9 @@ impl Shared {
     ) -> Vec<&'a mut Asked> {
         let claims: Vec<_> = asked.iter().map(|one| claim(one)).collect();
         let mut verdicts =
-            self.judge(broker, &claims.iter().flatten().copied().collect::<Vec<_>>()).into_iter();
-        let verdicts: Vec<_> = claims.iter().map(|claim| claim.and_then(|_| verdicts.next())).collect();
+            self.judge(broker, &claims.iter().flatten().cloned().collect::<Vec<_>>()).into_iter();
+        let verdicts: Vec<_> =
+            claims.iter().map(|claim| claim.as_ref().and_then(|_| verdicts.next())).collect();
         let mut verdicts = verdicts.into_iter();
         asked.retain_mut(|one| match verdicts.next().flatten() {
             Some(Ok(Some(offset))) => {
@@ -89,8 +94,7 @@ impl Shared {
             .get(&(asked.term.epoch, last.epoch?))
             .filter(|found| Some(found.epoch) < last.epoch)?;
         drop(state);
-        let mut bytes = vec![0; usize::try_from(run.extent().len).ok()?];
-        run.read(&self.cache, &mut bytes, 0).ok().filter(|is_read| *is_read)?;
+        let bytes = run.read_all(&self.cache)?;
         let headers = entries(&bytes).filter_map(|entry| Header::peek(entry).ok());
         let own = headers
             .filter(|header| header.leader_epoch == Some(common.epoch) && header.first_known() < common.end);
@@ -142,7 +146,7 @@ impl Shared {
         let answers = self.cluster.fetch_from(broker, &positions, options, None);
         let answers = answers.map_or_else(|error| vec![Err(error); open.len()], |answer| answer.partitions);
         for ((claim, verdict), answer) in open.into_iter().zip(answers) {
-            *verdict = claim.compare(answer);
+            *verdict = claim.compare(answer, self);
         }
     }
 }
@@ -160,10 +164,17 @@ fn begin_validation(asked: &Asked) -> bool {
 fn claim_of_last_run(asked: &Asked) -> Option<Claim<'_>> {
     let start = asked.offset(At::Start)?;
     let state = asked.partition.state.lock();
-    let (from, last) = state.runs.iter().rev().find_map(|run| Some((run.from, run.extent().last?)))?;
+    let (run, last) = state.runs.iter().rev().find_map(|run| Some((run.clone(), run.extent().last?)))?;
     // Retention has deleted this batch, and all before it.
     let (next, evidence) = (last.offset.next(), Evidence::Batch(last));
-    (start < next).then_some(Claim { partition: &asked.partition, term: asked.term, from, next, evidence })
+    (start < next).then_some(Claim {
+        partition: &asked.partition,
+        term: asked.term,
+        from: run.from,
+        next,
+        evidence,
+        run: Some(run),
+    })
 }
 
 /// A follower may wait at an end before which nothing was fetched.
@@ -177,6 +188,7 @@ fn claim_of_end(asked: &Asked) -> Option<Claim<'_>> {
         from: end.min(old.end),
         next: old.end,
         evidence,
+        run: None,
     };
     // Without an epoch, only an end that has fallen shows a truncation.
     (start < old.end && (end < old.end || claim.epoch().is_some())).then_some(claim)
@@ -226,13 +238,16 @@ impl Claim<'_> {
     }
 
     /// Returns `None` if the answer proves nothing.
-    fn compare(&self, answer: Result<Option<Fetched>, ClientError>) -> Option<Verdict> {
+    fn compare(&self, answer: Result<Option<Fetched>, ClientError>, shared: &Shared) -> Option<Verdict> {
         let is_right = match (answer, self.evidence) {
             (Err(error), _) if is_out_of_range(&error) => false,
             (Err(error), _) => return Some(Err(Failure::from(&error))),
             (Ok(fetched), Evidence::End(_)) => fetched.map(|_| true)?,
             (Ok(fetched), Evidence::Batch(batch)) => {
-                fingerprint(0, entries(&fetched?.records).next()?) == batch.fingerprint
+                let records = fetched?.records;
+                let sent = entries(&records).next()?;
+                let has_same_records = || shared.agrees_with(self.run.as_ref()?, &Batch::parse(sent).ok()?);
+                fingerprint(0, sent) == batch.fingerprint || has_same_records() == Some(true)
             }
         };
         Some(Ok((!is_right).then_some(self.from)))

@@ -1,0 +1,32 @@
+//! The arguments of `topicfs cache`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+const EXAMPLES: &str = "\
+Examples:
+  topicfs cache
+  topicfs cache --clear
+  topicfs cache -o cache_dir=/srv/cache --json
+
+Fetched records go by themselves when they were not used for a day (-o cache_age).
+With -o cache=off, a command or a mount leaves none.";
+
+/// `topicfs cache`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct CacheArgs {
+    /// Delete all of it; running mounts fetch again what they need
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) clear: bool,
+    /// Print JSON for scripts
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Options, separated by commas, such as cache_dir=DIR
+    #[arg(short = 'o', value_name = "OPT,..")]
+    pub(crate) options: Vec<String>,
+    /// A YAML file with the same options; -o overrides it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+}

@@ -1,0 +1,186 @@
+//! Reads the parts of AWS's files `config` and `credentials` that `reqsign` leaves out. The rules are those of boto3.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::sync::Once;
+
+/// No sound chain of roles is longer. The limit ends circles.
+const MAX_ROLES: usize = 16;
+
+/// The values of a section. A nested one has a key such as `s3.endpoint_url`.
+pub(super) type Section = HashMap<String, String>;
+
+/// Both files, and the user's choice of a profile. It has no `Debug`, which would print keys.
+pub(in crate::net) struct Profiles {
+    chosen: String,
+    /// By names such as `profile default` and `services minio`.
+    sections: HashMap<String, Section>,
+}
+
+/// Returns a variable of the environment. An empty one is not set.
+pub(in crate::net) fn variable(name: &str) -> Option<String> {
+    match std::env::var(name).ok().filter(|value| !value.is_empty()) {
+        None if name == "AWS_PROFILE" => variable("AWS_DEFAULT_PROFILE"),
+        value => value,
+    }
+}
+
+impl Profiles {
+    /// `chosen` overrides `AWS_PROFILE`.
+    pub(super) fn load(chosen: Option<&str>) -> Self {
+        let read = |name, default: &str| {
+            let path = variable(name).unwrap_or_else(|| default.to_owned());
+            let path = match path.strip_prefix("~/") {
+                Some(rest) => Path::new(&variable("HOME")?).join(rest),
+                None => PathBuf::from(path),
+            };
+            std::fs::read_to_string(path).ok()
+        };
+        let config = read("AWS_CONFIG_FILE", "~/.aws/config").unwrap_or_default();
+        let credentials = read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials").unwrap_or_default();
+        let of_environment = variable("AWS_PROFILE");
+        Self::parse(chosen.or(of_environment.as_deref()).unwrap_or("default"), &config, &credentials)
+    }
+
+    fn parse(chosen: &str, config: &str, credentials: &str) -> Self {
+        let mut sections: HashMap<String, Section> = HashMap::new();
+        for (name, section) in sections_of(config) {
+            let words = shlex::split(name).unwrap_or_default().join(" ");
+            let name = if words == "default" { "profile default".to_owned() } else { words };
+            sections.entry(name).or_default().extend(section);
+        }
+        for (name, section) in sections_of(credentials) {
+            sections.entry(format!("profile {name}")).or_default().extend(section);
+        }
+        Self { chosen: chosen.to_owned(), sections }
+    }
+
+    /// Fails if the user has named a profile that neither file has.
+    pub(super) fn check_exists(&self) -> Result<(), String> {
+        if self.chosen == "default" || self.profile(&self.chosen).is_some() {
+            return Ok(());
+        }
+        Err(format!(
+            "AWS's files `config` and `credentials` have no profile {:?}; check its name and AWS_PROFILE",
+            self.chosen
+        ))
+    }
+
+    /// Like [`Self::check_exists`], for a user who needs no credentials of a profile.
+    pub(in crate::net) fn warn_if_missing(&self) {
+        static WARNED: Once = Once::new();
+        if let Err(message) = self.check_exists() {
+            WARNED.call_once(|| tracing::warn!("{message}. topicfs goes on without a profile"));
+        }
+    }
+
+    /// Returns the URL of S3 that the environment or the profile names.
+    pub(in crate::net) fn s3_endpoint(
+        &self,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<String>, String> {
+        let own = |key: &str| self.profile(&self.chosen)?.get(key).cloned();
+        let is_ignored = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+            .or_else(|| own("ignore_configured_endpoint_urls"));
+        if is_ignored.is_some_and(|flag| flag.eq_ignore_ascii_case("true")) {
+            return Ok(None);
+        }
+        if let Some(url) = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL")) {
+            return Ok(Some(url));
+        }
+        let services = own("services").map(|name| {
+            let missing = || {
+                format!(
+                    "the AWS profile {:?} needs the section [services {name}], which is missing",
+                    self.chosen
+                )
+            };
+            self.sections.get(&format!("services {name}")).ok_or_else(missing)
+        });
+        let of_services = services.transpose()?.and_then(|services| services.get("s3.endpoint_url").cloned());
+        // The last form is that of a plug-in for AWS's CLI, which the manuals of other stores recommend.
+        Ok(of_services.or_else(|| own("endpoint_url")).or_else(|| own("s3.endpoint_url")))
+    }
+
+    /// Returns the `credential_process` that the profile depends on, and the profiles of the roles to assume after it, in their order.
+    pub(super) fn process(&self) -> Option<(&str, Vec<&Section>)> {
+        let mut profile = self.profile(&self.chosen)?;
+        let mut roles = Vec::new();
+        while profile.contains_key("role_arn") {
+            roles.insert(0, profile);
+            profile = self.profile(profile.get("source_profile")?).filter(|_| roles.len() <= MAX_ROLES)?;
+        }
+        // `reqsign` takes these before a program.
+        let has_other_login =
+            ["aws_access_key_id", "sso_role_name"].iter().any(|key| profile.contains_key(*key));
+        Some((profile.get("credential_process").filter(|_| !has_other_login)?, roles))
+    }
+
+    fn profile(&self, name: &str) -> Option<&Section> {
+        self.sections.get(&format!("profile {name}"))
+    }
+}
+
+/// Parses as Python's `configparser` does: a line belongs to the key before it if it is indented further.
+fn sections_of(text: &str) -> Vec<(&str, Section)> {
+    let pair = |line: &str| {
+        line.split_once(['=', ':'])
+            .map(|(key, value)| (key.trim().to_ascii_lowercase(), value.trim().to_owned()))
+    };
+    let mut sections: Vec<(&str, Section)> = Vec::new();
+    let mut last_key: Option<(String, usize)> = None;
+    for whole in text.trim_start_matches('\u{feff}').lines() {
+        let line = whole.trim();
+        let indent = whole.len() - whole.trim_start().len();
+        if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            sections.push((name.trim(), Section::new()));
+            last_key = None;
+            continue;
+        }
+        let Some((_, section)) =
+            sections.last_mut().filter(|_| !line.is_empty() && !line.starts_with(['#', ';']))
+        else {
+            continue;
+        };
+        match last_key.as_ref().filter(|(_, own)| indent > *own) {
+            Some((outer, _)) => {
+                section.extend(pair(line).map(|(key, value)| (format!("{outer}.{key}"), value)));
+                section.entry(outer.clone()).or_default().extend([" ", line]);
+            }
+            None => {
+                last_key = pair(line).map(|(key, _)| (key, indent));
+                section.extend(pair(line).filter(|(_, value)| !value.is_empty()));
+            }
+        }
+    }
+    sections
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_most_specific_endpoint_counts() {
+        let config = "\u{feff}[default]\r\nendpoint_url = general\r\n\
+                      [profile \"two words\"] # note\n  services = own\n  endpoint_url = general\n\
+                      [profile other]\nservices = sts\nendpoint_url = general\n\
+                      [profile off]\nservices = own\nignore_configured_endpoint_urls = True\n\
+                      [profile typo]\nservices = onw\n\
+                      [services own]\nsts =\n\tendpoint_url = sts\n\ns3 =\n# note\n\tendpoint_url = specific\n\
+                      [services sts]\nsts =\n endpoint_url = sts\n";
+        let endpoint = |name, set: &str| {
+            Profiles::parse(name, config, "").s3_endpoint(|name| (name == set).then(|| "variable".to_owned()))
+        };
+        for (name, set, expected) in [
+            ("default", "", Some("general")),
+            ("two words", "", Some("specific")),
+            ("two words", "AWS_ENDPOINT_URL", Some("variable")),
+            ("other", "", Some("general")),
+            ("off", "AWS_ENDPOINT_URL_S3", None),
+        ] {
+            assert_eq!(endpoint(name, set).unwrap().as_deref(), expected, "{name}");
+        }
+        assert!(endpoint("typo", "").unwrap_err().contains("[services onw]"));
+    }
+}

@@ -1,0 +1,136 @@
+//! What reading leaves on the disk, and for how long.
+
+use std::io::Read;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::aws::{SOURCE, bucket};
+use super::web::Web;
+use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
+use crate::common::process::{Run, lossy};
+use crate::common::script::Scripts;
+use crate::common::simulated::SimulatedCluster;
+
+/// Prints the files that have a record of [`sources`].
+const WITH_RECORDS: &str = "grep -rlE 'xxxxx|more 0|packed' cache tmp; true";
+
+/// Returns a script that reads a cluster, a bucket and a tar file with the options in `$o`, and its output.
+fn sources(scripts: &Scripts, cluster: &SimulatedCluster) -> (String, String) {
+    let lines = cluster.fill(0, 0..50, 100);
+    let server = Web::start(|request, _| bucket(request));
+    scripts.succeed(
+        "mkdir d tmp cache; echo packed | topicfs append -o cache=off --create d t/0 && tar czf d.tgz d",
+    );
+    let script = format!(
+        "export TMPDIR=$PWD/tmp AWS_EC2_METADATA_DISABLED=true; topicfs cat $o {} t/0/log.tsv && \
+         topicfs cat $o -o s3.anonymous,s3.endpoint={} {SOURCE} t/0/log && topicfs cat $o d.tgz t/0/log",
+        cluster.spec(),
+        server.url
+    );
+    (script, lines + "more 0\npacked\n")
+}
+
+fn listed(cache: &Path) -> Vec<String> {
+    let text =
+        mounted::topicfs().args(["cache", "--json", &format!("-ocache_dir={}", cache.display())]).succeed();
+    serde_json::from_str::<Value>(&text).unwrap()["sources"].as_object().unwrap().keys().cloned().collect()
+}
+
+#[test]
+fn each_source_is_listed_and_goes_by_age_or_on_demand() {
+    let scripts = Scripts::new();
+    let cluster = SimulatedCluster::start(1, 1);
+    let (read, records) = sources(&scripts, &cluster);
+    let cache = scripts.path("cache/topicfs");
+    assert_eq!(scripts.succeed(&read), records);
+    let all = [scripts.path("d.tgz").display().to_string(), cluster.spec(), "s3://logs".to_owned()];
+    assert_eq!(listed(&cache), all);
+    assert_eq!(scripts.succeed(WITH_RECORDS).lines().count(), 3);
+
+    scripts.succeed("echo mine | tee cache/topicfs/notes cache/topicfs/clusters/my.source; find cache -type f -exec touch -d '25 hours ago' {} +");
+    let table = scripts.succeed("topicfs cache");
+    assert!(table.starts_with(cache.to_str().unwrap()) && table.contains("1d1h ago"), "{table}");
+    scripts.succeed("topicfs ls -o cache_age=2d d.tgz");
+    assert_eq!(listed(&cache), all);
+    scripts.succeed("topicfs ls d");
+    assert_eq!(listed(&cache), all[..1], "only the tar file was used again");
+
+    assert_eq!(scripts.succeed(&read), records);
+    let left = scripts.succeed("topicfs cache --clear > /dev/null && cd cache/topicfs && find . | sort");
+    assert_eq!(left, ".\n./clusters\n./clusters/my.source\n./notes\n");
+}
+
+#[test]
+fn without_a_cache_nothing_is_left_and_nothing_has_to_be_writable() {
+    let scripts = Scripts::new();
+    let (read, records) = sources(&scripts, &SimulatedCluster::start(1, 1));
+    let read = format!("o=-ocache=off; {read}");
+    assert_eq!(scripts.succeed(&format!("{read} && find cache tmp -mindepth 1")), records);
+    if is_root() && has("unshare") && mounted::can_mount() {
+        let script = format!(
+            "unshare --mount sh -ec 'mount --bind -o ro . .; cd $PWD; touch tmp/file && exit 1; {read}'"
+        );
+        assert_eq!(scripts.succeed(&script), records);
+    }
+}
+
+#[test]
+fn a_mount_without_a_cache_reads_and_follows_more_than_its_memory_holds() {
+    let cluster = SimulatedCluster::start(1, 1);
+    let mut lines = cluster.fill(0, 0..400, 5000);
+    let Some(mount) = Mounted::with(cluster.spec(), "cache=off,unpack_limit=256KiB") else { return };
+    let mut follower = std::fs::File::open(mount.path("t/0/follow.tsv")).unwrap();
+    for offset in 400..404 {
+        let line = cluster.fill(0, offset..offset + 1, 9);
+        let mut shown = vec![0; line.len()];
+        follower.read_exact(&mut shown).unwrap();
+        assert_eq!(lossy(&shown), line);
+        lines += &line;
+        assert!(mounted::read(&mount.path("t/0/log.tsv")) == lines.as_bytes());
+    }
+    assert!(!mount.point().with_file_name("cache").exists());
+}
+
+#[test]
+fn a_running_mount_lets_records_go_and_its_readers_go_on() {
+    for options in ["", "cache_age=3s"] {
+        let cluster = SimulatedCluster::start(1, 1);
+        let lines = cluster.fill(0, 0..400, 5000);
+        let Some(mount) = Mounted::with(cluster.spec(), options) else { return };
+        let cache = mount.point().with_file_name("cache");
+        let mut file = std::fs::File::open(mount.path("t/0/log.tsv")).unwrap();
+        let mut shown = vec![0; 10];
+        file.read_exact(&mut shown).unwrap();
+        wait_until("records were saved", || cache.join("clusters").exists());
+        wait_until("they are gone", || {
+            if options.is_empty() {
+                mounted::topicfs()
+                    .args(["cache", "--clear", &format!("-ocache_dir={}", cache.display())])
+                    .succeed();
+            }
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            mount.descriptors_below(&cache.join("clusters")).is_empty() && listed(&cache).is_empty()
+        });
+        file.read_to_end(&mut shown).unwrap();
+        assert!(shown == lines.as_bytes());
+    }
+}
+
+#[test]
+fn root_uses_only_a_directory_of_its_own() {
+    if !is_root() {
+        return;
+    }
+    for (prepare, is_used) in [
+        (":", true),
+        ("install -d -o 65534 cache", false),
+        ("install -d -m 1777 cache", false),
+        ("install -d -o 65534 cache/topicfs", false),
+    ] {
+        let scripts = Scripts::new();
+        let place = if is_used { scripts.path("cache/topicfs") } else { "/var/cache/topicfs".into() };
+        let shown = scripts.succeed(&format!("chmod 755 .; {prepare}; topicfs cache"));
+        assert!(shown.starts_with(place.to_str().unwrap()), "{prepare}: {shown}");
+    }
+}
