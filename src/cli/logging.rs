@@ -60,6 +60,13 @@ pub(super) fn start_without_misses(level: Option<Level>) -> anyhow::Result<()> {
     start_filtered(LogDestination::Stderr, level, usual)
 }
 
+/// Does some work before logging has started.
+pub(super) fn with_warnings_on_stderr<T>(work: impl FnOnce() -> T) -> T {
+    let lines =
+        tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_target(false).with_ansi(false);
+    tracing::subscriber::with_default(lines.with_writer(Printing(io::stderr)).finish(), work)
+}
+
 fn start_filtered(to: LogDestination, level: Option<Level>, usual: String) -> anyhow::Result<()> {
     let from_env = std::env::var("RUST_LOG").ok().filter(|text| level.is_none() && !text.is_empty());
     let text = from_env.or(level.map(directives)).unwrap_or(usual);

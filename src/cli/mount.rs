@@ -201,7 +201,9 @@ fn source_paths(source: &str) -> Vec<PathBuf> {
 fn in_background(job: MountJob) -> anyhow::Result<ExitCode> {
     let client = &job.config.options.client;
     let has_bucket = job.source.split(',').any(archive::is_bucket);
-    if names_cluster(&job.source) || has_bucket || matches!(registry_of(&job.source, client), Ok(Some(_))) {
+    // This reads the client's file. A warning that it names other brokers would go unseen in the mount's log.
+    let registry = logging::with_warnings_on_stderr(|| registry_of(&job.source, client));
+    if names_cluster(&job.source) || has_bucket || matches!(registry, Ok(Some(_))) {
         client.log_in()?;
     }
     match background::split().context("going to the background")? {

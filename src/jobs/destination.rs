@@ -5,8 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::bail;
 
-use crate::client::Intent;
-use crate::client::{Cluster, Settings};
+use crate::client::{Cluster, Intent, Settings};
 use crate::config::Config;
 use crate::format::names;
 use crate::fs::appending::topics::cluster_of;

@@ -1,6 +1,8 @@
 //! Spring Boot's profiles. The expected choices follow its manual, "Externalized Configuration" and "Profiles".
 
 use super::user::User;
+use crate::common::mounted::can_mount;
+use crate::common::script::Scripts;
 use crate::common::simulated::SimulatedCluster;
 
 const TOP: &str = "spring:\n  kafka:\n    bootstrap-servers: TOP\n";
@@ -77,4 +79,20 @@ fn settings_that_may_name_other_brokers_are_not_ignored_in_silence() {
         let (cluster, said) = read(&[("application.yml", &format!("{TOP}{more}"))], variable, &[]);
         assert!(cluster == "TOP" && said.contains("is ignored, so the brokers are 127.0.0.1:"), "{said}");
     }
+}
+
+#[test]
+fn a_mount_names_the_profile_before_it_goes_to_the_background() {
+    if !can_mount() {
+        return;
+    }
+    let cluster = SimulatedCluster::start(1, 1);
+    let brokers = cluster.spec().replace("kafka://", "");
+    let scripts = Scripts::new();
+    std::fs::write(scripts.path("app.yml"), TOP.replace("TOP", "127.0.0.1:1")).unwrap();
+    std::fs::write(scripts.path("app-prod.yml"), OTHER.replace("OTHER", &brokers)).unwrap();
+    let said = scripts.succeed(
+        "mkdir m; SPRING_PROFILES_ACTIVE=prod topicfs mount --log-file log app.yml m 2>&1; topicfs umount m",
+    );
+    assert!(said.contains(&format!("the profile prod is active, so the brokers are {brokers}")), "{said}");
 }
