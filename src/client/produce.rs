@@ -176,11 +176,14 @@ impl Cluster {
                 Ok((ProducerId(answer.producer_id.0), answer.producer_epoch))
             })
         });
-        let advise = |error: ClientError| match error.kind() {
-            ErrorKind::Unsupported | ErrorKind::NotAuthorized | ErrorKind::Other if !error.is_passing() => {
+        let advise = |error: ClientError| {
+            match error.kind() {
+            ErrorKind::NotAuthorized => error.with_advice("The user needs the right WRITE, and before Kafka 2.8 also IDEMPOTENT_WRITE or -X enable.idempotence=false"),
+            ErrorKind::Unsupported | ErrorKind::Other if !error.is_passing() => {
                 error.with_advice("-X enable.idempotence=false writes without a producer id")
             }
             _ => error,
+        }
         };
         given.map_err(|error| advise(error).in_request("InitProducerId", None))
     }

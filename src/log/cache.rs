@@ -9,7 +9,7 @@
 //! that have a name. Any entry may be evicted or deleted at any time, and its owner then makes it again. Files are never synced, so
 //! an owner has to check the bytes that an earlier process has left.
 //!
-//! With `-o cache=off`, no entry has a name, and fetched bytes stay in memory.
+//! With `-o cache=off`, no entry has a name, and fetched bytes stay in memory until a reader needs more than that holds.
 
 pub(crate) mod contents;
 mod eviction;
@@ -27,7 +27,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustix::fs::{AtFlags, CWD, fstatvfs, linkat};
+use rustix::fs::{AtFlags, CWD, FsWord, fstatfs, fstatvfs, linkat};
 
 use crate::client::{share_buffer, take_buffer};
 use crate::format::crc32c::Crc32c;
@@ -40,8 +40,12 @@ use crate::log::cache::room::{Room, create_temporary, nameless_in};
 const MAX_OPEN: usize = 256;
 /// The limit for entries without a name. The directory for temporary files may be in memory.
 const MAX_NAMELESS_BYTES: u64 = 512 << 20;
+/// Each write to such an entry is remembered, and a follower makes many small ones.
+const MAX_NAMELESS_WRITES: usize = 2 << 20;
 /// The limit while the cache is off.
 const MAX_MEMORY_BYTES: u64 = 256 << 20;
+/// The type of a file system in memory.
+const TMPFS: FsWord = 0x0102_1994;
 /// A process that reads everything once may fill this part of the cache.
 const SCAN_SHARE: u64 = 4;
 /// An entry counts as at least this many bytes towards that share, since the number of files is limited too.
@@ -62,6 +66,8 @@ pub(in crate::log) struct DiskCache {
     used_share: OnceLock<AtomicU64>,
     is_bypassed: AtomicBool,
     source: OnceLock<Label>,
+    /// The limit for the temporary file while the cache is off, once it is needed. `None` if it wouldn't be on a disk.
+    spool_limit: OnceLock<Option<u64>>,
     open: Mutex<Places>,
     nameless: Mutex<Places>,
     /// The temporary file, and its first unused position.
@@ -92,7 +98,22 @@ impl DiskCache {
         self.source.get_or_init(|| Label::new(id, name));
     }
 
-    /// Whether fetched bytes stay in memory.
+    /// Notes that an evicted entry was needed again. While the cache is off, new entries then go to the temporary file, which holds more.
+    pub(in crate::log) fn expect_rereading(&self) {
+        if self.is_off() && self.spool_limit.get().is_none() {
+            let disk = self.create_nameless().ok().and_then(|file| fstatfs(file).ok());
+            let disk = disk.filter(|disk| disk.f_type != TMPFS);
+            self.spool_limit
+                .get_or_init(|| disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_bsize as u64) / 2));
+            self.trim();
+        }
+    }
+
+    fn spool_limit(&self) -> Option<u64> {
+        self.spool_limit.get().copied().flatten().filter(|limit| *limit > MAX_MEMORY_BYTES)
+    }
+
+    /// Whether no entry may outlive the process.
     pub(in crate::log) fn is_off(&self) -> bool {
         self.room.lock().directories.is_empty()
     }
@@ -287,7 +308,7 @@ impl DiskCache {
     /// # Errors
     /// If no directory can take the bytes.
     pub(in crate::log) fn set_aside(&self, bytes: &Bytes, room: u64) -> io::Result<Entry> {
-        if self.is_off() {
+        if self.is_off() && self.spool_limit().is_none() {
             let place = Arc::new(Place::in_memory(bytes, room));
             self.keep_nameless(&place, bytes.len());
             return Ok(Entry { path: None, place: Mutex::new(Arc::downgrade(&place)) });
@@ -314,9 +335,13 @@ impl DiskCache {
         place.append(bytes, position).map(|()| self.keep_nameless(place, bytes.len()))
     }
 
+    fn nameless_limit(&self) -> u64 {
+        if self.is_off() { self.spool_limit().unwrap_or(MAX_MEMORY_BYTES) } else { MAX_NAMELESS_BYTES }
+    }
+
     fn keep_nameless(&self, place: &Arc<Place>, added: usize) {
-        let limit = self.capacity().min(MAX_NAMELESS_BYTES);
-        self.nameless.lock().add(place, added as u64, limit, usize::MAX);
+        let limit = self.capacity().min(self.nameless_limit());
+        self.nameless.lock().add(place, added as u64, limit, MAX_NAMELESS_WRITES);
     }
 
     /// Writes the name of the source beside a new entry. `topicfs cache --clear` may have removed it since the last one.
@@ -378,7 +403,7 @@ impl DiskCache {
     /// Deletes the entries that were used longest ago, until the cache is within its limit.
     fn trim(&self) {
         let limit = self.room.lock().limit_bytes;
-        let nameless = if self.is_off() { MAX_MEMORY_BYTES } else { MAX_NAMELESS_BYTES };
+        let nameless = self.nameless_limit();
         let capacity =
             self.root().map_or(limit.min(nameless), |root| eviction::trim(&root, self.content, limit));
         self.capacity.store(capacity.max(1), Ordering::Relaxed);

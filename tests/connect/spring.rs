@@ -56,6 +56,19 @@ fn the_documents_of_active_profiles_count() {
 }
 
 #[test]
+fn documents_of_properties_may_have_any_line_ends() {
+    let text =
+        format!("spring.kafka.bootstrap-servers=TOP\n#---\nspring.config.activate.on-profile=prod\n{OTHER}");
+    for end in ["\n", "\r\n", "\r"] {
+        assert_eq!(
+            read(&[("application.properties", &text.replace('\n', end))], None, &[]).0,
+            "TOP",
+            "{end:?}"
+        );
+    }
+}
+
+#[test]
 fn the_environment_and_the_command_line_choose_the_file_of_a_profile() {
     let files =
         [("app.yml", TOP), ("app-prod.properties", "\u{feff}spring.kafka.bootstrap-servers[0]=OTHER\r\n")];

@@ -9,7 +9,7 @@ use super::aws::{SOURCE, bucket};
 use super::web::Web;
 use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
-use crate::common::script::Scripts;
+use crate::common::script::{Scripts, sh};
 use crate::common::simulated::SimulatedCluster;
 
 /// Prints the files that have a record of [`sources`].
@@ -35,6 +35,10 @@ fn listed(cache: &Path) -> Vec<String> {
     let text =
         mounted::topicfs().args(["cache", "--json", &format!("-ocache_dir={}", cache.display())]).succeed();
     serde_json::from_str::<Value>(&text).unwrap()["sources"].as_object().unwrap().keys().cloned().collect()
+}
+
+pub fn clear(cache: &Path) {
+    mounted::topicfs().args(["cache", "--clear", &format!("-ocache_dir={}", cache.display())]).succeed();
 }
 
 #[test]
@@ -89,6 +93,9 @@ fn a_mount_without_a_cache_reads_and_follows_more_than_its_memory_holds() {
         lines += &line;
         assert!(mounted::read(&mount.path("t/0/log.tsv")) == lines.as_bytes());
     }
+    drop(follower);
+    // `cp` measures the file first, and refuses it if its inode changes then.
+    assert_eq!(sh(mount.point(), "cp t/0/log /dev/stdout").succeed().lines().count(), 404);
     assert!(!mount.point().with_file_name("cache").exists());
 }
 
@@ -105,9 +112,7 @@ fn a_running_mount_lets_records_go_and_its_readers_go_on() {
         wait_until("records were saved", || cache.join("clusters").exists());
         wait_until("they are gone", || {
             if options.is_empty() {
-                mounted::topicfs()
-                    .args(["cache", "--clear", &format!("-ocache_dir={}", cache.display())])
-                    .succeed();
+                clear(&cache);
             }
             std::thread::sleep(std::time::Duration::from_millis(200));
             mount.descriptors_below(&cache.join("clusters")).is_empty() && listed(&cache).is_empty()
@@ -115,6 +120,46 @@ fn a_running_mount_lets_records_go_and_its_readers_go_on() {
         file.read_to_end(&mut shown).unwrap();
         assert!(shown == lines.as_bytes());
     }
+}
+
+#[test]
+fn a_mount_fetches_partitions_together_again_after_the_cache_has_lost_them() {
+    const PARTITIONS: usize = 300;
+    let cluster = SimulatedCluster::start(PARTITIONS, 1);
+    (0..PARTITIONS).for_each(|partition| drop(cluster.fill(partition, 0..3, 100)));
+    for script in [
+        "cat t/all/log.tsv",
+        "cat t/[0-9]*/log.tsv",
+        "cat t/all/tail-900.tsv",
+        "cp t/all/log.tsv /dev/stdout",
+    ] {
+        let Some(mount) = Mounted::with(cluster.spec(), "") else { return };
+        let cache = mount.point().with_file_name("cache");
+        let lines = sh(mount.point(), script).succeed();
+        assert_eq!(lines.lines().count(), 3 * PARTITIONS);
+        wait_until("the files are closed", || mount.descriptors_below(&cache.join("clusters")).is_empty());
+        clear(&cache);
+        cluster.take_traffic();
+        assert!(sh(mount.point(), script).succeed() == lines);
+        let requests = cluster.take_traffic().requests;
+        assert!(requests < PARTITIONS * 2 / 3, "{script}: {requests} requests");
+    }
+}
+
+#[test]
+#[ignore = "reads 300 MB three times"]
+fn without_a_cache_a_mount_downloads_a_large_log_at_most_twice() {
+    let cluster = SimulatedCluster::start(1, 1);
+    let lines = cluster.fill(0, 0..3000, 100_000);
+    let on_disk = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let mut command = mounted::topicfs();
+    command.env("TMPDIR", on_disk.path());
+    let Some(mount) = Mounted::by(command, cluster.spec(), "cache=off") else { return };
+    for _ in 0..3 {
+        assert!(mounted::read(&mount.path("t/0/log.tsv")) == lines.as_bytes());
+    }
+    assert!(cluster.take_traffic().batch_bytes < lines.len() * 5 / 2);
+    assert_eq!(mounted::names(on_disk.path()), [""; 0]);
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Brokers that send the same records in other batches each time.
 
+use super::cache::clear;
 use crate::common::model::Numbers;
-use crate::common::mounted::{self, Mounted};
+use crate::common::mounted::{self, Mounted, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::script::Scripts;
 use crate::common::simulated::SimulatedCluster;
@@ -17,30 +18,49 @@ fn start(seed: u64) -> SimulatedCluster {
 
 #[test]
 fn ranges_in_any_order_give_each_record_once() {
-    for seed in 0..6 {
-        let cluster = start(seed);
-        let all = cluster.fill(0, 0..600, 20);
-        let lines: Vec<_> = all.split_inclusive('\n').collect();
-        let Some(mount) = Mounted::new(cluster.spec()) else { return };
-        let mut numbers = Numbers::new(seed);
-        for _ in 0..12 {
-            let first = numbers.below(550);
-            let end = first + 1 + numbers.below(50);
-            let shown = mounted::read(&mount.path(&format!("t/0/by-offset/{first}..{end}.tsv")));
-            assert_eq!(lossy(&shown), lines[first..end].concat(), "seed {seed}");
-            // A new leader has the last batch compared.
-            cluster.with(|state| state.logs[0].elect(numbers.below(3)));
+    // Most of the time is the wait for each new leader.
+    std::thread::scope(|scope| (0..6).for_each(|seed| drop(scope.spawn(move || read_ranges(seed)))));
+}
+
+fn read_ranges(seed: u64) {
+    let cluster = start(seed);
+    let all = cluster.fill(0, 0..600, 20);
+    let lines: Vec<_> = all.split_inclusive('\n').collect();
+    let Some(mount) = Mounted::new(cluster.spec()) else { return };
+    let mut numbers = Numbers::new(seed);
+    for _ in 0..12 {
+        let first = numbers.below(550);
+        let end = first + 1 + numbers.below(50);
+        let shown = mounted::read(&mount.path(&format!("t/0/by-offset/{first}..{end}.tsv")));
+        assert_eq!(lossy(&shown), lines[first..end].concat(), "seed {seed}");
+        // A new leader has the last batch compared.
+        cluster.with(|state| state.logs[0].elect(numbers.below(3)));
+    }
+    assert_eq!(lossy(&mounted::read(&mount.path("t/0/log.tsv"))), all, "seed {seed}");
+    let cache = format!("-ocache_dir={}", mount.point().with_file_name("cache").display());
+    assert_eq!(
+        mounted::topicfs().args(["cat", &cache, &cluster.spec(), "t/0/log.tsv"]).succeed(),
+        all,
+        "seed {seed}"
+    );
+    mounted::topicfs().args(["cache", "--clear", &cache]).succeed();
+    assert_eq!(lossy(&mounted::read(&mount.path("t/0/log"))).lines().count(), 600, "seed {seed}");
+    assert!(!mount.log().contains("replaced"), "seed {seed}: {}", mount.log());
+}
+
+#[test]
+fn lost_batches_that_never_come_back_fail_at_most_one_read() {
+    let cluster = start(1);
+    let all = cluster.fill(0, 0..200, 20);
+    let Some(mount) = Mounted::new(cluster.spec()) else { return };
+    let cache = mount.point().with_file_name("cache");
+    for round in 0..3 {
+        wait_until("the files are closed", || mount.descriptors_below(&cache.join("clusters")).is_empty());
+        clear(&cache);
+        match std::fs::read(mount.path("t/0/log.tsv")) {
+            Ok(shown) => assert_eq!(lossy(&shown), all),
+            Err(error) => assert_eq!((round, error.raw_os_error()), (1, Some(libc::ESTALE))),
         }
-        assert_eq!(lossy(&mounted::read(&mount.path("t/0/log.tsv"))), all, "seed {seed}");
-        let cache = format!("-ocache_dir={}", mount.point().with_file_name("cache").display());
-        assert_eq!(
-            mounted::topicfs().args(["cat", &cache, &cluster.spec(), "t/0/log.tsv"]).succeed(),
-            all,
-            "seed {seed}"
-        );
-        mounted::topicfs().args(["cache", "--clear", &cache]).succeed();
-        assert_eq!(lossy(&mounted::read(&mount.path("t/0/log"))).lines().count(), 600, "seed {seed}");
-        assert!(!mount.log().contains("replaced"), "seed {seed}: {}", mount.log());
     }
 }
 

@@ -35,7 +35,7 @@ const MAX_PLACEHOLDERS: usize = 200;
 
 /// Returns the documents of a file, with Spring's own keys.
 pub(super) fn of_properties(text: &str) -> Result<Vec<Values>, SettingsError> {
-    let lines: Vec<_> = text.lines().collect();
+    let lines: Vec<_> = text.lines().flat_map(|line| line.split('\r')).collect();
     let documents = lines.split(|line| ["#---", "!---"].contains(&line.trim_end()));
     documents.map(|lines| Ok(owned(Properties::parse(lines.join("\n").as_bytes())?.iter()))).collect()
 }

@@ -44,7 +44,8 @@ pub trait OnDemand {
         Vec::new()
     }
 
-    /// Drops fetched records that a compaction may have removed, or that were damaged. No reader may have the partition open.
+    /// Drops fetched records that a compaction may have removed, that were damaged, or that are lost for good. No reader may have the
+    /// partition's topic open.
     fn forget_outdated(&self, partition: &PartitionInfo);
 
     /// Says that the process will read much, and each record once. Its readers get a share of the cache, and go on with the offsets that

@@ -44,25 +44,23 @@ impl OpenRun {
             return Ok(());
         }
         let bytes = Bytes::from(self.same_batches(self.run.extent())?);
-        let entry = if self.shared.cache.take_share(bytes.len() as u64) {
-            self.shared.save(&self.partition, &self.run, &bytes)?
-        } else {
-            self.shared.cache.set_aside(&bytes, 0)?
-        };
-        *self.run.stored.lock() = Stored::Cached(Arc::new(entry), 0);
+        self.shared.put_back(&self.partition, &self.run, &bytes)?;
+        self.shared.restore_ahead(&self.partition, &self.run);
         copy_from(&bytes, buffer, position)
     }
 
     /// Fetches the run's batches again. If the cluster has others now, the run is dropped, and its readers get `ESTALE`.
     fn same_batches(&self, extent: Extent) -> Result<Vec<u8>, Failure> {
         // A wrong base offset may have come about on the way, so one difference proves nothing.
+        let mut others = Vec::new();
         for _ in 0..2 {
             match self.fetch_again(extent) {
                 Ok(bytes) if fingerprint(0, &bytes) == extent.fingerprint => return Ok(bytes),
                 Err(failure) if failure.kind != io::ErrorKind::NotFound => return Err(failure),
-                _ => {}
+                fetched => others = fetched.unwrap_or_default(),
             }
         }
+        self.shared.note_other_batches(&others, &(self.run.from..extent.next));
         let mut state = self.partition.state.lock();
         state.version += u64::from(state.runs.drop_if(|run| run.number == self.run.number));
         Err(Failure::gone())

@@ -20,6 +20,7 @@
 //! | `recut` | tells the same records in other batches from a truncation |
 //! | `ahead` | fetches what a reader needs now and next: in its partition, and in the following ones |
 //! | `fetcher`, `intake` | requests for records; makes a run of an answer |
+//! | `lost` | fetches the runs that the cache has lost, for many partitions at once |
 //! | `log_end` | finds out whether a log ends in offsets without a batch |
 //! | `following` | waits for new records |
 //! | `saved`, `files` | runs in the disk cache, and as open files |
@@ -35,6 +36,7 @@ mod followed;
 mod following;
 mod intake;
 mod log_end;
+mod lost;
 mod offsets;
 mod outages;
 mod partition;
@@ -59,6 +61,7 @@ pub use address::settings_of;
 pub(crate) use address::{names_cluster, registry_of, settings_with};
 pub(in crate::log) use failures::failure;
 
+use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -338,7 +341,16 @@ impl OnDemand for ClusterSource {
     }
 
     fn forget_outdated(&self, info: &PartitionInfo) {
-        self.shared.partition(info).forget_outdated(&self.shared.cluster);
+        let forget = |partition: &ClusterPartition| {
+            let lost = if self.shared.can_restore_runs() { HashSet::new() } else { partition.lost_runs() };
+            partition.forget_outdated(&self.shared.cluster, &lost)
+        };
+        if forget(&self.shared.partition(info)) {
+            // The other partitions are probably as old, and only those without runs are fetched ahead.
+            for other in self.shared.partitions_of(Some(&info.name.topic)) {
+                forget(&other);
+            }
+        }
     }
 
     fn begin_scan(&self) {

@@ -161,11 +161,10 @@ impl ClusterPartition {
 
     /// Drops the runs that may have been compacted, and those with damage: the network or the broker may have been repaired.
     ///
-    /// Runs that the cache has lost go too. They would be fetched again one by one, and a broker needn't send the same batches twice.
-    pub(super) fn forget_outdated(&self, cluster: &Cluster) {
+    /// The runs with the numbers in `lost` go too. Returns whether a run was dropped.
+    pub(super) fn forget_outdated(&self, cluster: &Cluster, lost: &HashSet<i64>) -> bool {
         let oldest = self.state.lock().runs.iter().map(|run| run.fetched).min();
         let may_be_compacted = oldest.is_some_and(|oldest| self.topic.may_have_compacted(cluster, oldest));
-        let lost = self.lost_runs();
         let is_outdated = |run: &Run| {
             let is_old_damage =
                 run.extent().is_damaged && !run.fetched.elapsed().is_ok_and(|age| age < DAMAGE_TIME);
@@ -174,14 +173,19 @@ impl ClusterPartition {
                 || (may_be_compacted && is_older_than_a_cleaning(run.fetched))
         };
         let mut state = self.state.lock();
-        state.version += u64::from(state.runs.drop_if(is_outdated));
+        let has_dropped = state.runs.drop_if(is_outdated);
+        if has_dropped {
+            state.version += 1;
+            // The next reader would pass for an earlier one that already has its run, so nothing would be fetched ahead for it.
+            state.readers = Readers::default();
+        }
+        has_dropped
     }
 
-    /// Returns the numbers of the runs that the cache has lost. Each look is a system call, so the two outer runs stand for all.
-    fn lost_runs(&self) -> HashSet<i64> {
+    /// Returns the numbers of the runs that the cache has lost.
+    pub(super) fn lost_runs(&self) -> HashSet<i64> {
         let runs: Vec<_> = self.state.lock().runs.iter().cloned().collect();
-        let has_losses = runs.first().into_iter().chain(runs.last()).any(|run| !run.is_local());
-        runs.iter().filter(|run| has_losses && !run.is_local()).map(|run| run.number).collect()
+        runs.iter().filter(|run| !run.is_local()).map(|run| run.number).collect()
     }
 
     /// Lists the runs and the missing ranges between them. An empty partition has one empty range.

@@ -27,6 +27,18 @@ impl Shared {
         })
     }
 
+    /// Notes that a lost run has come back as these other batches. Compaction and retention would have left fewer records.
+    pub(super) fn note_other_batches(&self, bytes: &[u8], offsets: &Range<Offset>) {
+        let counts = entries(bytes).filter_map(|entry| Batch::peek(entry).ok()?.header.record_count);
+        let has_all = offsets.start.plus(counts.map(i64::from).sum()) == offsets.end;
+        self.may_cut_anew.fetch_or(has_all, Ordering::Relaxed);
+    }
+
+    /// Whether the brokers can be expected to send the batches of a run a second time.
+    pub(super) fn can_restore_runs(&self) -> bool {
+        !self.cuts_anew.load(Ordering::Relaxed) && !self.may_cut_anew.load(Ordering::Relaxed)
+    }
+
     /// Removes the records from an answer that the runs before and behind it have. `None` if it has none of them, or different ones.
     pub(super) fn without_overlaps(
         &self,

@@ -40,6 +40,8 @@ pub(super) struct Shared {
     pub(super) is_scan: AtomicBool,
     /// Set once a broker has sent the same records in other batches, see [`recut`](super::recut).
     pub(super) cuts_anew: AtomicBool,
+    /// Like `cuts_anew`, when the earlier records were no longer there to compare.
+    pub(super) may_cut_anew: AtomicBool,
     /// How often a reader has come to its next run.
     pub(super) entered_runs: AtomicU64,
     /// Shared by the threads that write runs to the cache. A command waits for them before it ends.
@@ -72,6 +74,7 @@ impl Shared {
             limits,
             cache,
             cuts_anew: AtomicBool::new(false),
+            may_cut_anew: AtomicBool::new(false),
             known: Mutex::default(),
             queues: Queues::default(),
             followed: Followed::default(),

@@ -117,6 +117,8 @@ pub(super) struct ClusterTopic {
     pub(super) is_one_replica: bool,
     pub(super) store: TopicStore,
     pub(super) sweep: Mutex<Sweep>,
+    /// When a reader has last missed a lost run, and how many bytes could be fetched then.
+    pub(super) last_miss: Mutex<Option<(Instant, u64)>>,
     /// The size of the largest batch in the last answer; 0 before the first one.
     batch_bytes: AtomicU64,
     /// Whether the topic may be compacted, and when that was requested.
@@ -137,6 +139,7 @@ impl ClusterTopic {
             is_one_replica: replica.is_some(),
             store: TopicStore::new([&cluster_id, &folder]),
             sweep: Mutex::default(),
+            last_miss: Mutex::default(),
             batch_bytes: AtomicU64::new(0),
             policy: Mutex::default(),
             last_question: Mutex::default(),
