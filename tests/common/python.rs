@@ -32,7 +32,9 @@ fn install() -> Option<PathBuf> {
             .args(["-c", "import confluent_kafka, duckdb, fastavro, grpc_tools, polars"]))
     };
     let make = || {
-        run(Command::new("python3").args(["-m", "venv"]).arg(&directory))
+        // All checkouts share the environment, so it must not depend on a link to Python in one of them.
+        let create = r#""$(realpath "$(command -v python3)")" -m venv --clear "$0""#;
+        run(Command::new("sh").args(["-c", create]).arg(&directory))
             && run(Command::new(&python)
                 .args(["-m", "pip", "install", "--quiet", "--no-compile"])
                 .args(PACKAGES))
