@@ -33,6 +33,8 @@ const REQUEST_OVERHEAD: usize = 40;
 /// The same for each of its batches.
 const BATCH_OVERHEAD: usize = 10;
 
+const NEEDED_RIGHTS: &str = "The user needs the right WRITE, and before Kafka 2.8 also IDEMPOTENT_WRITE or -X enable.idempotence=false";
+
 /// The offset of a batch's first record, or why it may not be written.
 pub(crate) type Produced = Result<Offset, ClientError>;
 
@@ -176,14 +178,12 @@ impl Cluster {
                 Ok((ProducerId(answer.producer_id.0), answer.producer_epoch))
             })
         });
-        let advise = |error: ClientError| {
-            match error.kind() {
-            ErrorKind::NotAuthorized => error.with_advice("The user needs the right WRITE, and before Kafka 2.8 also IDEMPOTENT_WRITE or -X enable.idempotence=false"),
+        let advise = |error: ClientError| match error.kind() {
+            ErrorKind::NotAuthorized => error.with_advice(NEEDED_RIGHTS),
             ErrorKind::Unsupported | ErrorKind::Other if !error.is_passing() => {
                 error.with_advice("-X enable.idempotence=false writes without a producer id")
             }
             _ => error,
-        }
         };
         given.map_err(|error| advise(error).in_request("InitProducerId", None))
     }

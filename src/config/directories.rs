@@ -8,7 +8,7 @@ pub(crate) fn cache() -> Option<PathBuf> {
     if !rustix::process::geteuid().is_root() {
         return own_directory("XDG_CACHE_HOME", ".cache");
     }
-    // After `sudo -E`, the variable is that of another user, who must neither read nor replace root's files.
+    // After `sudo -E`, `XDG_CACHE_HOME` names the calling user's directory. That user could replace root's cache there.
     let chosen =
         absolute("XDG_CACHE_HOME").filter(|parent| is_roots(parent)).map(|parent| parent.join("topicfs"));
     Some(chosen.filter(|own| is_roots(own)).unwrap_or_else(|| "/var/cache/topicfs".into()))

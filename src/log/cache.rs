@@ -101,10 +101,9 @@ impl DiskCache {
     /// Notes that an evicted entry was needed again. While the cache is off, new entries then go to the temporary file, which holds more.
     pub(in crate::log) fn expect_rereading(&self) {
         if self.is_off() && self.spool_limit.get().is_none() {
-            let disk = self.create_nameless().ok().and_then(|file| fstatfs(file).ok());
-            let disk = disk.filter(|disk| disk.f_type != TMPFS);
-            self.spool_limit
-                .get_or_init(|| disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_bsize as u64) / 2));
+            let is_on_disk = |file: &File| fstatfs(file).is_ok_and(|system| system.f_type != TMPFS);
+            let file = self.create_nameless().ok().filter(is_on_disk);
+            self.spool_limit.get_or_init(|| Some(eviction::free_in(fstatvfs(file?))? / 2));
             self.trim();
         }
     }

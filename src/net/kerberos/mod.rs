@@ -121,7 +121,7 @@ impl Kerberos {
     }
 }
 
-/// Renews the ticket whenever half of its remaining time has passed. That also spaces out the attempts that fail.
+/// Renews the ticket at half of its lifetime. After a failed renewal, the thread waits for half of the remaining lifetime.
 fn keep_renewing(user: &Weak<Kerberos>, cache: Option<&CStr>) {
     let mut longest = Duration::ZERO;
     while let Some(user) = user.upgrade() {

@@ -1,6 +1,6 @@
 //! Puts runs back into the cache after it has lost them.
 //!
-//! Such a run stays listed, since its files would otherwise become others, and `cp` refuses a file that changes after its `stat`.
+//! A lost run stays listed. Dropping it would give the partition's files new inodes, and `cp` refuses a file whose inode changes.
 //! Its reader fetches it again. A topic may have thousands of small runs, so a reader that misses several gets others with them.
 
 use std::io;
