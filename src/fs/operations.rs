@@ -48,6 +48,7 @@ impl Fs {
         let directory = self.names.inodes.get(parent)?;
         let answer = |node: Node| {
             let ino = self.names.look_up(parent, &directory, name, &node);
+            self.names.tails.looked_up(&node);
             let attributes = stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES));
             attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
         };
@@ -55,9 +56,7 @@ impl Fs {
             .retry_if_source_changed(|| answer(unreadable::child_for(self, &call, caller, &directory, name)?))
             .or_else(|error| answer(unreadable::stand_in(&call, &directory, name, error)?))?;
         // With a cached name, a program that has a tail open could get that one again, see `open_for`.
-        let is_open_tail =
-            self.names.inodes.get(attributes.ino).is_ok_and(|node| self.names.tails.is_open(&node));
-        let name_ttl = if is_open_tail { Duration::ZERO } else { NAME_TTL };
+        let name_ttl = if self.has_uncached_name(attributes.ino) { Duration::ZERO } else { NAME_TTL };
         Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
     }
 
@@ -87,7 +86,8 @@ impl Fs {
     /// Like [`Self::open_node`], for the thread `caller`.
     ///
     /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
-    /// the tail between the look-up and this call, such a program gets the tail that it follows once more.
+    /// the tail between the look-up and this call, such a program gets the tail that it follows once more. A cached name
+    /// fails as usual, so that the kernel looks it up again.
     pub(crate) fn open_for(&self, caller: u32, ino: u64) -> Result<(u64, ReadMode), FsError> {
         if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
             return Ok(self.add_handle(&self.call(), ino, self.names.inodes.get(ino)?, text));
@@ -100,7 +100,7 @@ impl Fs {
             let followed = self.followed_tails(&call, caller, ino).first().copied();
             let content = self.open_files.handles.content_of(|handle| Some(handle.ino) == followed);
             match followed.zip(content) {
-                Some((own, content)) if error.errno() == libc::ESTALE => {
+                Some((own, content)) if error.errno() == libc::ESTALE && self.has_uncached_name(ino) => {
                     Ok(self.add_handle(&call, own, self.names.inodes.get(own)?, content))
                 }
                 _ => Err(error),
@@ -109,6 +109,10 @@ impl Fs {
         self.note_caller(opened.0, caller);
         self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
         Ok(opened)
+    }
+
+    fn has_uncached_name(&self, ino: u64) -> bool {
+        self.names.inodes.get(ino).is_ok_and(|node| self.names.tails.has_uncached_name(&node))
     }
 
     fn followed_tails(&self, call: &Call<'_>, caller: u32, ino: u64) -> Vec<u64> {

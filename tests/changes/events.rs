@@ -562,6 +562,22 @@ fn added_partitions_appear() {
 }
 
 #[test]
+fn a_program_that_opens_a_tail_again_at_once_gets_the_current_one() {
+    type Event = fn(&mut Case);
+    let add_partition: Event = |case| Log::new(case.data.path(), "t-1").fill(9, "second");
+    let delete_front: Event = |case| drop(case.log.retire(1));
+    for (event, expected) in [(add_partition, vec![5, 6, 7, 8]), (delete_front, vec![3, 4])] {
+        let Some(mut case) = Case::new(&[3, 2]) else { return };
+        let path = case.mounted.path("t/all/tail.jsonl");
+        let old = OpenFile::open(&path);
+        event(&mut case);
+        // The kernel still has the name from the first opening.
+        assert_eq!(offsets(now(&path)), expected);
+        old.assert_same_before();
+    }
+}
+
+#[test]
 fn restored_segments_are_noticed() {
     for by_rename in [false, true] {
         let Some(mut case) = Case::new(&[3, 3, 3]) else { return };

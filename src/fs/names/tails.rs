@@ -9,7 +9,7 @@
 //! tail sees the new one under the old inode number, and stays with the one that it has open.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -41,8 +41,16 @@ pub(crate) enum TailOf {
 #[derive(Debug, Default)]
 pub(crate) struct Tails {
     windows: Mutex<HashMap<TailOf, Vec<Window>>>,
-    /// The threads that have opened tails, by the number of the handle.
-    openers: Mutex<HashMap<TailOf, BTreeMap<u64, u32>>>,
+    openers: Mutex<HashMap<TailOf, Openers>>,
+}
+
+/// The programs that have tails of the same partitions open.
+#[derive(Debug, Default)]
+struct Openers {
+    /// By the number of the handle.
+    threads: BTreeMap<u64, u32>,
+    /// The formats that were looked up meanwhile. For the others, the kernel may have a name from before the first opening.
+    looked_up: HashSet<Format>,
 }
 
 /// The first records of a tail.
@@ -210,21 +218,32 @@ impl Tails {
     /// Notes the thread that has opened the handle with this number, if it is a tail. 0 stands for an unknown thread.
     pub(crate) fn note_opener(&self, number: u64, node: &Node, thread: u32) {
         if let Some((of, _)) = tail_of_node(node).filter(|_| thread != 0) {
-            self.openers.lock().entry(of).or_default().insert(number, thread);
+            self.openers.lock().entry(of).or_default().threads.insert(number, thread);
         }
     }
 
-    /// Whether `node` is a tail, and a program has one of the same partitions open.
-    pub(crate) fn is_open(&self, node: &Node) -> bool {
-        tail_of_node(node).is_some_and(|(of, _)| self.openers.lock().contains_key(&of))
+    /// Notes the result of a look-up.
+    pub(crate) fn looked_up(&self, node: &Node) {
+        if let Some((of, _)) = tail_of_node(node)
+            && let Some(openers) = self.openers.lock().get_mut(&of)
+        {
+            openers.looked_up.extend(node.format());
+        }
+    }
+
+    /// Whether `node` is a tail that was looked up while a program has one of the same partitions open.
+    pub(crate) fn has_uncached_name(&self, node: &Node) -> bool {
+        tail_of_node(node).zip(node.format()).is_some_and(|((of, _), format)| {
+            self.openers.lock().get(&of).is_some_and(|openers| openers.looked_up.contains(&format))
+        })
     }
 
     /// Counts a closed handle.
     pub(crate) fn released(&self, number: u64, node: &Node) {
         let Some((of, begin)) = &tail_of_node(node) else { return };
         if let Entry::Occupied(mut openers) = self.openers.lock().entry(of.clone()) {
-            openers.get_mut().remove(&number);
-            if openers.get().is_empty() {
+            openers.get_mut().threads.remove(&number);
+            if openers.get().threads.is_empty() {
                 openers.remove();
             }
         }
@@ -287,7 +306,7 @@ impl Tails {
         let may_be_replaced =
             |(of, _): &(TailOf, _)| matches!(of, TailOf::All(_)) || !begins_at_opening(node);
         let Some((of, _)) = tail_of_node(node).filter(may_be_replaced) else { return Vec::new() };
-        let openers = self.openers.lock().get(&of).cloned().unwrap_or_default();
+        let openers = self.openers.lock().get(&of).map(|openers| openers.threads.clone()).unwrap_or_default();
         let is_caller =
             |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
         let own = openers.into_iter().filter(|(_, opener)| is_caller(*opener));
