@@ -381,6 +381,14 @@ impl Fs {
         self.silences.all()
     }
 
+    /// See [`current::forget_outdated_in`].
+    pub(crate) fn refresh_before_lookup(&self, caller: u32, parent: u64, name: &OsStr) {
+        if let Ok(parent) = self.names.inodes.get(parent) {
+            let name = name.to_string_lossy();
+            current::forget_outdated_in(&self.call(), &self.open_files.handles, caller, &parent, &name);
+        }
+    }
+
     /// Waits for the index or the time that is needed to look up `name`.
     ///
     /// # Errors

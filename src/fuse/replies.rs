@@ -22,6 +22,7 @@ pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &
     let found = call("lookup", parent, || {
         // Without a caller the work is skipped, since it may wait for a dead source or build an index.
         if answer.is_wanted() {
+            fs.refresh_before_lookup(caller, parent, name);
             fs.wait_before_lookup(parent, name, &|| answer.is_wanted())?;
         }
         answer.is_wanted().then(|| fs.lookup_for(caller, parent, name)).transpose()

@@ -4,13 +4,14 @@
 //! size, the request fails with `ESTALE`. Then the kernel looks the name up again by itself, and the program gets the
 //! new file. Programs that have the old file open keep it.
 
+use crate::fs::attributes::callers::SizeNeed;
 use crate::fs::call::Call;
 use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
-use crate::fs::names::dumps;
 use crate::fs::names::node::{AllItem, Item, Node, Number, PartitionKey, Records, RecordsKind};
 use crate::fs::names::tails::{self, TailStart};
-use crate::fs::open_files::handles::Handles;
+use crate::fs::names::{all, dumps, lookup};
+use crate::fs::open_files::handles::{Handle, Handles};
 use crate::log::source::on_demand::Visit;
 use crate::units::Offset;
 
@@ -99,18 +100,43 @@ pub(crate) fn confirm_ends(call: &Call<'_>, node: &Node) -> Result<(), FsError> 
 /// Makes a live cluster fetch the records of `node` again if they were damaged, or may be compacted. While a program has a file of the
 /// topic open, its records stay as they are.
 pub(crate) fn forget_outdated(call: &Call<'_>, handles: &Handles, node: &Node) {
-    let topic_of = |node: &Node| match node {
-        Node::Of(..) | Node::OfAll(..) if !node.is_dir() => node.topic().cloned(),
-        _ => None,
-    };
-    let Some(topic) = call.source.on_demand().and_then(|_| topic_of(node)) else { return };
-    if handles.content_of(|handle| topic_of(&handle.node).as_ref() == Some(&topic)).is_some() {
+    if call.source.on_demand().is_some() && is_file_of_partitions(node) {
+        forget_in_partitions_of(call, handles, node);
+    }
+}
+
+/// Like [`forget_outdated`], before the thread `caller` looks a name up. The file gets another inode by that, and `cp` refuses a file
+/// whose inode changes between `stat` and `open`. Listings and streaming readers don't compare inodes.
+pub(crate) fn forget_outdated_in(call: &Call<'_>, handles: &Handles, caller: u32, parent: &Node, name: &str) {
+    if call.source.on_demand().is_some()
+        && (!matches!(parent, Node::Topic(_)) || all::shortcut(call, parent, name).is_some())
+        && lookup::is_directory_name(call, parent, name) == Some(false)
+        && matches!(SizeNeed::of(caller), SizeNeed::ExactWhenOpen | SizeNeed::Exact)
+    {
+        forget_in_partitions_of(call, handles, parent);
+    }
+}
+
+fn forget_in_partitions_of(call: &Call<'_>, handles: &Handles, node: &Node) {
+    let Some(topic) = node.topic() else { return };
+    let is_of_topic =
+        |handle: &Handle| is_file_of_partitions(&handle.node) && handle.node.topic() == Some(topic);
+    if handles.content_of(is_of_topic).is_some() {
         return;
     }
     match node {
-        Node::Of(key, _) => call.view(key).iter().for_each(|view| view.partition.forget_outdated()),
-        _ => call.tree().topics.get(&*topic).into_iter().flatten().for_each(|one| one.forget_outdated()),
+        Node::Partition(key) | Node::Of(key, _) => {
+            call.view(key).iter().for_each(|view| view.partition.forget_outdated());
+        }
+        Node::Topic(_) | Node::All(_) | Node::OfAll(..) => {
+            call.tree().topics.get(&**topic).into_iter().flatten().for_each(|one| one.forget_outdated());
+        }
+        _ => {}
     }
+}
+
+fn is_file_of_partitions(node: &Node) -> bool {
+    matches!(node, Node::Of(..) | Node::OfAll(..)) && !node.is_dir()
 }
 
 fn begins_at(call: &Call<'_>, key: &PartitionKey, generation: u64, start: Offset) -> Result<bool, FsError> {

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use super::{Client, Cluster, assert_prints, lines};
 use crate::brokers::live::send;
 use crate::common::mounted::{Mounted, wait_until};
+use crate::common::process::Run;
 use crate::common::readers::Program;
+use crate::common::script::sh;
 
 /// After a minute, topicfs fetches the records of a compacted topic again.
 const CACHE_EXPIRY: Duration = Duration::from_secs(62);
@@ -30,6 +32,12 @@ pub(super) fn followers_survive_the_cleaner_and_later_readers(cluster: &Cluster)
         readers.iter_mut().for_each(|reader| assert_prints(reader, &lines("record", count)));
     };
     (0..3).for_each(|_| append());
+    // Each has a mount of its own, since an open file keeps the fetched records of its topic.
+    let copiers = ["0/log", "log", "all/by-key/0.txt", "0/by-offset/0..3.txt"].map(|name| {
+        let mount = Mounted::with(cluster.source(), "cluster_timeout=1m").unwrap();
+        move || sh(mount.point(), &format!("cp compacted/{name} /dev/stdout")).succeed()
+    });
+    copiers.iter().for_each(|copy| assert!(copy().ends_with("record 2\n")));
     let first_fetched = Instant::now();
     while first_fetched.elapsed() < CACHE_EXPIRY {
         std::thread::sleep(Duration::from_secs(2));
@@ -39,6 +47,9 @@ pub(super) fn followers_survive_the_cleaner_and_later_readers(cluster: &Cluster)
     assert_has_survivors(cluster, || client.read("compacted/0/log").unwrap());
     assert!(cluster.consume("compacted", 0).starts_with("record 1\nrecord 6\n"), "the cleaner has run");
     assert_eq!(client.cat("compacted/0/by-offset/0..3.txt"), (0, "record 1\n".to_owned(), String::new()));
+    for copied in copiers.map(|copy| copy()) {
+        assert!(copied.starts_with("record ") && !copied.contains("record 2\n"), "{copied}");
+    }
     (0..3).for_each(|_| append());
 }
 
