@@ -19,11 +19,15 @@ pub(super) fn run(args: &CacheArgs) -> anyhow::Result<ExitCode> {
     let config = Config::load(args.config.as_deref(), &args.options, Caller::Person)?;
     let directory = cache_dir(&config.options)
         .context("there is no cache without HOME, XDG_CACHE_HOME or -o cache_dir")?;
-    let found = contents::list(&directory)?;
+    let found = contents::list(&directory);
+    if args.clear {
+        // A folder that can't be listed must not keep the others.
+        contents::clear(&directory)?;
+    }
+    let found = found?;
     let bytes = found.records.values().chain([&found.measurements]).map(|usage| usage.bytes).sum();
     let place = directory.display().to_string();
     if args.clear {
-        contents::clear(&directory)?;
         println!("{}: deleted {}", Printable(&place), HumanBytes(bytes));
     } else if args.json {
         println!("{}", as_json(&directory, &found));

@@ -11,6 +11,7 @@ use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::script::{Scripts, sh};
 use crate::common::simulated::SimulatedCluster;
+use crate::common::users::{open_directory, topicfs_as, users};
 
 /// Prints the files that have a record of [`sources`].
 const WITH_RECORDS: &str = "grep -rlE 'xxxxx|more 0|packed' cache tmp; true";
@@ -63,6 +64,49 @@ fn each_source_is_listed_and_goes_by_age_or_on_demand() {
     assert_eq!(scripts.succeed(&read), records);
     let left = scripts.succeed("topicfs cache --clear > /dev/null && cd cache/topicfs && find . | sort");
     assert_eq!(left, ".\n./clusters\n./clusters/my.source\n./notes\n");
+}
+
+#[test]
+fn a_folder_that_cannot_be_listed_is_named_and_keeps_no_other() {
+    let Some(user) = users().into_iter().find(|user| *user != 0) else { return };
+    // Without the right to search a folder, only the names in it can be read.
+    for mode in ["000", "400"] {
+        let cache = open_directory();
+        let prepare = format!(
+            "for t in closed open; do install -D /dev/null clusters/c/$t/0_1_2_3_4.cached; done; \
+             chown -R {user} .; chmod {mode} clusters/c/closed"
+        );
+        sh(cache.path(), &prepare).succeed();
+        for command in ["cache", "cache --json", "cache --clear", "ls none"] {
+            let mut topicfs = topicfs_as(user);
+            topicfs.args(command.split(' ')).arg(format!("-ocache_dir={}", cache.path().display()));
+            let output = topicfs.output().unwrap();
+            let said = lossy(&output.stderr);
+            assert!(!output.status.success() && said.contains("clusters/c/closed"), "{command}: {said}");
+        }
+        assert_eq!(sh(cache.path(), "chmod 700 clusters/c/closed; ls clusters/c").succeed(), "closed\n");
+    }
+}
+
+#[test]
+fn a_large_cache_is_searched_only_when_a_record_may_have_expired() {
+    if !has("strace") {
+        return;
+    }
+    let scripts = Scripts::new();
+    scripts.succeed(
+        "mkdir -p d cache/topicfs/clusters/c/t; echo a | topicfs append --create d t/0; cd cache/topicfs/clusters/c/t; \
+         touch $(seq -f %g_0_0_0_0.cached 2000); touch -d '2 hours ago' 1_*; touch -d '4 hours ago' 2_*",
+    );
+    for (age, is_searched, left) in
+        [("1d", true, 2000), ("5h", false, 2000), ("3h", true, 1999), ("3h", false, 1999), ("1h", true, 1998)]
+    {
+        let calls =
+            scripts.succeed(&format!("strace -f -e trace=openat topicfs ls -o cache_age={age} d 2>&1"));
+        assert_eq!(calls.contains("clusters/c/t"), is_searched, "{age}");
+        assert_eq!(mounted::names(&scripts.path("cache/topicfs/clusters/c/t")).len(), left, "{age}");
+    }
+    assert_eq!(scripts.succeed("topicfs cache --clear > /dev/null; find cache -type f"), "");
 }
 
 #[test]

@@ -5,16 +5,17 @@
 //! CACHE/clusters/objects/BUCKET-ID…/*.cached
 //! CACHE/clusters/archives/ARCHIVE-ID….cached
 //! CACHE/clusters/ID.source        a symbolic link whose target is the name of the source
+//! CACHE/clusters/topicfs-oldest   an empty file; no entry was last used before its time
 //! ```
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs;
-use std::io::{self, ErrorKind};
+use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use crate::log::LogError;
-use crate::log::cache::eviction::{CachedFile, Content, WITH_HOLES, files_in};
+use crate::log::cache::eviction::{CachedFile, Content, Listing, WITH_HOLES, files_in};
 
 /// The folder of all entries that have records.
 pub(super) const FETCHED: &str = "clusters";
@@ -25,6 +26,9 @@ const ID_DIGITS: usize = 16;
 const LABEL_SUFFIX: &str = ".source";
 /// The beginning of a label's target. It tells a label from a link of the user, and keeps it from leading anywhere.
 const LABEL_MARK: &str = "topicfs:";
+const OLDEST_MARKER: &str = "topicfs-oldest";
+/// Fewer entries are listed in a few milliseconds, so they get no [`OLDEST_MARKER`].
+const MANY_ENTRIES: usize = 1000;
 
 /// The name of a source.
 #[derive(Debug)]
@@ -53,46 +57,66 @@ pub(crate) struct Contents {
 /// Lists a cache directory, which needn't exist.
 pub(crate) fn list(directory: &Path) -> Result<Contents, LogError> {
     let root = directory.join(FETCHED);
-    for folder in [directory, &root] {
-        unless_missing(fs::read_dir(folder).map(drop))
-            .map_err(|error| LogError::io(folder, "list", error))?;
+    let measurements = measurements(directory);
+    let records = files_in(&root, Content::Batches);
+    if let Some(error) = measurements.failure.or(records.failure) {
+        return Err(error);
     }
     let mut contents = Contents::default();
     let names = labels_in(&root);
-    for file in files_in(&root, Content::Batches) {
+    for file in records.files {
         let id = source_id(&root, &file.path);
         contents.records.entry(names.get(&id).cloned().unwrap_or(id)).or_default().add(&file);
     }
-    measurements(directory).for_each(|file| contents.measurements.add(&file));
+    measurements.files.iter().for_each(|file| contents.measurements.add(file));
     Ok(contents)
 }
 
-/// Deletes the records that were not used for `age`. A file that can't be deleted doesn't keep the others.
+/// Deletes the records that were not used for `age`. Each command calls this, so it lists a large cache only if one may be due.
 pub(crate) fn expire(directory: &Path, age: Duration) -> Result<(), LogError> {
     let root = directory.join(FETCHED);
-    let labels = labels_in(&root);
-    let (old, kept): (Vec<_>, Vec<_>) =
-        files_in(&root, Content::Batches).into_iter().partition(|file| unused_for(file) >= age);
-    let mut result = Ok(());
+    match fs::symlink_metadata(root.join(OLDEST_MARKER)).and_then(|marker| marker.modified()) {
+        Ok(oldest) if oldest.elapsed().is_ok_and(|unused| unused < age) => Ok(()),
+        // A cache that can't be entered is another user's, or no directory.
+        Err(error) if error.kind() != ErrorKind::NotFound => Ok(()),
+        _ => remove_records(&root, age),
+    }
+}
+
+/// Deletes all entries. Other files in the directory stay.
+pub(crate) fn clear(directory: &Path) -> Result<(), LogError> {
+    let Listing { files, failure } = measurements(directory);
+    let of_records = remove_records(&directory.join(FETCHED), Duration::ZERO);
+    files.iter().map(|file| remove(&file.path)).fold(failure.map_or(of_records, Err), Result::and)
+}
+
+/// A file that can't be listed or deleted doesn't keep the others.
+fn remove_records(root: &Path, age: Duration) -> Result<(), LogError> {
+    let labels = labels_in(root);
+    let Listing { files, failure } = files_in(root, Content::Batches);
+    let (old, kept): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| unused_for(file) >= age);
+    let mut result = failure.map_or(Ok(()), Err);
     for file in old {
         result = result.and(remove(&file.path));
         // This ends at the first folder that isn't empty.
         let _ =
             file.path.ancestors().skip(1).take_while(|folder| *folder != root).try_for_each(fs::remove_dir);
     }
-    let needed: HashSet<_> = kept.iter().map(|file| source_id(&root, &file.path)).collect();
-    labels
-        .keys()
-        .filter(|id| !needed.contains(*id))
-        .map(|id| remove(&label_path(&root, id)))
-        .fold(result, Result::and)
+    // The records that are left keep their labels, and the next command tries again.
+    result?;
+    mark_oldest(root, &kept);
+    let needed: HashSet<_> = kept.iter().map(|file| source_id(root, &file.path)).collect();
+    labels.keys().filter(|id| !needed.contains(*id)).try_for_each(|id| remove(&label_path(root, id)))
 }
 
-/// Deletes all entries. Other files in the directory stay.
-pub(crate) fn clear(directory: &Path) -> Result<(), LogError> {
-    measurements(directory)
-        .map(|file| remove(&file.path))
-        .fold(expire(directory, Duration::ZERO), Result::and)
+/// The marker stays true, since each use of an entry gives it a later time. If this fails, the next command lists the cache again.
+fn mark_oldest(root: &Path, entries: &[CachedFile]) {
+    let path = root.join(OLDEST_MARKER);
+    let _ = fs::remove_file(&path);
+    if entries.len() >= MANY_ENTRIES {
+        let oldest = entries.iter().map(|file| file.used).fold(SystemTime::now(), Ord::min);
+        let _ = File::create_new(path).and_then(|marker| marker.set_modified(oldest));
+    }
 }
 
 impl Label {
@@ -120,10 +144,10 @@ fn unused_for(file: &CachedFile) -> Duration {
     SystemTime::now().duration_since(file.used).unwrap_or_else(|ahead| ahead.duration())
 }
 
-fn measurements(directory: &Path) -> impl Iterator<Item = CachedFile> {
-    files_in(directory, Content::Measurements)
-        .into_iter()
-        .filter(|file| Content::Measurements.is_own(&file.path))
+fn measurements(directory: &Path) -> Listing {
+    let mut listing = files_in(directory, Content::Measurements);
+    listing.files.retain(|file| Content::Measurements.is_own(&file.path));
+    listing
 }
 
 fn source_id(root: &Path, entry: &Path) -> String {
@@ -150,9 +174,8 @@ fn labels_in(root: &Path) -> BTreeMap<String, String> {
 }
 
 fn remove(path: &Path) -> Result<(), LogError> {
-    unless_missing(fs::remove_file(path)).map_err(|error| LogError::io(path, "delete", error))
-}
-
-fn unless_missing(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(LogError::io(path, "delete", error)),
+        _ => Ok(()),
+    }
 }

@@ -3,12 +3,14 @@
 //! The directory may hold the user's data too. So only files that topicfs has made are counted and deleted.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use rustix::fs::{StatVfs, statvfs};
+
+use crate::log::LogError;
 
 /// The extension of files with batches.
 pub(super) const EXTENSION: &str = "cached";
@@ -35,6 +37,27 @@ pub(super) struct CachedFile {
     pub(super) used: SystemTime,
     pub(super) len: u64,
     pub(super) path: PathBuf,
+}
+
+/// The files that have the name of an entry.
+#[derive(Default)]
+pub(super) struct Listing {
+    pub(super) files: Vec<CachedFile>,
+    /// The first error that may hide other files.
+    pub(super) failure: Option<LogError>,
+}
+
+impl Listing {
+    /// Notes the error of a call for `path`, unless another process has just deleted the path.
+    fn check<T>(&mut self, path: &Path, result: io::Result<T>) -> Option<T> {
+        match result {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                self.failure.get_or_insert_with(|| LogError::io(path, "list", error));
+                None
+            }
+            result => result.ok(),
+        }
+    }
 }
 
 impl Content {
@@ -74,7 +97,7 @@ pub(super) const fn headroom(limit: u64) -> u64 {
 /// Deletes the files in `root` that were used longest ago, until they are within `limit` bytes. Returns the limit, or less if
 /// the disk is small.
 pub(super) fn trim(root: &Path, content: Content, limit: u64) -> u64 {
-    let mut files = files_in(root, content);
+    let mut files = files_in(root, content).files;
     files.sort_unstable_by_key(|file| file.used);
     let (mut total, mut count) = (files.iter().map(|file| file.len).sum::<u64>(), files.len());
     // The cache uses at most half of the space that is available to it, since other programs need the disk too.
@@ -95,22 +118,24 @@ pub(super) fn trim(root: &Path, content: Content, limit: u64) -> u64 {
     limit
 }
 
-/// Returns the files that have the name of an entry.
-pub(super) fn files_in(root: &Path, content: Content) -> Vec<CachedFile> {
-    let mut files = Vec::new();
-    find_files(root, content, &mut files);
-    files
+/// Lists as much of `root` as can be read. It needn't exist.
+pub(super) fn files_in(root: &Path, content: Content) -> Listing {
+    let mut listing = Listing::default();
+    find_files(root, content, &mut listing);
+    listing
 }
 
 /// Adds the entries below a directory, and deletes the segments that earlier releases have cached there. Returns whether it
 /// has deleted the directory with them.
-fn find_files(directory: &Path, content: Content, found: &mut Vec<CachedFile>) -> bool {
+fn find_files(directory: &Path, content: Content, found: &mut Listing) -> bool {
     let has_folders = content == Content::Batches;
     let is_old = has_folders
         && fs::metadata(directory.join(OLD_MARKER)).is_ok_and(|file| file.is_file() && file.len() == 0);
     let mut has_deleted = is_old;
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let (path, Ok(metadata)) = (entry.path(), entry.metadata()) else { continue };
+    for entry in found.check(directory, fs::read_dir(directory)).into_iter().flatten() {
+        let Some(entry) = found.check(directory, entry) else { continue };
+        let Some(metadata) = found.check(directory, entry.metadata()) else { continue };
+        let path = entry.path();
         let has_extension = |extension: &str| path.extension().is_some_and(|own| own == extension);
         if metadata.is_dir() {
             has_deleted |= has_folders && find_files(&path, content, found);
@@ -119,7 +144,7 @@ fn find_files(directory: &Path, content: Content, found: &mut Vec<CachedFile>) -
             let used = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
             // An unpacked tar file has holes.
             let len = if directory.ends_with(WITH_HOLES) { metadata.blocks() * 512 } else { metadata.len() };
-            found.push(CachedFile { used, len, path });
+            found.files.push(CachedFile { used, len, path });
         } else if is_old && (has_extension("log") || has_extension("partial")) {
             let _ = fs::remove_file(path);
         }
