@@ -63,6 +63,7 @@ pub(crate) fn take(
     let first_run = previous.map_or(1, |previous| previous.first_run);
     let mut run = Run {
         number,
+        attempt: format!("{:016x}", fastrand::u64(..)),
         time_ms: draft.time_after_previous(begun),
         cluster_id,
         first_run,

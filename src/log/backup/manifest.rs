@@ -14,6 +14,9 @@ const VERSION: u64 = 1;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Run {
     pub(crate) number: RunNumber,
+    /// Random digits. A writer knows its manifest by the bytes, and two that start together may agree in all else.
+    #[serde(default)]
+    pub(crate) attempt: String,
     /// When the run began. It is later than that of the run before.
     pub(crate) time_ms: Timestamp,
     pub(crate) cluster_id: Option<String>,
