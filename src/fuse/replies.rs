@@ -30,7 +30,7 @@ pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &
     match (found, answer.take()) {
         (Ok(Some((found, name_ttl))), Some(reply)) => {
             fs.note_answer(parent, name, Some(&found));
-            reply_entry(reply, &found, name_ttl);
+            reply_entry(fs, reply, &found, name_ttl);
         }
         (Ok(Some((found, _))), None) => fs.forget(found.ino, 1),
         (Err(errno), Some(reply)) => {
@@ -46,12 +46,13 @@ pub(super) fn defer_look_up(fs: &Fs, parent: u64, name: &OsStr, reply: ReplyEntr
     let Ok(Some(found)) = call("lookup", parent, || Ok(fs.defer_lookup(parent, name))) else {
         return Some(reply);
     };
-    reply_entry(reply, &found, NAME_TTL);
+    reply_entry(fs, reply, &found, NAME_TTL);
     None
 }
 
-fn reply_entry(reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {
-    reply.entry_with_ttls(&found.lasting.attributes_ttl(), &name_ttl, &attr(found), Generation(0));
+fn reply_entry(fs: &Fs, reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {
+    let generation = Generation(fs.names.generation(found.ino));
+    reply.entry_with_ttls(&found.lasting.attributes_ttl(), &name_ttl, &attr(found), generation);
 }
 
 pub(super) fn reply_attributes(reply: ReplyAttr, found: Attributes) {

@@ -10,6 +10,7 @@ use crate::common::exposition::Metrics;
 use crate::common::mounted::{Mounted, topicfs, wait_until};
 use crate::common::process::Run;
 use crate::common::salvaged::{files, scratch};
+use crate::common::script::sh;
 
 const CONFIG: &str = "\
 log.retention.check.interval.ms: 200
@@ -137,6 +138,24 @@ fn without_a_policy_nothing_is_deleted() {
     wait_until("a retention option implies the policy delete", || count() < 50);
     unmount(&mount);
     check(root.path());
+}
+
+#[test]
+fn a_directory_can_be_made_again_while_a_program_uses_the_removed_one() {
+    let root = scratch();
+    let Some(mount) = mounted(root.path()) else { return };
+    sh(mount.point(), "mkdir t u u/1").succeed();
+    for (directory, partition) in [("t", "t/0"), ("u/1", "u/1")] {
+        let mut held = Vec::new();
+        for used in [".", "log", "by-offset"] {
+            held.push(fs::File::open(mount.path(&format!("{partition}/{used}"))).unwrap());
+            let script = format!(
+                "rmdir {directory} && mkdir {directory} && echo {used} >> {partition}/append && \
+                 cat {partition}/log && ls {directory} | grep -x info"
+            );
+            assert_eq!(sh(mount.point(), &script).succeed(), format!("{used}\ninfo\n"));
+        }
+    }
 }
 
 fn unmount(mount: &Mounted) {

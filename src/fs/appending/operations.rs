@@ -105,7 +105,14 @@ impl Fs {
     /// # Errors
     /// [`FsError::Refused`] where nothing can be deleted.
     pub fn remove_directory(&self, parent: u64, name: &OsStr) -> Result<(), FsError> {
-        self.writing()?.remove_directory(&self.call(), &*self.names.inodes.get(parent)?, name)
+        let writing = self.writing()?;
+        let parent = self.names.inodes.get(parent)?;
+        let directory = self.child(&parent, name);
+        writing.remove_directory(&self.call(), &parent, name)?;
+        if let Ok(directory) = directory {
+            self.names.inodes.removed(&directory);
+        }
+        Ok(())
     }
 
     fn writing(&self) -> Result<&Writing, FsError> {

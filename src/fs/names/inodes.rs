@@ -21,11 +21,19 @@ struct KnownNode {
     node: Arc<Node>,
     lookups: u64,
     opens: u64,
+    /// How often `rmdir` has removed the node since the kernel has known it.
+    removals: u64,
+}
+
+impl KnownNode {
+    fn new(node: Node, lookups: u64) -> Self {
+        Self { node: Arc::new(node), lookups, opens: 0, removals: 0 }
+    }
 }
 
 impl Default for Inodes {
     fn default() -> Self {
-        let root = KnownNode { node: Arc::new(Node::Root), lookups: 1, opens: 0 };
+        let root = KnownNode::new(Node::Root, 1);
         Self { known: Mutex::new(HashMap::from([(ROOT_INO, root)])) }
     }
 }
@@ -35,15 +43,14 @@ impl Inodes {
     pub fn look_up(&self, node: Node) -> (u64, bool) {
         let mut known = self.known.lock();
         let ino = number(&known, &node);
-        let entry =
-            known.entry(ino).or_insert_with(|| KnownNode { node: Arc::new(node), lookups: 0, opens: 0 });
+        let entry = known.entry(ino).or_insert_with(|| KnownNode::new(node, 0));
         entry.lookups += 1;
         (ino, entry.lookups == 1)
     }
 
     /// Adds `node` under another number than its own, which one look-up has returned.
     pub(super) fn add_as(&self, ino: u64, node: Node) {
-        self.known.lock().insert(ino, KnownNode { node: Arc::new(node), lookups: 1, opens: 0 });
+        self.known.lock().insert(ino, KnownNode::new(node, 1));
     }
 
     /// Returns the inode number that `node` has, or would get by a look-up.
@@ -57,6 +64,20 @@ impl Inodes {
     /// [`FsError::UnknownHandle`] if the kernel doesn't know such a node.
     pub fn get(&self, ino: u64) -> Result<Arc<Node>, FsError> {
         self.known.lock().get(&ino).map(|known| known.node.clone()).ok_or(FsError::UnknownHandle)
+    }
+
+    /// Gives a directory that `rmdir` has removed another generation.
+    ///
+    /// The kernel shows its inode as empty for good, and keeps it while a program uses anything below it. A new directory of the
+    /// same name has the same number, so only the generation tells them apart.
+    pub(crate) fn removed(&self, node: &Node) {
+        let mut all = self.known.lock();
+        let ino = number(&all, node);
+        all.entry(ino).and_modify(|known| known.removals += 1);
+    }
+
+    pub(super) fn generation(&self, ino: u64) -> u64 {
+        self.known.lock().get(&ino).map_or(0, |known| known.removals)
     }
 
     /// Returns the number of nodes that the kernel knows.

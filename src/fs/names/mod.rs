@@ -83,6 +83,11 @@ impl Names {
         ino
     }
 
+    /// Returns the generation for the answer to a look-up, see [`Inodes::removed`].
+    pub(crate) fn generation(&self, ino: u64) -> u64 {
+        self.inodes.generation(ino)
+    }
+
     /// Returns the inode number that programs see.
     pub(super) fn shown_number(&self, ino: u64) -> u64 {
         deferred::shown_number(&self.inodes, ino)
