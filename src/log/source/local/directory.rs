@@ -11,6 +11,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::{Mutex, RwLock};
@@ -44,6 +45,8 @@ pub(super) struct Directory {
     /// Locked by the thread that lists it.
     listing: Mutex<()>,
     looked: Mutex<Option<Instant>>,
+    /// Counts the changes by this process. The directory's time may not show one that follows a listing closely.
+    own_changes: AtomicU64,
 }
 
 /// The partitions of a directory, and the states of the directories that they were found in.
@@ -55,13 +58,15 @@ struct DirectoryListing {
     may_hang: bool,
     at: Option<Instant>,
     is_settled: bool,
+    /// [`Directory::own_changes`] before the listing began.
+    own_changes: u64,
 }
 
 impl Directory {
     pub(super) fn new(root: Root, follow_symlinks: bool) -> Self {
         let path = Arc::from(root.path());
         let (found, listing, looked) = (RwLock::default(), Mutex::default(), Mutex::default());
-        Self { root, path, follow_symlinks, found, listing, looked }
+        Self { root, path, follow_symlinks, found, listing, looked, own_changes: AtomicU64::new(0) }
     }
 
     fn found(&self) -> Option<Arc<DirectoryListing>> {
@@ -73,7 +78,7 @@ impl Directory {
     pub(super) fn look(self: &Arc<Self>) -> Arc<PartitionList> {
         match self.found() {
             Some(found) if !found.may_hang => {
-                if found.is_current() {
+                if self.is_current(&found) {
                     return found.list.clone();
                 }
                 self.list();
@@ -92,9 +97,14 @@ impl Directory {
         self.found().map(|found| found.list.clone()).unwrap_or_default()
     }
 
-    /// Makes the next request check the directory, even if it was just checked.
+    /// Makes the next request list the directory, even if it was just listed.
     pub(super) fn look_again(&self) {
+        self.own_changes.fetch_add(1, Ordering::Release);
         *self.looked.lock() = None;
+    }
+
+    fn is_current(&self, listing: &DirectoryListing) -> bool {
+        listing.own_changes == self.own_changes.load(Ordering::Acquire) && listing.is_current()
     }
 
     fn was_just_looked_at(&self) -> bool {
@@ -106,10 +116,11 @@ impl Directory {
     fn list(&self) {
         let _one_at_a_time = self.listing.lock();
         let last = self.found();
-        if !last.as_ref().is_some_and(|last| last.is_current()) {
+        if !last.as_ref().is_some_and(|last| self.is_current(last)) {
             let last = last.map(|last| last.list.clone()).unwrap_or_default();
-            let found = Arc::new(DirectoryListing::of(&self.root, self.follow_symlinks, &last));
-            *self.found.write() = Some(found);
+            let own_changes = self.own_changes.load(Ordering::Acquire);
+            let found = DirectoryListing::of(&self.root, self.follow_symlinks, &last);
+            *self.found.write() = Some(Arc::new(DirectoryListing { own_changes, ..found }));
         }
         *self.looked.lock() = Some(Instant::now());
     }
