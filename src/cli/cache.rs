@@ -21,7 +21,7 @@ pub(super) fn run(args: &CacheArgs) -> anyhow::Result<ExitCode> {
         .context("there is no cache without HOME, XDG_CACHE_HOME or -o cache_dir")?;
     let found = contents::list(&directory);
     if args.clear {
-        // A folder that can't be listed must not keep the others.
+        // Even if one folder can't be listed, the others are deleted.
         contents::clear(&directory)?;
     }
     let found = found?;

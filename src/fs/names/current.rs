@@ -105,8 +105,10 @@ pub(crate) fn forget_outdated(call: &Call<'_>, handles: &Handles, node: &Node) {
     }
 }
 
-/// Like [`forget_outdated`], before the thread `caller` looks a name up. The file gets another inode by that, and `cp` refuses a file
-/// whose inode changes between `stat` and `open`. Listings and streaming readers don't compare inodes.
+/// Like [`forget_outdated`], before the thread `caller` looks a name up.
+///
+/// Dropping records gives their files new inodes, and `cp` refuses a file whose inode changes between `stat` and `open`.
+/// Listings and streaming readers don't compare inodes.
 pub(crate) fn forget_outdated_in(call: &Call<'_>, handles: &Handles, caller: u32, parent: &Node, name: &str) {
     if call.source.on_demand().is_some()
         && (!matches!(parent, Node::Topic(_)) || all::shortcut(call, parent, name).is_some())

@@ -14,7 +14,7 @@ const VERSION: u64 = 1;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Run {
     pub(crate) number: RunNumber,
-    /// Random digits. A writer knows its manifest by the bytes, and two that start together may agree in all else.
+    /// Random digits. A writer recognises its own manifest by its bytes, so two writers must never write the same ones.
     #[serde(default)]
     pub(crate) attempt: String,
     /// When the run began. It is later than that of the run before.

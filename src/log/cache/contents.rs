@@ -5,7 +5,7 @@
 //! CACHE/clusters/objects/BUCKET-ID…/*.cached
 //! CACHE/clusters/archives/ARCHIVE-ID….cached
 //! CACHE/clusters/ID.source        a symbolic link whose target is the name of the source
-//! CACHE/clusters/topicfs-oldest   an empty file; no entry was last used before its time
+//! CACHE/clusters/topicfs-oldest   an empty file that is at least as old as the oldest entry
 //! ```
 
 use std::collections::{BTreeMap, HashSet};
@@ -90,7 +90,7 @@ pub(crate) fn clear(directory: &Path) -> Result<(), LogError> {
     files.iter().map(|file| remove(&file.path)).fold(failure.map_or(of_records, Err), Result::and)
 }
 
-/// A file that can't be listed or deleted doesn't keep the others.
+/// Deletes as many of the old records as it can, and returns the first error.
 fn remove_records(root: &Path, age: Duration) -> Result<(), LogError> {
     let labels = labels_in(root);
     let Listing { files, failure } = files_in(root, Content::Batches);
@@ -109,7 +109,8 @@ fn remove_records(root: &Path, age: Duration) -> Result<(), LogError> {
     labels.keys().filter(|id| !needed.contains(*id)).try_for_each(|id| remove(&label_path(root, id)))
 }
 
-/// The marker stays true, since each use of an entry gives it a later time. If this fails, the next command lists the cache again.
+/// Gives the marker the time of the oldest entry. Entries only get later times, so using them needs no update.
+/// If this fails, the next command lists the cache again.
 fn mark_oldest(root: &Path, entries: &[CachedFile]) {
     let path = root.join(OLDEST_MARKER);
     let _ = fs::remove_file(&path);
