@@ -8,10 +8,16 @@ use std::ops::Range;
 use grep_matcher::Matcher;
 use grep_regex::{RegexMatcher, RegexMatcherBuilder};
 use regex_syntax::ParserBuilder;
+use regex_syntax::ast::{self, Ast, GroupKind};
 use regex_syntax::hir::{Hir, HirKind, Repetition};
 
 /// The memory of each matcher in each thread. ripgrep allows a gigabyte.
 const DFA_BYTES: usize = 8 << 20;
+/// The size of the compiled patterns, as in ripgrep.
+const COMPILED_BYTES: usize = 100 << 20;
+/// A sample has one of so many patterns. Fewer patterns than `MIN_SAMPLED` are refused quickly without a sample.
+const SAMPLE_STEP: usize = 64;
+const MIN_SAMPLED: usize = 4096;
 
 /// The patterns of a search. A text matches if one of them does.
 #[derive(Debug)]
@@ -35,6 +41,8 @@ pub(crate) struct Syntax {
 pub(crate) enum PatternError {
     #[error("the pattern `{pattern}` is invalid at character {column}: {cause}; -F searches for plain text")]
     Syntax { pattern: String, column: usize, cause: String },
+    #[error("{0} patterns of this kind are too many for one search; split them, or use -F without -i and -w")]
+    TooMany(usize),
     #[error("the pattern can't be used: {0}")]
     Matcher(#[from] grep_regex::Error),
 }
@@ -42,18 +50,31 @@ pub(crate) enum PatternError {
 impl Pattern {
     /// `patterns` must not be empty.
     pub(crate) fn new(patterns: &[String], syntax: Syntax) -> Result<Self, PatternError> {
-        let loosened = match syntax.fixed_strings {
-            true => patterns.to_vec(),
-            false => patterns.iter().map(|pattern| loosen(pattern, syntax)).collect::<Result<_, _>>()?,
-        };
+        if are_too_many(patterns, syntax) {
+            return Err(PatternError::TooMany(patterns.len()));
+        }
+        Self::within(COMPILED_BYTES, patterns, syntax)
+    }
+
+    fn within(compiled_bytes: usize, patterns: &[String], syntax: Syntax) -> Result<Self, PatternError> {
+        let mut patterns = patterns.to_vec();
+        let mut loosened = patterns.clone();
+        for (exact, loose) in patterns.iter_mut().zip(&mut loosened).filter(|_| !syntax.fixed_strings) {
+            *loose = without_captures(&loosen(exact, syntax)?);
+            *exact = without_captures(exact);
+        }
         let mut builder = RegexMatcherBuilder::new();
-        builder.multi_line(true).line_terminator(Some(b'\n')).dfa_size_limit(DFA_BYTES);
+        builder
+            .multi_line(true)
+            .line_terminator(Some(b'\n'))
+            .dfa_size_limit(DFA_BYTES)
+            .size_limit(compiled_bytes);
         builder.case_insensitive(syntax.ignore_case).fixed_strings(syntax.fixed_strings);
         let loose = builder.build_many(&loosened)?;
         if loosened == patterns && !syntax.word_regexp && !syntax.line_regexp {
             return Ok(Self { exact: loose.clone(), loose });
         }
-        let exact = builder.word(syntax.word_regexp).whole_line(syntax.line_regexp).build_many(patterns)?;
+        let exact = builder.word(syntax.word_regexp).whole_line(syntax.line_regexp).build_many(&patterns)?;
         Ok(Self { exact, loose })
     }
 
@@ -80,6 +101,51 @@ impl Pattern {
         });
         all
     }
+}
+
+/// Whether two samples both exceed their share of the limit by far. The library would parse all patterns first, which may take gigabytes.
+fn are_too_many(patterns: &[String], syntax: Syntax) -> bool {
+    let is_too_large = |first: usize| {
+        let sample = Vec::from_iter(patterns[first..].iter().step_by(SAMPLE_STEP).cloned());
+        let is_text = |pattern: &String| {
+            syntax.fixed_strings
+                || regex_syntax::parse(pattern).is_ok_and(|hir| hir.properties().is_literal())
+        };
+        // Plain texts share their beginnings or need no automaton, so a sample says nothing about them.
+        let is_telling = syntax.ignore_case || !sample.iter().all(is_text);
+        let share = COMPILED_BYTES / SAMPLE_STEP;
+        is_telling
+            && Pattern::within(share + share / 4, &sample, syntax)
+                .is_err_and(|error| error.to_string().contains("exceeds size limit"))
+    };
+    patterns.len() >= MIN_SAMPLED && is_too_large(0) && is_too_large(1)
+}
+
+/// The matcher would take memory for each group in each of its states, so 10,000 patterns could take 100 GB.
+fn without_captures(pattern: &str) -> String {
+    let parsed = pattern.contains('(').then(|| ast::parse::Parser::new().parse(pattern).ok()).flatten();
+    let mut openings = Vec::new();
+    let mut unvisited = Vec::from_iter(&parsed);
+    while let Some(next) = unvisited.pop() {
+        match next {
+            Ast::Group(group) => {
+                let start = group.span.start.offset;
+                match &group.kind {
+                    GroupKind::CaptureIndex(_) => openings.push(start..=start),
+                    GroupKind::CaptureName { name, .. } => openings.push(start..=name.span.end.offset),
+                    GroupKind::NonCapturing(_) => {}
+                }
+                unvisited.push(&group.ast);
+            }
+            Ast::Repetition(repetition) => unvisited.push(&repetition.ast),
+            Ast::Alternation(parts) => unvisited.extend(parts.asts.iter().rev()),
+            Ast::Concat(parts) => unvisited.extend(parts.asts.iter().rev()),
+            _ => {}
+        }
+    }
+    let mut text = pattern.to_owned();
+    openings.into_iter().rev().for_each(|opening| text.replace_range(opening, "(?:"));
+    text
 }
 
 /// Returns a pattern without its anchors and word boundaries.
@@ -160,6 +226,14 @@ mod tests {
     fn text() -> impl Strategy<Value = Vec<u8>> {
         let pieces: Vec<&[u8]> = vec![b"a", b"A", b"b", b"B", "é".as_bytes(), b" ", b"\n", b"\xff"];
         proptest::collection::vec(proptest::sample::select(pieces), 0..5).prop_map(|pieces| pieces.concat())
+    }
+
+    #[test]
+    fn only_the_openings_of_capturing_groups_change() {
+        assert_eq!(
+            without_captures(r"(a(?P<n>é|(b))+)\([(](?i:(?<m>c))"),
+            r"(?:a(?:é|(?:b))+)\([(](?i:(?:c))"
+        );
     }
 
     proptest! {
