@@ -25,6 +25,7 @@ mod harness;
 mod inspect;
 mod metadata;
 mod mount;
+mod questions;
 mod repair;
 mod schemas;
 mod search;

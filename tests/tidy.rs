@@ -15,8 +15,19 @@ const LAYERS: [&str; 14] = [
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
 
 /// The parts of `view`. Each may only import from itself and the ones before it.
-const VIEW: [&str; 12] = [
-    "formats", "error", "scope", "lines", "caches", "dump", "records", "files", "find", "search", "reports",
+const VIEW: [&str; 13] = [
+    "formats",
+    "condition",
+    "error",
+    "scope",
+    "lines",
+    "caches",
+    "dump",
+    "records",
+    "files",
+    "find",
+    "search",
+    "reports",
     "released",
 ];
 

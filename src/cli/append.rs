@@ -255,7 +255,9 @@ fn append_all(writer: &mut LineWriter, piece_len: usize) -> anyhow::Result<Strin
     let (records, seconds) = (writer.records(), begun.elapsed().as_secs_f64());
     let end = writer.sink().end().map_or_else(String::new, |end| format!(", the next offset is {end}"));
     Ok(format!(
-        "appended {records} records, {bytes} bytes in {seconds:.1} s ({:.0} MB/s){end}",
+        "appended {}, {} in {seconds:.1} s ({:.0} MB/s){end}",
+        counted(records, "record"),
+        counted(bytes, "byte"),
         bytes as f64 / 1e6 / seconds.max(1e-9),
     ))
 }

@@ -2,9 +2,11 @@
 
 mod backup;
 mod cache;
+mod choice;
 mod examples;
 mod grep;
 mod groups;
+pub(super) mod overview;
 mod replicas;
 mod shared;
 mod topics;
@@ -14,12 +16,14 @@ mod writing;
 
 use std::path::PathBuf;
 
+use clap::builder::ArgPredicate;
 use clap::{Args, Parser, Subcommand};
 
 use super::logging::Level;
 
 pub use backup::{BackupArgs, RestoreArgs};
 pub use cache::CacheArgs;
+pub(crate) use choice::{ChoiceArgs, PrintArgs};
 use examples::{
     CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, MANIFEST_EXAMPLES,
     RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
@@ -29,7 +33,6 @@ pub(crate) use grep::RecordPart;
 pub use groups::GroupsArgs;
 pub(crate) use groups::ResetArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
-pub(crate) use shared::LookArgs;
 pub use shared::{OptionArgs, ReportFormat};
 pub(crate) use topics::TopicOrder;
 pub use topics::TopicsArgs;
@@ -227,9 +230,9 @@ pub struct CatArgs {
     /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
     #[arg(required = true)]
     pub paths: Vec<String>,
-    /// The argument `--pretty`.
+    /// The flags that choose and show records.
     #[command(flatten)]
-    pub(crate) look: LookArgs,
+    pub(crate) print: PrintArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -246,18 +249,19 @@ pub struct TailArgs {
     /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
     #[arg(required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
-    /// Print the last N lines; +N prints all lines from the Nth on
+    /// Print the last N lines; +N prints all lines from the Nth on. With flags that choose records, it counts these. After --from or --bookmark, the default is all
     #[arg(short = 'n', long, value_name = "[+]N", default_value = "10", allow_negative_numbers = true)]
+    #[arg(default_value_ifs = [("from", ArgPredicate::IsPresent, "+1"), ("bookmark", ArgPredicate::IsPresent, "+1")])]
     pub lines: Lines,
     /// Print new lines as the files grow
-    #[arg(short = 'f', long)]
+    #[arg(short = 'f', long, conflicts_with = "to")]
     pub follow: bool,
     /// Never print the names of the files
     #[arg(short = 'q', long, alias = "silent")]
     pub(crate) quiet: bool,
-    /// The argument `--pretty`.
+    /// The flags that choose and show records.
     #[command(flatten)]
-    pub(crate) look: LookArgs,
+    pub(crate) print: PrintArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,

@@ -4,10 +4,12 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
-use super::mount::open_for;
+use super::mount;
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::Look;
+use super::stream::Stream;
 use crate::fs::names::walk::ReadError;
+use crate::jobs::stream::Start;
 use crate::units::printable::Printable;
 
 /// Runs `topicfs cat`. The output is the same as through a mount. If a path can't be read, the command
@@ -16,13 +18,28 @@ use crate::units::printable::Printable;
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
-    let fs = open_for(Look::of(args.look), &args.source, &args.options)?;
-    let (look, mut code, mut hint) = (Look::of(args.look), ExitCode::SUCCESS, None);
+    let CatArgs { source, paths, print, options } = args;
+    if print.narrows() {
+        let paths = paths.iter().collect();
+        return Stream {
+            source,
+            paths,
+            print,
+            options,
+            start: Start::After(0),
+            follows: false,
+            has_titles: false,
+        }
+        .run();
+    }
+    let (source, config) = print.load(options, source)?;
+    let fs = mount::open(&source, &config)?;
+    let (look, mut code, mut hint) = (Look::of(print), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();
-    for pattern in &args.paths {
+    for pattern in paths {
         for found in existing_paths(&fs, pattern, &mut code) {
-            let Some(file) = file_to_print(&fs, &found, look, &mut code) else { continue };
-            let (mut is_empty, mut out) = (true, look.output(&fs, &file));
+            let Some(file) = file_to_print(&fs, &found, print, &mut code) else { continue };
+            let (mut is_empty, mut out) = (true, look.output(&fs.options));
             let read = fs.read_whole(&file.node, |piece| {
                 is_empty &= piece.is_empty();
                 out.write_all(piece)

@@ -5,26 +5,26 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use super::args::CopyArgs;
+use super::choice::{report_filter, watch_filter};
 use super::job::{Interruption, load_sides};
 use super::messages::counted;
 use super::status::FOUND_WRONG;
-use super::{local_time, mount, named, own};
+use super::{mount, named, own};
 use crate::config::Config;
-use crate::fs::names::time_names::Clock;
 use crate::jobs::copy;
 use crate::jobs::copy::request::Request;
 use crate::jobs::copy::source::Source;
 use crate::jobs::copy::state::{Place, State};
 use crate::jobs::destination::check_topic;
 use crate::log::source::data_directories;
-use crate::reader::bounds::Bound;
 
 /// Runs `topicfs copy`.
 pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let interruption = Interruption::catch()?;
     let begun = Instant::now();
-    let [(source_spec, source_config), (spec, config)] =
+    let [(source_spec, mut source_config), (spec, config)] =
         load_sides(&args.options, &args.source, &args.destination)?;
+    args.choice.set_isolation(&mut source_config.options);
     let source = open_source(&source_spec, &source_config, args)?;
     let topic = args.new_topic.as_deref().unwrap_or(&source.topic);
     check_topic(topic)?;
@@ -35,7 +35,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     }
     let CopyArgs { create, append, resume, layout, .. } = *args;
     let request = Request {
-        from: args.from.clone(),
+        from: args.choice.from.clone(),
         create,
         partitions: layout.partitions,
         replicas: layout.replicas,
@@ -45,6 +45,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let state = own::destination(&spec, &config, own::lock_for_mount)?.close_after(|destination| {
         interruption.observe(|observer| copy::run(&source, destination, topic, &request, observer))
     })?;
+    report_filter(&source.condition);
     report(&state, begun.elapsed());
     interruption.obey();
     let is_exact = state.lacking().is_empty()
@@ -56,11 +57,14 @@ fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<S
     let name = args.topic.contains('/').then(|| named::parse(&args.topic)).transpose()?;
     let (topic, partition) =
         name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
-    let clock = Clock::now(config.options.of_topic(&topic).timezone);
-    let [from, to] = Bound::parse_range([args.from.as_deref(), args.to.as_deref()], &clock)?;
-    local_time::note_bounds(&config.options, &topic, args.from.iter().chain(&args.to));
+    let condition = args.choice.condition()?;
+    let bounds = args.choice.bounds(&config.options, &topic)?;
     let whole = Source::new(mount::open(spec, config)?, &topic, config.options.chosen_for(&topic).isolation);
-    let source = Source { partition, from, to, follows: args.follow, ..whole };
+    let bounds = bounds.with_groups(&whole.fs)?.in_topic(&config.options, &topic)?;
+    if args.follow {
+        watch_filter(&condition)?;
+    }
+    let source = Source { partition, bounds, condition, follows: args.follow, ..whole };
     source.fs.source.begin_scan();
     source.check_usable().map(|()| source)
 }
@@ -77,7 +81,8 @@ fn report(state: &State, time: Duration) {
     for (partition, Place { records, first, next, start, end, .. }) in &state.partitions {
         println!("{partition:<9} {records:>13}  {:<25} {start}..{end}", format!("{first}..{next}"));
     }
-    for note in state.lacking() {
+    // The filter has reported its own failures.
+    for note in state.lacking().into_iter().filter(|note| Some(*note) != state.run.filter_failure.as_ref()) {
         eprintln!("topicfs: not copied: {note}");
     }
     let foreign = state.foreign_records();
@@ -87,9 +92,12 @@ fn report(state: &State, time: Duration) {
             counted(foreign, "record")
         );
     }
+    let offsets = match state.keeps_offsets() {
+        true => "",
+        false => ". Offsets differ in the copy, so those of consumer groups don't apply to it",
+    };
     eprintln!(
-        "copied {} of {} in {:.1} s. Offsets differ in the copy wherever the source has gaps or a later start, so those of consumer \
-         groups don't apply to it",
+        "copied {} of {} in {:.1} s{offsets}",
         counted(state.records(), "record"),
         counted(state.partitions.len(), "partition"),
         time.as_secs_f64()

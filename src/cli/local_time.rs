@@ -1,4 +1,4 @@
-//! Tells a user at a terminal that a time was taken as UTC. The records of another hour would look plausible.
+//! Tells a user at a terminal that a time was taken or is shown as UTC. The records of another hour would look plausible.
 
 use std::io::{self, IsTerminal};
 use std::sync::Once;
@@ -6,6 +6,7 @@ use std::sync::Once;
 use jiff::tz::TimeZone;
 
 use crate::config::local_timezone;
+use crate::fs::names::grammar::ViewName;
 use crate::fs::names::time_names::{ByTime, Clock};
 use crate::fs::options::Options;
 
@@ -14,7 +15,7 @@ static NOTED: Once = Once::new();
 /// Notes a time in a path, which follows `by-time` or `offsets`.
 pub(super) fn note_path(options: &Options, path: &str) {
     let mut names = path.split('/').filter(|name| !name.is_empty());
-    let topic = names.next().unwrap_or_default();
+    let topic = ViewName::parse(names.next().unwrap_or_default()).label;
     if let Some(name) = names.skip_while(|name| !["by-time", "offsets"].contains(name)).nth(1) {
         note_name(options, topic, name);
     }
@@ -38,4 +39,22 @@ fn note_name(options: &Options, topic: &str, name: &str) {
         let own = local.iana_name().unwrap_or("your own timezone");
         NOTED.call_once(|| eprintln!("topicfs: {name} is taken as UTC; -o timezone=local takes it in {own}"));
     }
+}
+
+/// Says once that the lines of `grep` have other times than `--pretty`, unless the user has chosen a timezone.
+pub(super) fn note_shown(options: &Options) {
+    static SHOWN: Once = Once::new();
+    SHOWN.call_once(|| {
+        let has_chosen = options
+            .topics
+            .iter()
+            .map(|rule| &rule.choices)
+            .chain([&options.topic])
+            .any(|choices| choices.timezone.is_some());
+        let differs = |local: &TimeZone| local.to_offset(jiff::Timestamp::now()) != jiff::tz::Offset::UTC;
+        if let Some(local) = local_timezone().filter(|local| !has_chosen && differs(local)) {
+            let own = local.iana_name().unwrap_or("your own timezone");
+            eprintln!("topicfs: times are in UTC; --pretty and -o timezone=local show them in {own}");
+        }
+    });
 }

@@ -9,6 +9,7 @@
 //! | [`mount`] | `mount`, `umount`, and `mount.topicfs`, which mount(8) calls |
 //! | [`demo`] | `demo` |
 //! | [`ls`], [`cat`], [`tail`], [`index`] | work on the same files without a mount |
+//! | `choice`, `stream` | obey the flags that choose and show records; `cat` and `tail` with these flags |
 //! | `topics` | lists topics, and describes one |
 //! | `grep` | searches the records of all topics |
 //! | [`groups`] | shows how far consumer groups are, and moves their offsets |
@@ -55,6 +56,7 @@ pub mod args;
 mod backup;
 mod cache;
 pub mod cat;
+mod choice;
 pub mod clean;
 mod closed;
 mod columns;
@@ -88,6 +90,7 @@ pub mod reindex;
 mod restore;
 pub mod salvage;
 mod status;
+mod stream;
 pub mod tail;
 mod topics;
 pub mod truncate;
@@ -98,7 +101,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 
 use crate::fs::names::grammar::find_name;
 use crate::fs::names::suggest::near;
@@ -120,7 +123,7 @@ pub fn main() -> ExitCode {
     crate::log::archive::show_progress(progress::of_archive);
     let result = match helper_words(&words) {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
-        None => TopicFs::try_parse_from(words).map(|topicfs| dispatch(&topicfs)),
+        None => parse(words).map(|topicfs| dispatch(&topicfs)),
     };
     let result = result.unwrap_or_else(|error| Ok(usage(error)));
     match (result, output::failure()) {
@@ -135,6 +138,10 @@ pub fn main() -> ExitCode {
             fail(&format!("standard output: {unwritten}"))
         }
     }
+}
+
+fn parse(words: Vec<OsString>) -> Result<TopicFs, clap::Error> {
+    TopicFs::from_arg_matches(&args::overview::by_job(TopicFs::command()).try_get_matches_from(words)?)
 }
 
 fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {

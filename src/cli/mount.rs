@@ -11,7 +11,6 @@ use anyhow::{Context, anyhow};
 use super::args::{HelperArgs, MountArgs, OptionArgs, UmountArgs};
 use super::logging::{self, Level, LogDestination, Syslog, open_file};
 use super::messages::with_causes;
-use super::pretty::Look;
 use super::readers;
 use super::status::COULD_NOT_RUN;
 use super::{closed, own};
@@ -126,15 +125,6 @@ pub fn open(source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
 /// Like [`open`], for a SOURCE and options as the user has typed them.
 pub(super) fn open_named(source: &str, options: &OptionArgs) -> anyhow::Result<Arc<Fs>> {
     let (source, config) = options.load_for(source)?;
-    open(&source, &config)
-}
-
-/// Like [`open_named`], for a command that prints records in this look.
-pub(super) fn open_for(look: Look, source: &str, options: &OptionArgs) -> anyhow::Result<Arc<Fs>> {
-    let (source, mut config) = options.load_for(source)?;
-    if look == Look::Pretty {
-        config.options.topic.readable.get_or_insert(true);
-    }
     open(&source, &config)
 }
 

@@ -5,7 +5,12 @@
 use std::io::{self, Write};
 use std::sync::OnceLock;
 
-use rustix::io::Errno;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{FileType, fdatasync, fstat};
+use rustix::io::{Errno, ioctl_fionread};
+
+/// How long the reader of a pipe must stay after it has taken the last byte. `head` takes more than it prints, and then ends.
+const READER_TIME: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 static FAILURE: OnceLock<Errno> = OnceLock::new();
 
@@ -32,4 +37,23 @@ impl Write for Stdout {
 /// The error of the first write that has failed.
 pub(super) fn failure() -> Option<io::Error> {
     FAILURE.get().map(|errno| (*errno).into())
+}
+
+/// Waits until the output is on its disk, or the reader of its pipe has taken it. Fails if that reader has ended.
+pub(super) fn settle() -> io::Result<()> {
+    let stdout = io::stdout();
+    match FileType::from_raw_mode(fstat(&stdout)?.st_mode) {
+        FileType::RegularFile => Ok(fdatasync(&stdout)?),
+        kind @ (FileType::Fifo | FileType::Socket) => loop {
+            let is_taken = kind == FileType::Socket || ioctl_fionread(&stdout)? == 0;
+            // Without any wanted event, `poll` reports only that the other end is closed.
+            match poll(&mut [PollFd::new(&stdout, PollFlags::empty())], Some(&READER_TIME)) {
+                Ok(0) if is_taken => return Ok(()),
+                Ok(0) | Err(Errno::INTR) => {}
+                Ok(_) => return Err(Errno::PIPE.into()),
+                Err(errno) => return Err(errno.into()),
+            }
+        },
+        _ => Ok(()),
+    }
 }

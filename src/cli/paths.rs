@@ -2,13 +2,18 @@
 
 use std::process::ExitCode;
 
+use anyhow::bail;
+
+use super::args::PrintArgs;
 use super::local_time;
-use super::pretty::Look;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG, report_path_error};
 use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::RecordForm;
+use crate::fs::names::node::{Item, Node};
 use crate::fs::names::walk::ExistingPath;
+use crate::view::formats::format::Format;
 
 /// Returns the paths that `pattern` names. Reports those that can't be looked up, and then sets `code`.
 pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec<ExistingPath> {
@@ -21,28 +26,60 @@ pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec
     found
 }
 
-/// Returns the file to print for a path: a topic stands for its `log`. Reports a failure, and then sets `code`.
+/// Returns the file to print for a path: a topic stands for its `log`. So does a partition, if flags say which records are
+/// meant or in which format. Reports a failure, and then sets `code`.
 pub(super) fn file_to_print(
     fs: &Fs,
     found: &ExistingPath,
-    look: Look,
+    print: &PrintArgs,
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
-    let log = fs.log_in(found).map_err(|error| *code = report_path_error(&found.path, &error)).ok()?;
+    let has_flags = print.narrows() || print.format.is_some() || print.decoded || print.pretty;
+    let log = match found.node {
+        Node::Partition(_) | Node::All(_) if has_flags || print.choice.committed => {
+            fs.log_of(found).map(Some)
+        }
+        _ => fs.log_in(found),
+    };
+    let log = log.map_err(|error| *code = report_path_error(&found.path, &error)).ok()?;
     let mut file = log.unwrap_or_else(|| found.clone());
     // The kernel repeats such a look-up for a mount. Opening the file reports any error.
     while gaps::compare_uploads(&fs.call(), &file.node).unwrap_or(false) {
         file.node = fs.resolve(&file.path).unwrap_or(file.node);
     }
-    if look == Look::Plain || file.node.is_dir() {
+    if !has_flags || file.node.is_dir() && !print.narrows() {
         return Some(file);
     }
-    let Some(node) = file.node.as_jsonl() else {
-        eprintln!("topicfs: {}: --pretty needs a file of records", file.path);
+    let node = as_flags_say(fs, &file.node, print).map_err(|cause| {
+        eprintln!("topicfs: {}: {cause}", file.path);
         *code = ExitCode::from(COULD_NOT_RUN);
-        return None;
-    };
-    Some(ExistingPath { node, ..file })
+    });
+    Some(ExistingPath { node: node.ok()?, ..file })
+}
+
+fn as_flags_say(fs: &Fs, node: &Node, print: &PrintArgs) -> anyhow::Result<Node> {
+    let is_value = matches!(node, Node::Of(_, Item::Record(_, RecordForm::Value, _)));
+    let format = print.format(fs.formats())?.or(node.format()).or(is_value.then_some(Format::Text));
+    match format.and_then(|format| node.in_format(format)) {
+        Some(node) if print.bookmark.is_some() && !node.is_log() => {
+            bail!("--bookmark needs a topic, a partition or their log")
+        }
+        Some(node) if print.choice.to.is_some() && node.follow_start().is_some() => {
+            bail!("--to needs a file that ends")
+        }
+        Some(node) if print.choice.to.is_some() && node.is_table() => {
+            bail!(
+                "--to would leave out the keys that have changed since; by-time/..TIME/table is the table at a time"
+            )
+        }
+        Some(node) if print.decoded => Ok(node.decoded()),
+        Some(node) => Ok(node),
+        None if node.format().is_some() => {
+            bail!("a format of whole batches needs a range of one partition, as in orders/0")
+        }
+        None if print.pretty => bail!("--pretty needs a file of records"),
+        None => bail!("these flags need a topic, a partition or a file of records"),
+    }
 }
 
 /// Reports an invalid path, with a suggestion if a similar one exists. Returns the exit code to end with.

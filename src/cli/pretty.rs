@@ -19,12 +19,13 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::args::LookArgs;
+use super::args::PrintArgs;
 use super::messages::has_colours;
 use super::output::Stdout;
 use crate::config::local_timezone;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
+use crate::fs::options::Options;
 use crate::units::printable::escape_json;
 use crate::view::formats::json::as_json;
 use crate::view::search::line::{Lines, PATH_COLOUR, TIME_COLOUR, push_escaped};
@@ -47,7 +48,7 @@ pub(super) enum Look {
 }
 
 impl Look {
-    pub(super) const fn of(args: LookArgs) -> Self {
+    pub(super) const fn of(args: &PrintArgs) -> Self {
         if args.pretty { Self::Pretty } else { Self::Plain }
     }
 
@@ -59,21 +60,36 @@ impl Look {
         }
     }
 
-    /// Returns the writer for the content of one file. Times are local, unless the user has chosen a timezone.
-    pub(super) fn output(self, fs: &Fs, file: &ExistingPath) -> Box<dyn Write> {
+    /// Returns the writer for the content of files.
+    pub(super) fn output(self, options: &Options) -> Output<'_> {
+        self.coloured_output(options, Lines { has_colours: has_colours(), only_matching: false })
+    }
+
+    pub(super) fn coloured_output(self, options: &Options, colours: Lines) -> Output<'_> {
         if self == Self::Plain {
             return Box::new(Stdout);
         }
-        let chosen = file.node.topic().and_then(|topic| fs.options.chosen_for(topic).timezone);
-        let zone = chosen.or_else(local_timezone).unwrap_or(TimeZone::UTC);
-        let colours = Lines { has_colours: has_colours(), only_matching: false };
-        Box::new(PrettyOutput { zone, colours, unfinished: Vec::new() })
+        let local = local_timezone().unwrap_or(TimeZone::UTC);
+        Box::new(PrettyOutput {
+            options,
+            topic: String::new(),
+            zone: local.clone(),
+            local,
+            colours,
+            unfinished: Vec::new(),
+        })
     }
 }
 
+pub(super) type Output<'a> = Box<dyn Write + Send + 'a>;
+
 /// Takes `.jsonl`, and prints each complete line as a record.
-struct PrettyOutput {
+struct PrettyOutput<'a> {
+    options: &'a Options,
+    /// The topic of the last record, and its timezone. That is the local one, unless the user has chosen another.
+    topic: String,
     zone: TimeZone,
+    local: TimeZone,
     colours: Lines,
     unfinished: Vec<u8>,
 }
@@ -111,13 +127,19 @@ enum Payload {
     },
 }
 
-impl Write for PrettyOutput {
+impl Write for PrettyOutput<'_> {
     fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
         let mut out = Vec::new();
         for line in piece.split_inclusive(|byte| *byte == b'\n') {
             self.unfinished.extend_from_slice(line);
             if line.ends_with(b"\n") {
-                self.push_record(&serde_json::from_slice(&self.unfinished)?, &mut out);
+                let record: Record<'_> = serde_json::from_slice(&self.unfinished)?;
+                if record.topic != self.topic {
+                    self.zone =
+                        self.options.chosen_for(&record.topic).timezone.unwrap_or_else(|| self.local.clone());
+                    self.topic.clone_from(&record.topic);
+                }
+                self.push_record(&record, &mut out);
                 self.unfinished.clear();
             }
         }
@@ -129,7 +151,7 @@ impl Write for PrettyOutput {
     }
 }
 
-impl PrettyOutput {
+impl PrettyOutput<'_> {
     fn push_record(&self, record: &Record<'_>, out: &mut Vec<u8>) {
         let place = format!("{}/{}  offset {}", record.topic, record.partition, record.offset);
         self.colours.paint(PATH_COLOUR, out, |out| push_escaped(place.as_bytes(), out));

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use super::args::RecoverArgs;
+use super::messages::counted;
 use super::own;
 use super::own::Configs;
 use super::status::FOUND_WRONG;
@@ -67,10 +68,10 @@ fn print_plan(name: &TopicPartition, plan: &Result<Plan, RecoveryError>, would_b
         Ok(plan) if plan.is_empty() => {}
         Ok(plan) => {
             println!(
-                "{name}: offsets {} to {}; indexes {would_be}made anew of {} segments",
+                "{name}: offsets {} to {}; indexes {would_be}made anew of {}",
                 plan.start,
                 plan.end,
-                plan.segments()
+                counted(plan.segments(), "segment")
             );
             for cut in &plan.cuts {
                 println!("  {would_be}cut: {cut}");

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use super::args::ReindexArgs;
+use super::messages::counted;
 use super::own::Configs;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use super::{named, own, progress};
@@ -168,7 +169,7 @@ impl Results {
             return;
         }
         let would_be = self.would_be;
-        println!("{}: {} segments", named::text(name), made.segments);
+        println!("{}: {}", named::text(name), counted(made.segments, "segment"));
         for made in &made.made {
             let was = if made.was_missing { "missing" } else { "other content" };
             println!("  {would_be}made: {} ({was})", made.path.display());
@@ -187,6 +188,10 @@ impl Results {
 
     fn summary(&self) {
         let Self { would_be, partitions, made, right, .. } = self;
-        eprintln!("{partitions} partitions: {made} files {would_be}made, {right} were right");
+        eprintln!(
+            "{}: {} {would_be}made, {right} were right",
+            counted(*partitions, "partition"),
+            counted(*made, "file")
+        );
     }
 }

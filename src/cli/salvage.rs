@@ -8,6 +8,7 @@ use anyhow::bail;
 use serde_json::{Value, json};
 
 use super::args::{ReportFormat, SalvageArgs};
+use super::messages::counted;
 use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::{Caller, Config};
@@ -96,7 +97,7 @@ fn text_of(report: &Report, writing: Writing) -> String {
     let (kept, (pieces, bytes)) = (report.kept(), report.left());
     let verb = if writing == Writing::Files { "kept" } else { "would keep" };
     let partitions = report.partitions.len();
-    let _ = writeln!(text, "{verb} {} partitions, {}", partitions, counts(&kept));
+    let _ = writeln!(text, "{verb} {}, {}", counted(partitions, "partition"), counts(&kept));
     let _ = writeln!(text, "left {pieces} pieces, {bytes} bytes");
     text
 }
@@ -132,7 +133,12 @@ fn add_partition(text: &mut String, partition: &PartitionReport) {
 
 fn counts(kept: &CopiedCounts) -> String {
     let CopiedCounts { segments, batches, records, bytes, .. } = kept;
-    format!("{segments} segments, {batches} batches, {records} records, {bytes} bytes")
+    format!(
+        "{}, {}, {}, {bytes} bytes",
+        counted(*segments, "segment"),
+        counted(*batches, "batch"),
+        counted(*records, "record")
+    )
 }
 
 fn range(offsets: Offsets) -> String {

@@ -4,15 +4,16 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 
 use super::args::{Lines, TailArgs};
 use super::messages::counted;
-use super::mount::open_for;
+use super::mount;
 use super::output::Stdout;
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
-use super::pretty::Look;
+use super::pretty::{Look, Output};
 use super::status::{missing_path, report_path_error};
+use super::stream::Stream;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::gaps::Moment;
 use crate::fs::mounted::Fs;
@@ -20,6 +21,7 @@ use crate::fs::names::node::Node;
 use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
+use crate::jobs::stream::Start;
 use crate::units::printable::Printable;
 use crate::view::formats::format::Format;
 use crate::view::scope::Effort;
@@ -39,16 +41,30 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// If the command can't run. The text says what would work.
 pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let TailRequest { source, paths, lines } = TailRequest::of(args)?;
-    let fs = open_for(Look::of(args.look), source, &args.options)?;
-    let (look, mut code, mut found) = (Look::of(args.look), ExitCode::SUCCESS, Vec::new());
+    let TailArgs { print, options, .. } = args;
+    // Each record of `--pretty` names its partition.
+    let has_titles = !args.quiet && !print.pretty;
+    if print.narrows() {
+        ensure!(
+            args.follow || print.bookmark.is_none(),
+            "tail takes --bookmark only with -f; cat prints all new records and ends"
+        );
+        let start = match lines {
+            Lines::Last(count) => Start::Last(count),
+            Lines::From(first) => Start::After(first.saturating_sub(1)),
+        };
+        return Stream { source, paths, print, options, start, follows: args.follow, has_titles }.run();
+    }
+    let (source, config) = print.load(options, source)?;
+    let fs = mount::open(&source, &config)?;
+    let (look, mut code, mut found) = (Look::of(print), ExitCode::SUCCESS, Vec::new());
     for pattern in paths {
         found.extend(existing_paths(&fs, pattern, &mut code));
     }
     let (mut followed, mut hint) = (Vec::new(), None);
-    // Each record of `--pretty` names its partition.
-    let titled = found.len() > 1 && !args.quiet && look == Look::Plain;
+    let titled = found.len() > 1 && has_titles;
     for (index, found) in found.iter().enumerate() {
-        let Some(file) = file_to_print(&fs, found, look, &mut code) else { continue };
+        let Some(file) = file_to_print(&fs, found, print, &mut code) else { continue };
         if titled {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
@@ -57,7 +73,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
         let (shown, mut opened) = match opened {
             Ok(((content, end), node)) => (
                 ExistingPath { path: file.path.clone(), node },
-                OpenFile { out: look.output(&fs, &file), file, content, end },
+                OpenFile { out: look.output(&fs.options), file, content, end },
             ),
             Err(error) => {
                 code = report_invalid_path(&fs, &file.path, &error);
@@ -90,14 +106,14 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// A file that is printed up to the position `end`.
-struct OpenFile {
+struct OpenFile<'a> {
     file: ExistingPath,
     content: Content,
     end: u64,
-    out: Box<dyn Write>,
+    out: Output<'a>,
 }
 
-impl OpenFile {
+impl OpenFile<'_> {
     /// Prints the rest of the file, below a title if there are new lines.
     fn print_new(&mut self, fs: &Fs, mut title: Option<&str>) -> Result<(), ReadError> {
         let mut piece = Vec::new();
@@ -147,7 +163,7 @@ impl<'a> TailRequest<'a> {
 }
 
 /// Prints new lines of the files, until the process is interrupted or none of the files can be read any more.
-fn follow(fs: &Fs, mut files: Vec<OpenFile>, titled: bool) -> anyhow::Result<()> {
+fn follow(fs: &Fs, mut files: Vec<OpenFile<'_>>, titled: bool) -> anyhow::Result<()> {
     let mut last = files.last().map(|open| open.file.path.clone());
     let watches: Vec<_> = files.iter().filter_map(|open| Watches::of(&fs.call(), &open.file.node)).collect();
     let limit = if watches.len() == files.len() { FALLBACK_INTERVAL } else { POLL_INTERVAL };

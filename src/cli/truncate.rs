@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use anyhow::anyhow;
 
 use super::args::TruncateArgs;
+use super::messages::counted;
 use super::own::Configs;
 use super::{named, own};
 use crate::config::Config;
@@ -173,8 +174,12 @@ fn text(truncation: &Truncation, would_be: &str) -> String {
 }
 
 fn text_of_gone(gone: &RemovedBatches, segments: usize) -> String {
-    let mut text =
-        format!("  cut: {} records in {} batches of {} bytes", gone.records, gone.batches, gone.bytes);
+    let mut text = format!(
+        "  cut: {} in {} of {} bytes",
+        counted(gone.records, "record"),
+        counted(gone.batches, "batch"),
+        gone.bytes
+    );
     if let Some((first, last)) = gone.offsets {
         let _ = write!(text, ", offsets {first} to {last}");
     }

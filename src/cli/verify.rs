@@ -137,7 +137,7 @@ fn summary(format: ReportFormat, counts: &Counts) -> String {
         "{}, {}, {} with {}, {}: {}, {}",
         counted(partitions, "partition"),
         counted(segments, "segment"),
-        if batches == 1 { "1 batch".to_owned() } else { format!("{batches} batches") },
+        counted(batches, "batch"),
         counted(records, "record"),
         counted(bytes, "byte"),
         counted(problems, "problem"),

@@ -2,13 +2,15 @@
 
 use num_bigint::{BigInt, Sign};
 
+use crate::decode::style::Numbers;
+
 /// The largest scale. PostgreSQL's `numeric` has the same limit.
 pub(super) const MAX_SCALE: u16 = 1000;
 /// The longest integer that gets a text: more than 1,200 digits. The time of the conversion grows with the square.
 const MAX_BYTES: usize = 512;
 
-/// Appends a decimal as a JSON string. `None` if it has no bytes or is beyond the limits; then nothing is appended.
-pub(super) fn push(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Option<()> {
+/// Appends a decimal as JSON. `None` if it has no bytes or is beyond the limits; then nothing is appended.
+pub(super) fn push(unscaled: &[u8], scale: i64, numbers: Numbers, out: &mut Vec<u8>) -> Option<()> {
     let first = *unscaled
         .first()
         .filter(|_| unscaled.len() <= MAX_BYTES && scale.unsigned_abs() <= MAX_SCALE.into())?;
@@ -24,7 +26,7 @@ pub(super) fn push(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Option<()>
     let (sign, digits) = text.as_bytes().split_at(usize::from(text.starts_with('-')));
     let places = usize::try_from(scale).unwrap_or(0);
     let (whole, fraction) = digits.split_at(digits.len().saturating_sub(places));
-    out.push(b'"');
+    numbers.push_quote(out);
     out.extend_from_slice(sign);
     out.extend_from_slice(if whole.is_empty() { b"0" } else { whole });
     if scale > 0 {
@@ -34,7 +36,7 @@ pub(super) fn push(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Option<()>
     } else if scale < 0 {
         out.extend_from_slice(format!("E+{}", -scale).as_bytes());
     }
-    out.push(b'"');
+    numbers.push_quote(out);
     Some(())
 }
 

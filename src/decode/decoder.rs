@@ -15,7 +15,7 @@ use crate::decode::plain::PlainType;
 use crate::decode::protobuf::Fields;
 use crate::decode::reading::{Failure, Reader, Reading, frames};
 use crate::decode::stage::{Decoded, RecordDecoder, Schemas};
-use crate::decode::style::Style;
+use crate::decode::style::{AvroJson, Numbers, Style};
 use crate::decode::window::Window;
 use crate::format::record::Record;
 use crate::units::{Offset, PartitionId};
@@ -168,6 +168,12 @@ impl SchemaDecoder {
     pub(crate) fn readable(&self) -> Option<Self> {
         let style = Style { is_readable: true, ..self.style };
         (style != self.style).then(|| Self { style, ..self.clone() })
+    }
+
+    /// Returns the decoder whose JSON a filter sees. The options that only change the look of the output don't concern it.
+    pub(crate) fn for_filter(&self) -> Self {
+        let style = Style { avro_json: AvroJson::Plain, is_readable: true, numbers: Numbers::Bare };
+        Self { style, ..self.clone() }
     }
 
     /// Returns `None` for null.

@@ -340,7 +340,7 @@ fn first_difference(
         (AvroJson::Tagged, true),
     ] {
         let mut own = Vec::new();
-        let reader = Reader { style: Style { avro_json, is_readable }, ..reader };
+        let reader = Reader { style: Style { avro_json, is_readable, ..Style::default() }, ..reader };
         if reader.read(bytes, &line.headers.iter().copied(), &mut own).is_err() {
             continue;
         }

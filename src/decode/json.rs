@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::decode::json_string;
+use crate::decode::style::Numbers;
 
 #[inline]
 pub(crate) fn push_text(text: &str, out: &mut Vec<u8>) {
@@ -34,14 +35,15 @@ pub(super) fn push_integer(number: impl itoa::Integer, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
-/// Appends the shortest text that reads as the same number. NaN and infinity become strings, since JSON has no numbers for them.
-pub(super) fn push_float(number: impl zmij::Float + Into<f64>, out: &mut Vec<u8>) {
-    match number.into() {
-        f64::INFINITY => out.extend_from_slice(b"\"Infinity\""),
-        f64::NEG_INFINITY => out.extend_from_slice(b"\"-Infinity\""),
-        wide if wide.is_nan() => out.extend_from_slice(b"\"NaN\""),
-        _ => out.extend_from_slice(zmij::Buffer::new().format_finite(number).as_bytes()),
-    }
+/// Appends the shortest text that reads as the same number. JSON has no numbers for NaN and infinity, see [`Numbers`].
+pub(super) fn push_float(number: impl zmij::Float + Into<f64>, numbers: Numbers, out: &mut Vec<u8>) {
+    let (quoted, bare) = match number.into() {
+        f64::INFINITY => ("\"Infinity\"", "1e999"),
+        f64::NEG_INFINITY => ("\"-Infinity\"", "-1e999"),
+        wide if wide.is_nan() => ("\"NaN\"", "null"),
+        _ => return out.extend_from_slice(zmij::Buffer::new().format_finite(number).as_bytes()),
+    };
+    out.extend_from_slice(if numbers == Numbers::Quoted { quoted } else { bare }.as_bytes());
 }
 
 pub(super) fn push_bool(flag: bool, out: &mut Vec<u8>) {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::decode::decimal::{self, Decimal};
 use crate::decode::json::{parse_uuid, push_text, uuid_text};
-use crate::decode::style::{AvroJson, Style};
+use crate::decode::style::{AvroJson, Numbers, Style};
 use crate::decode::time::{self, Digits};
 use crate::decode::varint;
 
@@ -123,13 +123,13 @@ impl Logical {
     }
 
     /// Like [`Self::push_number`], for `bytes` and `fixed`.
-    pub(super) fn push_bytes(self, mut bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    pub(super) fn push_bytes(self, mut bytes: &[u8], numbers: Numbers, out: &mut Vec<u8>) -> Option<()> {
         match self {
-            Self::Decimal { scale, .. } => return decimal::push(bytes, scale.into(), out),
+            Self::Decimal { scale, .. } => return decimal::push(bytes, scale.into(), numbers, out),
             Self::BigDecimal => {
                 let unscaled = varint::take_bytes(&mut bytes).ok()?;
                 let scale = varint::take_signed(&mut bytes).ok().filter(|_| bytes.is_empty())?;
-                return decimal::push(unscaled, scale, out);
+                return decimal::push(unscaled, scale, numbers, out);
             }
             Self::Uuid => push_text(&uuid_text(u128::from_be_bytes(bytes.try_into().ok()?)), out),
             Self::Duration => push_text(&time::duration_text(bytes)?, out),

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::jackson::java_float;
-use crate::decode::json::{as_json, parse_uuid, push_integer, push_text, uuid_text};
+use crate::decode::json::{as_json, parse_uuid, push_float, push_integer, push_text, uuid_text};
 use crate::decode::protobuf;
-use crate::decode::style::Context;
+use crate::decode::style::{Context, Numbers};
 use crate::decode::tree::Json;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +60,9 @@ impl PlainType {
         match self {
             Self::Int => push_integer(i32::from_be_bytes(exactly(bytes)?), out),
             Self::Long => push_integer(i64::from_be_bytes(exactly(bytes)?), out),
+            Self::Double if context.style.numbers == Numbers::Bare => {
+                push_float(f64::from_be_bytes(exactly(bytes)?), Numbers::Bare, out);
+            }
             Self::Double => out.extend_from_slice(java_float(f64::from_be_bytes(exactly(bytes)?)).as_bytes()),
             Self::Uuid => {
                 let text = std::str::from_utf8(bytes).ok().filter(|text| parse_uuid(text).is_some());

@@ -111,7 +111,8 @@ impl<'a> Reader<'a> {
                 reading => return reading,
             }
         }
-        let envelope = self.style.is_readable.then(|| connect::decode(bytes, out)).flatten();
+        let envelope =
+            self.style.is_readable.then(|| connect::decode(bytes, self.style.numbers, out)).flatten();
         envelope.map(|()| Reading::Word(connect::NAME)).ok_or(failure)
     }
 

@@ -31,7 +31,7 @@ impl Trial {
     /// Decodes a payload, or an Avro container.
     pub fn decode(&self, bytes: &[u8], form: AvroJson) -> Option<String> {
         let mut json = Vec::new();
-        let context = Style { avro_json: form, is_readable: false }.into();
+        let context = Style { avro_json: form, ..Style::default() }.into();
         match bytes.starts_with(container::MAGIC) {
             true => container::decode(bytes, context, &mut json).ok()?,
             false => drop(self.0.decode(Frame::bare(Part::Value, bytes), context, &mut json).ok()?),
@@ -48,7 +48,7 @@ impl Trial {
 
     /// Encodes a payload.
     pub fn encode(&self, json: &str, form: AvroJson) -> Option<Vec<u8>> {
-        let style = Style { avro_json: form, is_readable: false };
+        let style = Style { avro_json: form, ..Style::default() };
         self.0.encode(Layout::Bare, None, json, style.into()).ok().map(|written| written.payload)
     }
 }

@@ -234,7 +234,7 @@ fn shares(call: &Call<'_>, node: &Node) -> Vec<Share> {
             Node::Of(_, Item::Range(range)) => (range.start..range.end, Selects::All),
             Node::Of(_, Item::Timed(timed)) => (timed.start..timed.end, Selects::Period(timed.period)),
             Node::Of(_, Item::Times(times)) => (times.start..times.end, Selects::Period(times.period)),
-            Node::Of(_, Item::KeyRecords(_)) => (ALL_OFFSETS, Selects::Key),
+            Node::Of(_, Item::KeyRecords(_) | Item::Table(_)) => (ALL_OFFSETS, Selects::Key),
             Node::Of(_, Item::Follow(follow)) | Node::OfAll(_, AllItem::Follow(follow)) => match follow.since
             {
                 FollowStart::Offset(start) => (start..NO_END, Selects::All),
@@ -246,7 +246,7 @@ fn shares(call: &Call<'_>, node: &Node) -> Vec<Share> {
                 let offsets = *records.starts.get(index)?..end.unwrap_or(NO_END);
                 match records.kind {
                     AllKind::Period(period) => (offsets, Selects::Period(period)),
-                    AllKind::Key(_) | AllKind::ShownKey(_) => (ALL_OFFSETS, Selects::Key),
+                    AllKind::Key(_) | AllKind::ShownKey(_) | AllKind::Table(_) => (ALL_OFFSETS, Selects::Key),
                     AllKind::Log | AllKind::Tail | AllKind::Range => (offsets, Selects::All),
                 }
             }

@@ -211,7 +211,7 @@ impl Fs {
         };
         let (parent, name) = (self.names.inodes.get(lookup.parent).ok()?, lookup.name.to_string_lossy());
         match &*parent {
-            Node::Root => self.source.data_directory_of(&name, None),
+            Node::Root => self.source.data_directory_of(ViewName::parse(&name).label, None),
             Node::Topic(topic) if all::shortcut(&self.call(), &parent, &name).is_some() => {
                 self.source.data_directory_of_all(topic)
             }

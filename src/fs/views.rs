@@ -146,7 +146,7 @@ impl OfTopic {
         let (options, formats) = (options.of_topic(topic), options.formats.clone());
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
-        let style = Style { avro_json: options.avro_json, is_readable: options.readable };
+        let style = Style { avro_json: options.avro_json, is_readable: options.readable, ..Style::default() };
         let schemas = TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], style);
         Self {
             options,

@@ -145,7 +145,10 @@ impl Work for Hashing {
     type Output = Vec<u128>;
 
     const DONE: &'static str = "compared";
-    const ORDER: Order = Order::Interleaved;
+
+    fn order(&self) -> Order {
+        Order::Interleaved
+    }
 
     fn begin(&self, _partitions: usize) -> Vec<u128> {
         Vec::new()

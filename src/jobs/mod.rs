@@ -1,4 +1,4 @@
-//! The jobs that move or compare whole topics. They read with [`crate::reader`], never print, and know no command line.
+//! The jobs that read, move or compare whole topics. They read with [`crate::reader`], never print, and know no command line.
 //!
 //! | module | content |
 //! |---|---|
@@ -6,6 +6,8 @@
 //! | `restore` | plans and performs a restore |
 //! | `copy` | transfers the records of one topic, also for a restore |
 //! | `compare` | compares the committed records of two sources |
+//! | `stream` | gives the records that the flags of `cat` and `tail` choose |
+//! | `bookmark` | remembers how far a command has printed |
 //! | `selection` | the topics that patterns select |
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `continuity` | finds out whether a log still goes on from a batch |
@@ -14,6 +16,7 @@
 //! | `observer`, `status` | warnings and progress; the exit status for a gap |
 
 pub(crate) mod backup;
+pub(crate) mod bookmark;
 mod commits;
 pub(crate) mod compare;
 mod continuity;
@@ -25,3 +28,4 @@ mod refused_configs;
 pub(crate) mod restore;
 pub(crate) mod selection;
 pub(crate) mod status;
+pub(crate) mod stream;

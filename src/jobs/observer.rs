@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use crate::units::TopicPartition;
+pub(crate) use crate::units::printable::counted;
 
 /// The caller's functions. Any thread may call them.
 #[derive(Clone, Copy)]
@@ -38,11 +39,6 @@ impl Observer<'_> {
 /// Returns the name of a partition, as in `orders/0`.
 pub(crate) fn path_of(name: &TopicPartition) -> String {
     format!("{}/{}", name.topic, name.partition)
-}
-
-/// Returns a number with its noun, such as `1 segment` or `2 segments`.
-pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == N::from(1) { "" } else { "s" })
 }
 
 /// Joins an error and its causes. Skips a cause whose text the message already contains.

@@ -59,7 +59,7 @@ pub(super) fn topics_in(tree: &Tree) -> Vec<&str> {
 }
 
 /// Names the first items of a list that may have thousands.
-pub(super) fn some_of(names: &[&str]) -> String {
+pub(crate) fn some_of(names: &[&str]) -> String {
     const SHOWN: usize = 10;
     match names.split_at_checked(SHOWN).filter(|(_, rest)| !rest.is_empty()) {
         Some((first, rest)) => format!("{} and {} more", first.join(", "), rest.len()),

@@ -9,9 +9,13 @@ pub const FOUND_WRONG: u8 = 1;
 /// The exit code if a command could not do its work.
 pub const COULD_NOT_RUN: u8 = 2;
 
-/// The commands that get gaps as data. `cat`, `tail` and `groups` read files, which warn or fail by `on_damage`.
+/// The commands that get gaps as data. The others read files, which warn or fail by `on_damage`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Reading {
+    /// `cat` and `tail` with flags that choose records.
+    Stream(Scope),
+    /// The same with a bookmark.
+    Bookmark,
     Grep,
     /// Also `backup` and `restore`.
     Copy(Scope),
@@ -23,10 +27,12 @@ pub(crate) const fn of_gap(command: Reading, gap: &Gap) -> u8 {
     match (command, gap.cause()) {
         (Reading::Copy(_), Cause::AbsentPartition) => FOUND_WRONG,
         _ if !gap.is_fault() => 0,
+        (Reading::Stream(scope), _) if scope.fail_on_damage => FOUND_WRONG,
+        (Reading::Stream(_), Cause::Deleted) | (Reading::Bookmark, _) => FOUND_WRONG,
         (Reading::Grep, _) | (Reading::Copy(_), Cause::UnknownReplica) => COULD_NOT_RUN,
         (Reading::Copy(scope), _) if scope.fail_on_damage => COULD_NOT_RUN,
         (Reading::Copy(_), _) | (Reading::Topics(_), Cause::CutArchive | Cause::Unreadable) => FOUND_WRONG,
         (Reading::Topics(scope), _) if scope.fail_on_damage => FOUND_WRONG,
-        (Reading::Topics(_), _) => 0,
+        (Reading::Topics(_) | Reading::Stream(_), _) => 0,
     }
 }

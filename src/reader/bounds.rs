@@ -1,10 +1,18 @@
 //! The arguments `--from` and `--to`, and the offsets that they mean in each partition.
 
+use std::sync::Arc;
+
+use crate::fs::coordinators::answers;
+use crate::fs::error::FsError;
+use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::GROUP_PREFIX;
 use crate::fs::names::time_names::{Clock, argument, end_of_range};
+use crate::fs::options::Options;
 use crate::log::LogError;
+use crate::log::coordinators::groups::Group;
 use crate::log::source::on_demand::Detail;
 use crate::reader::error::Error;
-use crate::units::{Offset, Timestamp};
+use crate::units::{Offset, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
 
 /// An end of a range of records.
@@ -13,11 +21,68 @@ pub(crate) enum Bound {
     Offset(Offset),
     Time(Timestamp),
     Latest,
+    /// The commit of a group. Without one, the group has read nothing.
+    Commit(Option<Offset>),
+}
+
+/// The values of `--from` and `--to`, before the topic and its timezone are known.
+#[derive(Debug, Clone)]
+pub(crate) struct Bounds {
+    texts: [Option<String>; 2],
+    groups: [Option<Arc<Group>>; 2],
+    now: jiff::Timestamp,
+}
+
+/// The values of `--from` and `--to` in one topic.
+#[derive(Debug, Default)]
+pub(crate) struct TopicBounds {
+    fixed: [Option<Bound>; 2],
+    groups: [Option<Arc<Group>>; 2],
+}
+
+impl Bounds {
+    /// Needs no source, so that a mistake is reported at once.
+    pub(crate) fn parse(texts: [Option<String>; 2], options: &Options) -> Result<Self, Error> {
+        let bounds = Self { texts, groups: [None, None], now: jiff::Timestamp::now() };
+        bounds.in_topic(options, "").map(|_| bounds)
+    }
+
+    /// Gets the commits for each `group-NAME`. Call it before [`Self::in_topic`].
+    pub(crate) fn with_groups(mut self, fs: &Fs) -> Result<Self, Error> {
+        for (text, group) in self.texts.iter().zip(&mut self.groups) {
+            let Some(name) = text.as_ref().and_then(|text| text.strip_prefix(GROUP_PREFIX)) else { continue };
+            let found = answers::checked_group(&fs.call(), name).map_err(|error| match error {
+                FsError::NotFound => {
+                    Error::argument(format!("the source has no group {name}, or none that this user may see"))
+                }
+                other => Error::of_source(other),
+            })?;
+            *group = Some(Arc::new(found));
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn in_topic(&self, options: &Options, topic: &str) -> Result<TopicBounds, Error> {
+        let clock = Clock { now: self.now.to_zoned_datetime(options.of_topic(topic).timezone) };
+        let texts =
+            self.texts.each_ref().map(|text| text.as_deref().filter(|text| !text.starts_with(GROUP_PREFIX)));
+        Ok(TopicBounds { fixed: Bound::parse_range(texts, &clock)?, groups: self.groups.clone() })
+    }
+}
+
+impl TopicBounds {
+    /// Returns the start and the end.
+    pub(crate) fn of(&self, partition: &TopicPartition) -> [Option<Bound>; 2] {
+        let commit = |group: &Group| {
+            Bound::Commit(group.offset_in(partition).filter(|offset| *offset >= 0).map(Offset))
+        };
+        [0, 1].map(|end| self.groups[end].as_deref().map(commit).or(self.fixed[end]))
+    }
 }
 
 impl Bound {
     /// Parses the values of `--from` and `--to`.
-    pub(crate) fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> Result<[Option<Self>; 2], Error> {
+    fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> Result<[Option<Self>; 2], Error> {
         let parse = |flag, text: Option<&str>| text.map(|text| Self::parse(flag, text, clock)).transpose();
         let mut range = [parse("--from", texts[0])?, parse("--to", texts[1])?];
         if let ([Some(from), Some(to)], [_, Some(Self::Time(end))]) = (texts, &mut range) {
@@ -52,7 +117,7 @@ impl Bound {
     pub(crate) const fn detail(self) -> Detail {
         match self {
             Self::Time(time) => Detail::Time(time),
-            Self::Offset(_) | Self::Latest => Detail::Offsets,
+            Self::Offset(_) | Self::Latest | Self::Commit(_) => Detail::Offsets,
         }
     }
 
@@ -62,6 +127,7 @@ impl Bound {
             Self::Offset(offset) => Ok(offset),
             Self::Time(time) => snapshot.first_at(time)?.map_or_else(|| snapshot.end(), Ok),
             Self::Latest => snapshot.end(),
+            Self::Commit(offset) => Ok(offset.unwrap_or(Offset(0))),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::log::LogError;
+use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
 use crate::log::segment::Segment;
 use crate::reader::work::{InBatch, Work};
@@ -61,6 +62,7 @@ pub(crate) struct Turn<T> {
     /// The offsets that the turn has passed.
     pub(crate) offsets: Range<Offset>,
     pub(crate) read_bytes: u64,
+    pub(crate) last_batch: Option<LastBatch>,
     /// Another turn may report the same gap again. If the piece has failed, the last one says why.
     pub(crate) gaps: Vec<Gap>,
 }
@@ -88,7 +90,7 @@ impl Piece {
     }
 
     /// Opens a piece without an end again, since its log may have grown.
-    pub(super) fn renewed(self) -> Self {
+    pub(crate) fn renewed(self) -> Self {
         Self { progress: Progress::Open, is_outdated: true, turn_bytes: None, ..self }
     }
 
@@ -147,8 +149,13 @@ impl Piece {
     /// Reads the next batches. `partitions` is the number of those that share the round.
     pub(super) fn take_turn<W: Work>(&mut self, work: &W, partitions: usize) -> Turn<W::Output> {
         let from = self.cursor.next;
-        let mut turn =
-            Turn { output: work.begin(partitions), offsets: from..from, read_bytes: 0, gaps: Vec::new() };
+        let mut turn = Turn {
+            output: work.begin(partitions),
+            offsets: from..from,
+            read_bytes: 0,
+            last_batch: None,
+            gaps: Vec::new(),
+        };
         let _horizon = self.snapshot.partition.read_ahead_until(self.limit);
         let shared = self.snapshot.shared.clone();
         let read = shared.with_workspace(|workspace| self.read(work, workspace, &mut turn));
@@ -187,7 +194,11 @@ impl Piece {
                     let damage = match batch.header.base_offset {
                         Some(first) if first >= end => None,
                         _ => {
-                            work.add(InBatch { reader, batch, position, end, workspace }, &mut turn.output)?
+                            turn.last_batch = Some(LastBatch::of(&batch.header));
+                            work.add(
+                                InBatch { lane: self.lane, reader, batch, position, end, workspace },
+                                &mut turn.output,
+                            )?
                         }
                     };
                     Ok(Taken { damage, is_enough: batch.header.last_offset >= last_wanted || is_full(turn) })
@@ -195,6 +206,10 @@ impl Piece {
             );
             turn.gaps.append(&mut self.cursor.gaps);
             let stop = stop?;
+            if let Some(rest) = work.unfinished(&turn.output) {
+                self.cursor.go_back_to(rest);
+                return Ok(());
+            }
             let is_at_next_piece = self.cursor.next == end && stop == Stop::NextSegment && !self.is_last;
             if matches!(stop, Stop::End | Stop::Limit) || self.cursor.next > last_wanted || is_at_next_piece {
                 self.progress = Progress::Done;

@@ -95,7 +95,7 @@ impl Wanted {
         let limit = match self.to {
             // Lost records behind the log may be older than a time that no record reaches.
             Some(Bound::Time(time)) => snapshot.first_at(time)?.unwrap_or(NO_END),
-            Some(Bound::Offset(offset)) => offset,
+            Some(bound @ (Bound::Offset(_) | Bound::Commit(_))) => bound.offset(&snapshot)?,
             Some(Bound::Latest) | None => NO_END,
         };
         if snapshot.partition.compare_uploads(from.plus(-1)..limit)? {
@@ -110,6 +110,7 @@ impl Wanted {
             tree.replica_gaps(&snapshot.partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
         );
         gaps.extend(tree.outdated_choice(&snapshot.partition));
+        gaps.extend(self.doubt_about_commits(&snapshot)?);
         if is_from_time && from > start {
             gaps.extend(snapshot.gaps_skipped_by_time(from)?);
         }
@@ -118,6 +119,25 @@ impl Wanted {
         }
         // The listing would keep segments in memory until all partitions are read.
         Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps })
+    }
+
+    /// The warning names only the topic, so that it is given once for a thousand partitions.
+    fn doubt_about_commits(&self, snapshot: &Snapshot) -> Result<Option<Gap>, LogError> {
+        let text = match (self.from, self.to) {
+            (Some(Bound::Commit(None)), _) | (_, Some(Bound::Commit(None)))
+                if snapshot.start()? < snapshot.end()? =>
+            {
+                "the group has no commit in some partitions, so all their records count as unread"
+            }
+            (Some(Bound::Commit(Some(commit))), _) if commit < snapshot.start()? => {
+                "retention has deleted records that the group has not read"
+            }
+            (Some(Bound::Commit(Some(commit))), _) if commit > snapshot.partition.log_end()? => {
+                "a commit of the group lies behind the end of its partition"
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
     }
 }
 
@@ -136,6 +156,11 @@ impl Plan {
     /// Returns the piece that reads the offsets; `None` if there are none.
     pub(crate) fn into_piece(self, lane: usize) -> Option<Piece> {
         (!self.offsets.is_empty()).then(|| Piece::new(lane, self.snapshot, self.offsets, self.limit))
+    }
+
+    /// Returns a piece that reads only some of the offsets.
+    pub(crate) fn window(&self, lane: usize, offsets: Range<Offset>) -> Piece {
+        Piece::new(lane, self.snapshot.clone(), offsets.clone(), offsets.end)
     }
 
     /// Returns a piece that goes on with new records.

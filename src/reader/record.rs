@@ -79,7 +79,10 @@ impl Work for Buffering {
     type Output = Buffer;
 
     const DONE: &'static str = "read";
-    const ORDER: Order = Order::Consecutive;
+
+    fn order(&self) -> Order {
+        Order::Consecutive
+    }
 
     fn begin(&self, _partitions: usize) -> Buffer {
         Buffer::default()

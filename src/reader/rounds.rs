@@ -49,7 +49,7 @@ pub(crate) fn read<W: Work, R: Receiver<W::Output>>(
 }
 
 /// Gives the first pieces their turns. Pieces that have ended stay in the list, unless the receiver wants no more of them.
-pub(super) fn round<W: Work, R: Receiver<W::Output>>(
+pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     fs: &Fs,
     work: &W,
     pieces: &mut Vec<Piece>,
@@ -62,12 +62,12 @@ pub(super) fn round<W: Work, R: Receiver<W::Output>>(
     let crew = crew(fs, count);
     let threads = crew.threads.div_ceil(count.max(1));
     let whole = std::mem::take(pieces).into_iter();
-    let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match W::ORDER {
+    let mut parts: Box<dyn Iterator<Item = Piece> + Send> = match work.order() {
         Order::Consecutive => Box::new(whole.flat_map(|piece| piece.split(threads).take_while(is_wanted))),
         Order::Interleaved => Box::new(whole),
     };
     let pass_on = |(mut turn, mut piece): (_, Piece)| {
-        let waits = W::ORDER == Order::Interleaved || piece.is_last && piece.is_fetched();
+        let waits = work.order() == Order::Interleaved || piece.is_last && piece.is_fetched();
         while is_wanted(&piece) {
             receiver.take(&piece, turn).map_err(Some)?;
             if receiver.is_done() {

@@ -13,9 +13,10 @@ pub(crate) trait Work: Sync {
 
     /// The word for the work in messages, such as "searched".
     const DONE: &'static str;
-    const ORDER: Order;
     /// The format whose schemas the work needs.
     const SCHEMAS: Option<Format> = None;
+
+    fn order(&self) -> Order;
 
     /// Begins a turn. `partitions` is the number of those that share the round.
     fn begin(&self, partitions: usize) -> Self::Output;
@@ -25,6 +26,11 @@ pub(crate) trait Work: Sync {
 
     /// Whether the turn has to end. This bounds the memory.
     fn is_full(&self, output: &Self::Output) -> bool;
+
+    /// Returns the first offset of the last batch for which a full output had no room. The next turn begins there.
+    fn unfinished(&self, _output: &Self::Output) -> Option<Offset> {
+        None
+    }
 }
 
 /// The order in which the partitions of files are read. Those of a live cluster always take turns.
@@ -38,6 +44,8 @@ pub(crate) enum Order {
 
 /// A batch, and the means to read its records.
 pub(crate) struct InBatch<'a> {
+    /// The caller's number for the partition.
+    pub(crate) lane: usize,
     pub(crate) reader: &'a BatchReader<'a>,
     pub(crate) batch: &'a Batch<'a>,
     pub(crate) position: Position,

@@ -82,6 +82,12 @@ pub(crate) fn escape_controls(json: &mut Vec<u8>) {
     *json = out.into_bytes();
 }
 
+/// Returns a number with its noun, such as `1 segment` or `2 batches`.
+pub(crate) fn counted<N: Copy + std::fmt::Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
+    let plural = if noun.ends_with("ch") { "es" } else { "s" };
+    format!("{count} {noun}{}", if count == N::from(1) { "" } else { plural })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

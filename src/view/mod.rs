@@ -5,6 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`formats`] | one record as bytes |
+//! | `condition` | the records that `--key` and `--where` choose |
 //! | [`error`], [`scope`] | errors; which records a reader sees, and how much it may read |
 //! | [`lines`] | lines of append files as records |
 //! | [`caches`] | memory and measurements that outlive a request |
@@ -17,6 +18,7 @@
 //! | `released` | the paths that earlier releases had |
 
 pub mod caches;
+pub(crate) mod condition;
 pub mod dump;
 pub mod error;
 pub mod files;

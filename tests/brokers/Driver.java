@@ -37,6 +37,7 @@
 //   fill BOOT TOPIC COUNT WORD KEYS     appends the records "WORD 0", "WORD 1" .. in batches of one, with KEYS different keys
 //   scatter BOOT TOPIC COUNT SEED CODEC IN_TRANSACTIONS  appends random records to all partitions
 //   consume BOOT TOPIC [GROUP]          returns the committed records of all partitions, or those that a group has not read yet
+//   table BOOT TOPIC                    returns the offsets of the latest committed values, after scatter with transactions
 //   acl BOOT PERMISSION OPERATION TYPE NAME  adds a rule for all users, such as ALLOW READ TOPIC orders
 //   offsets BOOT TOPIC                  returns the earliest and the latest offset, the leader, the in-sync replicas and their sizes
 //   abort BOOT TOPIC                    aborts open transactions like kafka-transactions.sh, and returns their number
@@ -136,6 +137,7 @@ public class Driver {
             case "transact" -> transact(w[1], w[2], Integer.parseInt(w[3]), w.length > 4 ? Integer.parseInt(w[4]) : 0);
             case "scatter" -> Topics.scatter(w[1], w[2], Integer.parseInt(w[3]), Long.parseLong(w[4]), w[5], Boolean.parseBoolean(w[6]));
             case "consume" -> Topics.consume(w[1], w[2], w.length > 3 ? w[3] : null);
+            case "table" -> Topics.table(w[1], w[2]);
             case "offsets" -> offsets(w[1], w[2]);
             case "abort" -> abort(w[1], w[2]);
             case "reassign" -> reassign(w[1], w[2], w[3]);

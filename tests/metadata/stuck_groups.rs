@@ -457,3 +457,22 @@ fn a_watch_shows_the_rates_and_when_the_lag_is_gone() {
         (consumed / produced - 3.0).abs() < 1e-6 && (seconds * (consumed - produced) - 60.0).abs() < 1e-6
     );
 }
+
+#[test]
+fn a_topic_that_no_member_reads_does_not_make_a_group_stuck() {
+    let data = Data::new();
+    data.log("old-0", 0, 600).add(values(5));
+    data.log("new-0", 0, 1).add(values(5));
+    let mut offsets = data.log(OFFSETS, 0, 0);
+    for name in ["moved", "stuck", "down"] {
+        offsets.add(vec![commit(name, "old", 0, Some(1)), commit(name, "new", 0, Some(5))]);
+    }
+    offsets.add(vec![group("moved", "new", &[0]), group("stuck", "old", &[0])]);
+    assert_eq!(
+        data.json("topicfs groups d --summary --json", &["group", "lag", "waiting", "left_topics"]),
+        json!([["down", 4, true, []], ["stuck", 4, true, ["new"]], ["moved", 4, false, ["old"]]])
+    );
+    assert!(
+        data.run(0, "topicfs groups d moved --summary").0.contains("has left old, which no member reads")
+    );
+}

@@ -2,6 +2,7 @@
 
 mod conventions;
 mod files;
+mod filtering;
 mod finding;
 mod fixture;
 mod frames;

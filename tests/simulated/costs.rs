@@ -192,3 +192,20 @@ fn one_large_record_is_read_without_the_others() {
         assert!(traffic.batch_bytes <= 2 * needed + SPARE_BYTES, "{name}: {traffic:?}");
     }
 }
+
+#[test]
+fn filters_tables_and_bookmarks_of_a_thousand_partitions_share_their_requests() {
+    let cluster = wide_cluster();
+    let directory = tempfile::tempdir().unwrap();
+    for (command, path, lines) in [
+        ("cat --where '.offset == 0' --bookmark mark", "t", PARTITIONS),
+        ("cat --where '.offset == 0' --bookmark mark", "t", 0),
+        ("cat --from latest --bookmark other", "t", 0),
+        ("tail --where '.offset == 0'", "t", 10),
+        ("cat", "t/table", 0),
+    ] {
+        let script =
+            format!("rm -rf cache; topicfs {command} -o cache_dir=$PWD/cache {} {path}", cluster.spec());
+        assert_eq!(run_cheaply(&cluster, directory.path(), &script).0.lines().count(), lines, "{script}");
+    }
+}

@@ -18,6 +18,7 @@ Examples:
   topicfs grep --key order-4711 '' data orders           all records of a key
   topicfs grep -F -f ids.txt --format jsonl data | jq .value
 
+Times are in UTC, unless you give --pretty or -o timezone=local.
 The exit status is 0 if a record matches, 1 if none does, and 2 if the search is incomplete.";
 
 pub(super) const COPY_EXAMPLES: &str = "\
@@ -86,7 +87,7 @@ pub(super) const TAIL_EXAMPLES: &str = "\
 Examples:
   topicfs tail -5 --pretty kafka://localhost:9092 orders
   topicfs tail -f -n 0 data orders                 only new records, from all partitions
-  topicfs tail -5 data orders/0/log.jsonl
+  topicfs tail -5 --format jsonl --key order-4711 data orders
   topicfs tail -qf data orders/log.jsonl payments/log.jsonl | jq .value";
 
 pub(super) const TOPICS_EXAMPLES: &str = "\
@@ -102,12 +103,15 @@ The exit status is 1 if no topic matches, or if a partition can't be read.";
 pub(super) const CAT_EXAMPLES: &str = "\
 Examples:
   topicfs cat kafka://localhost:9092 orders | grep 4711
-  topicfs cat --pretty data orders/by-key/order-4711.jsonl
+  topicfs cat data orders --from last-1h --where '.value.total > 100'
+  topicfs cat --pretty --key order-4711 data orders
+  topicfs cat --bookmark orders.mark data orders   only what is new since the last run
+  topicfs cat data customers/table.jsonl           the latest record of each key
   topicfs cat -o timezone=local data orders/by-time/10:00..10:05.txt
   topicfs cat data orders/0/tail-10.jsonl          the last ten records with key, headers and time
   topicfs cat data orders/by-time/last-10m.txt     the last ten minutes of all partitions
   topicfs cat data orders/follow.jsonl             new records as they arrive; ^C ends it
-  topicfs cat -o isolation=read_committed data orders/0/log.jsonl | jq .value";
+  topicfs cat --committed --format jsonl data orders/0";
 
 pub(super) const GROUPS_EXAMPLES: &str = "\
 Examples:

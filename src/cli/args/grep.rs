@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ColorChoice, ValueEnum, value_parser};
 
+use super::choice::PrintArgs;
 use super::examples::GREP_EXAMPLES;
 use super::shared::OptionArgs;
 
@@ -51,23 +52,14 @@ pub struct GrepArgs {
     /// Search only these parts of records: key, value, headers
     #[arg(long = "in", value_name = "PART,..", value_delimiter = ',', hide_possible_values = true)]
     pub(crate) parts: Vec<RecordPart>,
-    /// Search only records with this key, and first in the partitions that its hashes name
-    #[arg(long, short = 'k', allow_hyphen_values = true)]
-    pub(crate) key: Option<String>,
-    /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest
-    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
-    pub(crate) from: Option<String>,
-    /// End before this offset or time
-    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
-    pub(crate) to: Option<String>,
     /// Go on with new records, partitions and topics until ^C
     #[arg(long, conflicts_with_all = ["to", "count", "newest_first"])]
     pub(crate) follow: bool,
     /// Read backwards, and merge the partitions by time
-    #[arg(long, conflicts_with_all = ["count", "files_with_matches"])]
+    #[arg(long, conflicts_with_all = ["count", "files_with_matches", "bookmark"])]
     pub(crate) newest_first: bool,
     /// Stop after N hits in each partition; with --newest-first, after N hits in all
-    #[arg(long, short = 'm', value_name = "N")]
+    #[arg(long, short = 'm', value_name = "N", conflicts_with = "bookmark")]
     pub(crate) max_count: Option<u64>,
     /// Also show N records after each hit
     #[arg(long, short = 'A', value_name = "N", value_parser = value_parser!(u16).range(..=MAX_CONTEXT))]
@@ -79,23 +71,17 @@ pub struct GrepArgs {
     #[arg(long, short = 'C', value_name = "N", value_parser = value_parser!(u16).range(..=MAX_CONTEXT))]
     pub(crate) context: Option<u16>,
     /// Print the number of hits of each partition that has any
-    #[arg(long, short = 'c', conflicts_with = "only_matching")]
+    #[arg(long, short = 'c', conflicts_with_all = ["only_matching", "format", "pretty"])]
     pub(crate) count: bool,
     /// Print the partitions that have hits
-    #[arg(long, short = 'l', conflicts_with = "count")]
+    #[arg(long, short = 'l', conflicts_with_all = ["count", "format", "pretty", "bookmark"])]
     pub(crate) files_with_matches: bool,
     /// Print nothing, and stop at the first hit
-    #[arg(long, short = 'q')]
+    #[arg(long, short = 'q', conflicts_with = "bookmark")]
     pub(crate) quiet: bool,
     /// Print each match on a line, without the rest of the record
-    #[arg(long, conflicts_with = "invert_match")]
+    #[arg(long, conflicts_with_all = ["invert_match", "format", "pretty"])]
     pub(crate) only_matching: bool,
-    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own
-    #[arg(long, conflicts_with_all = ["only_matching", "count", "files_with_matches"])]
-    pub(crate) format: Option<String>,
-    /// For binary data: keys and values that seem to name an unknown schema don't make the search incomplete
-    #[arg(long)]
-    pub(crate) ignore_missing_schemas: bool,
     /// When to use colours: auto, always, never
     #[arg(
         long,
@@ -105,6 +91,9 @@ pub struct GrepArgs {
         hide_default_value = true
     )]
     pub(crate) color: ColorChoice,
+    /// The flags that choose and show records.
+    #[command(flatten)]
+    pub(crate) print: PrintArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub(crate) options: OptionArgs,

@@ -73,14 +73,6 @@ impl OptionArgs {
     }
 }
 
-/// The argument `--pretty`.
-#[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct LookArgs {
-    /// Show each record for people: partition, offset, local time, key, headers, and the decoded and indented value
-    #[arg(long, short = 'p')]
-    pub(crate) pretty: bool,
-}
-
 /// The output format of a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ReportFormat {

@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use super::choice::ChoiceArgs;
 use super::examples::{APPEND_EXAMPLES, COPY_EXAMPLES};
 use super::shared::OptionArgs;
 
@@ -51,12 +52,9 @@ pub struct CopyArgs {
     /// The topic in DESTINATION, if it has another name
     #[arg(value_name = "TOPIC")]
     pub(crate) new_topic: Option<String>,
-    /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest
-    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
-    pub(crate) from: Option<String>,
-    /// End before this offset or time
-    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
-    pub(crate) to: Option<String>,
+    /// The flags that choose records.
+    #[command(flatten)]
+    pub(crate) choice: ChoiceArgs,
     /// Go on with new records until ^C
     #[arg(long, short = 'f', conflicts_with = "to")]
     pub(crate) follow: bool,

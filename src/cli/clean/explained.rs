@@ -48,7 +48,7 @@ pub(super) fn deleting(survey: &Survey, count: usize) -> String {
     let base = |number: usize| survey.segments.get(number).map_or(survey.end, |segment| segment.base);
     let bytes = HumanBytes(survey.segments.iter().take(count).map(|segment| segment.len).sum());
     let offsets = base(count).0.saturating_sub(base(0).0);
-    format!("deletes {}, {bytes}, at most {offsets} records", counted(count, "segment"))
+    format!("deletes {}, {bytes}, at most {}", counted(count, "segment"), counted(offsets, "record"))
 }
 
 /// Says why `topicfs clean` does nothing after these steps.

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
-use super::{logging, mount};
+use super::{choice, logging, mount};
 use crate::mount::sys::{self, SignalSet};
 use report::Report;
 use request::Request;
@@ -36,9 +36,12 @@ const NO_HIT: u8 = 1;
 pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Result<ExitCode> {
     logging::start_without_misses(level)?;
     let request = Request::new(args)?;
-    let report = Report::new(request.search.query.compared_parts(), args.ignore_missing_schemas);
+    let report = Report::new(&request.search.query, args.print.choice.ignore_missing_schemas);
     let report = Arc::new(Mutex::new(report));
     report_at_signal(&report)?;
+    if args.follow {
+        choice::watch_filter(&request.search.query.condition)?;
+    }
     let fs = mount::open(&request.source, &request.config)?;
     fs.source.begin_scan();
     let mut session = Session::new(&fs, &request, &report)?;

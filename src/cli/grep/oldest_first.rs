@@ -3,6 +3,7 @@
 use indicatif::ProgressDrawTarget;
 
 use super::session::Session;
+use crate::jobs::bookmark::Bookmark;
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::rounds::{self, Receiver};
@@ -30,6 +31,7 @@ impl Receiver<Findings> for Session<'_> {
         // Records count as searched when their hits are printed.
         self.flush()?;
         self.note(piece, &turn);
+        self.pass(piece, &turn);
         // A log may end with offsets that have no batch.
         let is_complete = piece.is_last && piece.progress == Progress::Done;
         let next = if is_complete || !self.wants(lane) { NO_END } else { turn.offsets.end };
@@ -45,16 +47,20 @@ impl Receiver<Findings> for Session<'_> {
     }
 
     fn is_done(&self) -> bool {
+        // A script learns of a gap only by the exit status.
         self.printer.is_full()
+            || self.has_caught_up && self.bookmark.is_some() && !self.report.lock().is_complete
     }
 }
 
 impl Follower<Findings> for Session<'_> {
     fn new_pieces(&mut self) -> anyhow::Result<Vec<Piece>> {
+        self.bookmark.as_mut().map(Bookmark::save_if_due).transpose()?;
         self.add_partitions()
     }
 
     fn caught_up(&mut self) -> anyhow::Result<()> {
+        self.has_caught_up = true;
         let bar = self.report.lock().bar.clone();
         bar.finish_and_clear();
         bar.set_draw_target(ProgressDrawTarget::hidden());

@@ -7,7 +7,6 @@ use std::io::{self, Write};
 
 use super::request;
 use crate::cli::args::GrepArgs;
-use crate::cli::output::Stdout;
 use crate::units::Offset;
 use crate::units::printable::Printable;
 use crate::view::search::findings::{Entry, Findings, Output, Role, Search};
@@ -161,8 +160,8 @@ impl Printer {
         self.buffer.len()
     }
 
-    pub(super) fn flush(&mut self) -> io::Result<()> {
-        let written = Stdout.write_all(&self.buffer);
+    pub(super) fn flush(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        let written = out.write_all(&self.buffer);
         self.buffer.clear();
         written
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 
+use crate::cli::choice::report_filter;
 use crate::cli::messages::counted;
 use crate::cli::progress;
 use crate::cli::status::{self, Reading};
@@ -18,7 +19,9 @@ use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::units::Offset;
 use crate::units::printable::Printable;
+use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
+use crate::view::search::query::Query;
 
 /// How long a signal waits for the report.
 pub(super) const LOCK_TIME: Duration = Duration::from_millis(500);
@@ -29,13 +32,14 @@ const MAX_MESSAGES: usize = 10;
 pub(super) struct Report {
     /// The parts of records for which a missing schema is a miss.
     parts: Vec<Part>,
+    condition: Arc<Condition>,
     /// An outage of the registry is a miss all the same.
     ignores_missing_schemas: bool,
     lanes: Vec<Coverage>,
     /// The numbers of messages, by topic or by place.
     counts: BTreeMap<String, usize>,
     messages: HashSet<String>,
-    is_complete: bool,
+    pub(super) is_complete: bool,
     may_have_binary_data: bool,
     pub(super) bar: ProgressBar,
     all_offsets: u64,
@@ -55,10 +59,11 @@ pub(super) fn name(partition: &Partition) -> String {
 }
 
 impl Report {
-    pub(super) fn new(parts: Vec<Part>, ignores_missing_schemas: bool) -> Self {
+    pub(super) fn new(query: &Query, ignores_missing_schemas: bool) -> Self {
         let bar = progress::percentage();
         Self {
-            parts,
+            parts: query.compared_parts(),
+            condition: query.condition.clone(),
             ignores_missing_schemas,
             lanes: Vec::new(),
             counts: BTreeMap::new(),
@@ -141,12 +146,7 @@ impl Report {
     /// Names the undecoded values that reading a partition has met so far.
     pub(super) fn check_schemas(&mut self, lane: usize) {
         let view = &self.lanes[lane].view;
-        let (schemas, encodings) = (view.renderer.schemas.iter(), view.renderer.encodings);
-        // Hexadecimal digits and base64 are searched without a schema.
-        let needs_schema = |part: &Part| !part.choose([encodings.key, encodings.value]).is_plain();
-        let parts = Vec::from_iter(self.parts.iter().copied().filter(needs_schema));
-        let notes: Vec<_> =
-            schemas.flat_map(|all| all.notes_of(view.partition.name.partition, &parts)).collect();
+        let notes = view.renderer.notes_on(&self.parts);
         let topic = view.partition.name.topic.clone();
         for Note { offset, cause, effect } in notes {
             match effect {
@@ -174,6 +174,7 @@ impl Report {
         if self.may_have_binary_data {
             eprintln!("topicfs: if this is binary data without a schema, add --ignore-missing-schemas");
         }
+        self.is_complete &= report_filter(&self.condition);
         let flawed = self.lanes.iter().filter(|lane| lane.has_missed);
         match list(flawed.map(|lane| &*lane.view.partition)) {
             _ if self.is_complete => {}

@@ -5,15 +5,14 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::ColorChoice;
-use jiff::tz::TimeZone;
+use sha2::{Digest as _, Sha256};
 
 use crate::cli::args::{GrepArgs, RecordPart};
-use crate::cli::local_time;
 use crate::cli::messages::has_colours;
 use crate::config::{self, Config};
 use crate::decode::Part;
-use crate::fs::names::time_names::Clock;
-use crate::reader::bounds::Bound;
+use crate::jobs::bookmark::Purpose;
+use crate::reader::bounds::Bounds;
 use crate::view::formats::format::Formats;
 use crate::view::search::findings::{Output, Search};
 use crate::view::search::line::Lines;
@@ -33,7 +32,8 @@ pub(super) struct Request<'a> {
     pub(super) names: Vec<String>,
     pub(super) search: Search,
     pub(super) is_on_terminal: bool,
-    now: jiff::Timestamp,
+    pub(super) bounds: Bounds,
+    patterns: Vec<String>,
 }
 
 impl<'a> Request<'a> {
@@ -48,23 +48,50 @@ impl<'a> Request<'a> {
         let with_hint =
             |error: anyhow::Error| if may_be_pattern { anyhow!("{error:#}; {OPTION_HINT}") } else { error };
         let source = words.next().ok_or_else(|| with_hint(anyhow!(USAGE)))?;
-        let (source, config) = args.options.load_for(&source).map_err(with_hint)?;
+        let (source, config) = args.print.load(&args.options, &source).map_err(with_hint)?;
         for file in &args.files {
             patterns.extend(patterns_in(file).with_context(|| format!("-f {}", file.display()))?);
         }
-        let (is_on_terminal, now) = (io::stdout().is_terminal(), jiff::Timestamp::now());
         let search = search(args, &patterns, &config.options.formats)?;
-        let request = Self { args, source, config, names: words.collect(), search, is_on_terminal, now };
-        request.bounds(&request.config.options.of_topic("").timezone)?;
-        let topic = request.names.first().and_then(|name| name.split('/').next()).unwrap_or_default();
-        local_time::note_bounds(&request.config.options, topic, args.from.iter().chain(&args.to));
-        Ok(request)
+        let names = Vec::from_iter(words);
+        let bounds = args.print.choice.bounds(&config.options, names.first().map_or("", |name| name))?;
+        Ok(Self {
+            args,
+            source,
+            config,
+            names,
+            search,
+            is_on_terminal: io::stdout().is_terminal(),
+            bounds,
+            patterns,
+        })
     }
 
-    /// Returns `--from` and `--to` in the timezone of a topic.
-    pub(super) fn bounds(&self, zone: &TimeZone) -> anyhow::Result<[Option<Bound>; 2]> {
-        let clock = Clock { now: self.now.to_zoned_datetime(zone.clone()) };
-        Ok(Bound::parse_range([self.args.from.as_deref(), self.args.to.as_deref()], &clock)?)
+    /// Returns the arguments to which a bookmark belongs. Later releases must spell them in the same way.
+    pub(super) fn purpose(&self) -> Purpose {
+        let args = self.args;
+        let flags = [
+            ("-F", args.fixed_strings),
+            ("-i", args.ignore_case),
+            ("-v", args.invert_match),
+            ("-w", args.word_regexp),
+            ("-x", args.line_regexp),
+            ("--in=key", args.parts.contains(&RecordPart::Key)),
+            ("--in=value", args.parts.contains(&RecordPart::Value)),
+            ("--in=headers", args.parts.contains(&RecordPart::Headers)),
+        ];
+        let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
+        let patterns = match self.patterns.as_slice() {
+            [only] => format!("--regexp={only}"),
+            several => format!(
+                "--file=sha256:{}",
+                String::from_iter(
+                    Sha256::digest(several.join("\n")).iter().map(|byte| format!("{byte:02x}"))
+                )
+            ),
+        };
+        let names = self.names.iter().map(|name| name.trim_matches('/').to_owned());
+        Purpose { selection: names.chain(flags).chain([patterns]).collect(), start: None }
     }
 }
 
@@ -88,7 +115,7 @@ fn search(args: &GrepArgs, patterns: &[String], formats: &Formats) -> anyhow::Re
             .collect(),
         has_headers: is_searched(RecordPart::Headers),
         is_inverted: args.invert_match,
-        key: args.key.clone().map(String::into_bytes),
+        condition: args.print.choice.condition()?,
     };
     let output = output(args, formats)?;
     let context = match output {
@@ -106,14 +133,9 @@ fn search(args: &GrepArgs, patterns: &[String], formats: &Formats) -> anyhow::Re
 }
 
 fn output(args: &GrepArgs, formats: &Formats) -> anyhow::Result<Output> {
-    let format = args.format.as_deref().map(|name| {
-        let known = || formats.extensions().collect::<Vec<_>>().join(", ");
-        formats
-            .of_extension(name.trim_start_matches('.'))
-            .ok_or_else(|| anyhow!("--format {name}: expected one of {}", known()))
-    });
-    Ok(match format.transpose()? {
+    Ok(match args.print.format(formats)? {
         _ if args.quiet || args.count || args.files_with_matches => Output::Nothing,
+        Some(format) if args.print.decoded => Output::Format(format.decoded()),
         Some(format) => Output::Format(format),
         None => Output::Lines(lines(args)),
     })

@@ -6,12 +6,17 @@ use parking_lot::Mutex;
 
 use super::printer::Printer;
 use super::report::{self, Report};
-use super::request::Request;
+use super::request::{self, Request};
+use crate::cli::local_time;
+use crate::cli::pretty::{self, Look};
 use crate::fs::mounted::Fs;
+use crate::jobs::bookmark::{Bookmark, Step};
 use crate::log::LogError;
+use crate::log::gap::Gap;
+use crate::reader::bounds::Bounds;
 use crate::reader::names::Names;
 use crate::reader::piece::{Piece, Turn};
-use crate::reader::plan::{self, Wanted};
+use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::work::{InBatch, Order, Work};
 use crate::view::formats::format::Format;
 use crate::view::records::visible::BatchDamage;
@@ -27,6 +32,11 @@ pub(super) struct Session<'a> {
     pub(super) printer: Printer,
     pub(super) report: &'a Mutex<Report>,
     names: Names,
+    bounds: Bounds,
+    out: pretty::Output<'a>,
+    pub(super) bookmark: Option<Bookmark>,
+    /// Whether a search that follows has reached the ends of all partitions.
+    pub(super) has_caught_up: bool,
     /// By lane: whether a hash of `--key` names the partition.
     pub(super) is_likely: Vec<bool>,
 }
@@ -35,16 +45,19 @@ impl Work for Search {
     type Output = Findings;
 
     const DONE: &'static str = "searched";
-    const ORDER: Order = Order::Consecutive;
     /// This format decodes both keys and values, and goes on without a schema.
     const SCHEMAS: Option<Format> = Some(Format::Jsonl);
+
+    fn order(&self) -> Order {
+        Order::Consecutive
+    }
 
     fn begin(&self, _partitions: usize) -> Findings {
         Findings::default()
     }
 
     fn add(&self, batch: InBatch<'_>, found: &mut Findings) -> Result<Option<BatchDamage>, LogError> {
-        let InBatch { reader, batch, position, end, workspace } = batch;
+        let InBatch { reader, batch, position, end, workspace, .. } = batch;
         self.in_batch(reader, (batch, position), end, workspace, found)
     }
 
@@ -62,7 +75,22 @@ impl<'a> Session<'a> {
         let names = Names::new(fs, &request.names)?;
         names.gaps(fs).iter().for_each(|gap| report.lock().add_gap(None, gap));
         let printer = Printer::new(request.args, &request.search);
-        Ok(Self { fs, request, printer, report, names, is_likely: Vec::new() })
+        let print = &request.args.print;
+        let bounds = request.bounds.clone().with_groups(fs)?;
+        let out = Look::of(print).coloured_output(&fs.options, request::lines(request.args));
+        let bookmark = print.open_bookmark(fs, &request.search.query.condition, request.purpose())?;
+        Ok(Self {
+            fs,
+            request,
+            printer,
+            report,
+            names,
+            bounds,
+            out,
+            bookmark,
+            has_caught_up: false,
+            is_likely: Vec::new(),
+        })
     }
 
     /// Returns a piece for each selected partition that is new and has something to search.
@@ -73,7 +101,7 @@ impl<'a> Session<'a> {
             anyhow::bail!("--format log makes a segment, so name one partition, as in orders/0");
         }
         let mut pieces = Vec::new();
-        for (lane, plan) in (first_lane..).zip(plan::plan(self.fs, &wanted)) {
+        for (lane, plan) in (first_lane..).zip(self.plan(wanted)?) {
             let mut report = self.report.lock();
             let Ok(plan) = plan.inspect_err(|gap| report.add_gap(Some(lane), gap)) else { continue };
             report.plan(lane, plan.offsets.clone());
@@ -88,6 +116,16 @@ impl<'a> Session<'a> {
         Ok(pieces)
     }
 
+    fn plan(&mut self, wanted: Vec<Wanted>) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
+        let Some(bookmark) = self.bookmark.as_mut().filter(|_| !wanted.is_empty()) else {
+            return Ok(plan::plan(self.fs, &wanted));
+        };
+        let plans = bookmark.plan(self.fs, wanted)?;
+        bookmark.begin(self.fs, &plans)?;
+        bookmark.take_vanished().inspect(|gap| self.report.lock().add_gap(None, gap));
+        Ok(plans)
+    }
+
     fn add_lanes(&mut self) -> anyhow::Result<Vec<Wanted>> {
         // A partition that comes later has only new records.
         let is_later = self.printer.lanes() > 0;
@@ -96,9 +134,10 @@ impl<'a> Session<'a> {
         let mut wanted = Vec::new();
         for (one, view) in selected.iter().zip(views) {
             let options = &self.fs.of_topic(&one.partition.name.topic).options;
-            let [from, to] = self.request.bounds(&options.timezone)?;
+            let [from, to] =
+                self.bounds.in_topic(&self.fs.options, &one.partition.name.topic)?.of(&one.partition.name);
             self.is_likely
-                .push(self.request.search.query.key.as_ref().is_some_and(|key| one.is_named_by(key)));
+                .push(self.request.search.query.condition.key().is_some_and(|key| one.is_named_by(key)));
             self.report.lock().add_lane(view.clone());
             self.printer.add_lane(report::name(&view.partition));
             wanted.push(Wanted {
@@ -120,6 +159,16 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Moves the bookmark behind a turn whose hits are written.
+    pub(super) fn pass(&mut self, piece: &Piece, turn: &Turn<Findings>) {
+        let Some(bookmark) = &mut self.bookmark else { return };
+        let query = &self.request.search.query;
+        if query.condition.undecoded_among(&piece.snapshot.renderer, &query.compared_parts()).is_some() {
+            bookmark.hold(piece.lane);
+        }
+        bookmark.advance(Step::of(piece, turn));
+    }
+
     /// Writes the printer's output.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         if self.printer.unwritten() == 0 {
@@ -127,15 +176,20 @@ impl<'a> Session<'a> {
         }
         // A pager may keep the write waiting, and ^C needs the report meanwhile.
         let bar = self.report.lock().bar.clone();
+        if self.request.is_on_terminal && matches!(self.request.search.output, Output::Lines(_)) {
+            bar.suspend(|| local_time::note_shown(&self.fs.options));
+        }
         match self.request.is_on_terminal {
-            true => bar.suspend(|| self.printer.flush()),
-            false => self.printer.flush(),
+            true => bar.suspend(|| self.printer.flush(&mut self.out)),
+            false => self.printer.flush(&mut self.out),
         }
     }
 
-    /// Prints the counts, and returns the number of hits.
-    pub(super) fn finish(mut self) -> io::Result<u64> {
+    /// Prints the counts, saves the bookmark, and returns the number of hits.
+    pub(super) fn finish(mut self) -> anyhow::Result<u64> {
         let hits = self.printer.finish();
-        self.flush().map(|()| hits)
+        self.flush()?;
+        self.bookmark.as_mut().map(Bookmark::save).transpose()?;
+        Ok(hits)
     }
 }

@@ -33,7 +33,7 @@ impl Progress {
     /// Adds a look. A partition counts from its second one on, so a new partition or a first commit is no jump.
     pub(super) fn add(&mut self, group: &GroupStanding<'_>, at: Instant) -> Rates {
         let mut totals = self.totals.back().map_or([0, 0], |(_, totals)| *totals);
-        for one in &group.partitions {
+        for one in group.partitions.iter().filter(|one| !one.left) {
             let last = self.last.entry((one.topic.to_owned(), one.partition)).or_default();
             for (index, now) in [one.log_end, one.offset].into_iter().enumerate() {
                 let step = now.zip(last[index]).map(|(now, before)| now.saturating_sub(before));
@@ -54,9 +54,11 @@ impl Progress {
         let knows_ends = group.partitions.iter().all(|one| one.log_end.is_some());
         let produced_per_s = (consumed_per_s.is_some() && knows_ends).then(|| rate(0));
         let gain = consumed_per_s.zip(produced_per_s).map(|(consumed, produced)| consumed - produced);
+        let left_behind = group.partitions.iter().filter(|one| one.left).filter_map(|one| one.lag);
+        let lag = group.lag.map(|all| left_behind.fold(all, i64::saturating_sub));
         let caught_up_in_s = match group.waiting {
             Some(false) => Some(0.0),
-            _ => group.lag.zip(gain.filter(|gain| *gain > 0.0)).map(|(lag, gain)| lag as f64 / gain),
+            _ => lag.zip(gain.filter(|gain| *gain > 0.0)).map(|(lag, gain)| lag as f64 / gain),
         };
         Rates { produced_per_s, consumed_per_s, caught_up_in_s }
     }

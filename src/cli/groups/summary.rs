@@ -16,6 +16,7 @@ use crate::cli::output;
 use crate::fs::coordinators::GroupsNow;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::mounted::Fs;
+use crate::jobs::selection::some_of;
 use crate::log::append::now;
 use crate::log::coordinators::next_records::NextRecords;
 use crate::view::formats::record_json::iso;
@@ -150,5 +151,7 @@ fn note(standing: &GroupStanding<'_>) -> String {
         .filter(|(_, count)| *count > 0)
         .map(|(note, count)| format!("{note} in {}", counted(count, "partition")));
     let empty = standing.partitions.is_empty().then(|| "no commit and no assignment".to_owned());
-    notes.chain(empty).collect::<Vec<_>>().join("; ")
+    let left = Vec::from_iter(standing.left_topics.iter().copied());
+    let left = (!left.is_empty()).then(|| format!("has left {}, which no member reads", some_of(&left)));
+    notes.chain(left).chain(empty).collect::<Vec<_>>().join("; ")
 }

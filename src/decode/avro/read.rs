@@ -115,7 +115,7 @@ impl Reader<'_, '_> {
         let style = self.context.style;
         let mut rest = Some(self.rest).filter(|_| style.is_readable && style.avro_json == AvroJson::Plain)?;
         let scale = varint::take_signed(&mut rest).ok()?;
-        decimal::push(varint::take_bytes(&mut rest).ok()?, scale, self.out)?;
+        decimal::push(varint::take_bytes(&mut rest).ok()?, scale, style.numbers, self.out)?;
         self.rest = rest;
         Some(())
     }
@@ -167,7 +167,7 @@ impl Reader<'_, '_> {
 
     fn float(&mut self, number: impl zmij::Float + Into<f64> + std::fmt::Debug + std::fmt::LowerExp) {
         match self.context.style.avro_json {
-            AvroJson::Plain => push_float(number, self.out),
+            AvroJson::Plain => push_float(number, self.context.style.numbers, self.out),
             AvroJson::Tagged => self.out.extend_from_slice(java_float(number).as_bytes()),
         }
     }
@@ -177,7 +177,10 @@ impl Reader<'_, '_> {
         if self.context.style.avro_json == AvroJson::Tagged {
             let latin: String = bytes.iter().copied().map(char::from).collect();
             push_json_string(latin.as_bytes(), self.out);
-        } else if logical.and_then(|logical| logical.push_bytes(bytes, self.out)).is_some() {
+        } else if logical
+            .and_then(|logical| logical.push_bytes(bytes, self.context.style.numbers, self.out))
+            .is_some()
+        {
             return;
         } else {
             push_base64(bytes, self.out);

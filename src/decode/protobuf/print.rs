@@ -67,9 +67,9 @@ impl<'a> Printer<'a, '_> {
             }
             (Kind::Bytes, Wire::Delimited(bytes)) => {
                 (self.context.on_bytes)(bytes);
-                scalar::push(place.types, kind, value, self.out)
+                scalar::push(place.types, kind, value, self.context.style.numbers, self.out)
             }
-            _ => scalar::push(place.types, kind, value, self.out),
+            _ => scalar::push(place.types, kind, value, self.context.style.numbers, self.out),
         }
     }
 
@@ -188,7 +188,13 @@ impl<'a> Printer<'a, '_> {
         self.out.extend_from_slice(&field.member);
         // This is the usual field, and it needs none of the work in `field`.
         if field.is_scalar() && own.len() == 1 {
-            scalar::push(place.types, field.kind, self.index.value(own.start), self.out)?;
+            scalar::push(
+                place.types,
+                field.kind,
+                self.index.value(own.start),
+                self.context.style.numbers,
+                self.out,
+            )?;
         } else {
             self.field(place, field, own)?;
         }
@@ -235,7 +241,13 @@ impl<'a> Printer<'a, '_> {
             match (self.index.value(at), like) {
                 (Wire::Delimited(mut packed), Wire::Varint(_) | Wire::Fixed32(_) | Wire::Fixed64(_)) => {
                     while !packed.is_empty() {
-                        scalar::push(place.types, kind, scalar::take_packed(like, &mut packed)?, self.out)?;
+                        scalar::push(
+                            place.types,
+                            kind,
+                            scalar::take_packed(like, &mut packed)?,
+                            self.context.style.numbers,
+                            self.out,
+                        )?;
                         self.end_item()?;
                     }
                 }
@@ -325,9 +337,9 @@ impl<'a> Printer<'a, '_> {
             Form::Decimal { unscaled, scale } if self.context.style.is_readable => {
                 let unscaled = self.last(&all, unscaled, scalar::bytes).ok();
                 let scale = self.last(&all, scale, |value| scalar::integer(Kind::Int32, value)).ok();
-                unscaled
-                    .zip(scale)
-                    .and_then(|(unscaled, scale)| decimal::push(unscaled, scale as i64, self.out))
+                unscaled.zip(scale).and_then(|(unscaled, scale)| {
+                    decimal::push(unscaled, scale as i64, self.context.style.numbers, self.out)
+                })
             }
             Form::Wrapper => {
                 let Some(field) = message.fields.first() else { return Ok(false) };

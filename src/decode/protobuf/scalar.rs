@@ -4,6 +4,7 @@ use crate::decode::fault::Fault;
 use crate::decode::json::{push_base64, push_bool, push_float, push_if_plain, push_integer, push_text};
 use crate::decode::protobuf::types::{Kind, Types};
 use crate::decode::protobuf::wire::Wire;
+use crate::decode::style::Numbers;
 use crate::decode::varint;
 
 /// The position of a key in its map: numbers go by the first member, and strings by the second.
@@ -11,10 +12,16 @@ pub(super) type KeyOrder<'a> = (i128, &'a [u8]);
 
 /// Appends a value. Fails if the bytes have another type.
 #[inline(always)]
-pub(super) fn push(types: &Types, kind: Kind, value: Wire<'_>, out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(super) fn push(
+    types: &Types,
+    kind: Kind,
+    value: Wire<'_>,
+    numbers: Numbers,
+    out: &mut Vec<u8>,
+) -> Result<(), Fault> {
     match (kind, value) {
-        (Kind::Double, Wire::Fixed64(bits)) => push_float(f64::from_bits(bits), out),
-        (Kind::Float, Wire::Fixed32(bits)) => push_float(f32::from_bits(bits), out),
+        (Kind::Double, Wire::Fixed64(bits)) => push_float(f64::from_bits(bits), numbers, out),
+        (Kind::Float, Wire::Fixed32(bits)) => push_float(f32::from_bits(bits), numbers, out),
         (Kind::Bool, Wire::Varint(number)) => push_bool(number != 0, out),
         (Kind::String, Wire::Delimited(bytes)) if push_if_plain(bytes, out) => {}
         (Kind::String, _) => push_text(text(value)?, out),
@@ -23,8 +30,10 @@ pub(super) fn push(types: &Types, kind: Kind, value: Wire<'_>, out: &mut Vec<u8>
             Some(json) => out.extend_from_slice(json),
             None => push_integer(number as i32, out),
         },
-        (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => push_quoted(integer(kind, value)? as i64, out),
-        (Kind::Uint64 | Kind::Fixed64, _) => push_quoted(integer(kind, value)? as u64, out),
+        (Kind::Int64 | Kind::Sint64 | Kind::Sfixed64, _) => {
+            push_wide(integer(kind, value)? as i64, numbers, out);
+        }
+        (Kind::Uint64 | Kind::Fixed64, _) => push_wide(integer(kind, value)? as u64, numbers, out),
         _ => push_integer(integer(kind, value)? as i64, out),
     }
     Ok(())
@@ -89,8 +98,8 @@ pub(super) fn text(value: Wire<'_>) -> Result<&str, Fault> {
 }
 
 #[inline]
-fn push_quoted(number: impl itoa::Integer, out: &mut Vec<u8>) {
-    out.push(b'"');
+fn push_wide(number: impl itoa::Integer, numbers: Numbers, out: &mut Vec<u8>) {
+    numbers.push_quote(out);
     push_integer(number, out);
-    out.push(b'"');
+    numbers.push_quote(out);
 }

@@ -43,6 +43,7 @@ impl Refusals {
         let text = match writer.records() {
             _ if matches!(error, WriteError::Partly { .. } | WriteError::Ended) => error.to_string(),
             0 => error.to_string(),
+            1 => format!("{error}. Of the same file, 1 record before it was appended"),
             records => format!("{error}. Of the same file, {records} records before it were appended"),
         };
         self.add(writer.sink().path(), &text);

@@ -86,9 +86,10 @@ fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
         }
         Node::Of(_, Item::Number(_)) => return Ok(PAGE),
         Node::TopicInfo(topic, _) => call.partitions_of(topic).len(),
-        Node::Topics(_) | Node::Coordinator(_) | Node::ControlFile(ControlFile::Metrics) => {
-            call.tree().topics.values().map(Vec::len).sum()
-        }
+        Node::Topics(_)
+        | Node::Brokers(_)
+        | Node::Coordinator(_)
+        | Node::ControlFile(ControlFile::Metrics) => call.tree().topics.values().map(Vec::len).sum(),
         _ => 0,
     };
     Ok(TEXT_BYTES + LINE_BYTES * lines as u64)
@@ -111,7 +112,7 @@ pub(in crate::fs) fn selections(call: &Call<'_>, node: &Node) -> Result<Vec<Sele
     };
     Ok(match node {
         Node::Of(key, Item::Records(records)) => vec![select(key, records.start, records.end)?],
-        Node::Of(key, Item::Timed(timed)) => vec![(key.clone(), timed.start..timed.end)],
+        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => vec![(key.clone(), timed.start..timed.end)],
         Node::Of(key, Item::KeyRecords(of)) => {
             let end = of.end.min(Offset(of.start.0.saturating_add(RECORDS_OF_KEY)));
             vec![(key.clone(), of.start..end)]

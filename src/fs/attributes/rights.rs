@@ -75,7 +75,7 @@ impl Rights {
             }
             // Names of topics and numbers of partitions may come from the metadata.
             Node::Coordinator(_) => self.rights_of_all(call, None, &[Origin::Metadata]),
-            Node::ControlFile(_) | Node::Topics(_) => self.rights_of_all(call, None, &[]),
+            Node::ControlFile(_) | Node::Topics(_) | Node::Brokers(_) => self.rights_of_all(call, None, &[]),
             Node::Topic(topic) => self.rights_of_names(call, Some(topic)),
             Node::TopicInfo(topic, _)
             | Node::TopicAppend(topic, _)

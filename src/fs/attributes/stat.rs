@@ -70,7 +70,10 @@ fn attributes_once(
             attributes.is_sized = false;
             attributes.mtime = written(call, node)?.unwrap_or(attributes.mtime);
         }
-        Node::Of(_, Item::Records(_) | Item::Timed(_) | Item::KeyRecords(_) | Item::Dump(_))
+        Node::Of(
+            _,
+            Item::Records(_) | Item::Timed(_) | Item::Table(_) | Item::KeyRecords(_) | Item::Dump(_),
+        )
         | Node::OfAll(_, AllItem::Records(_)) => {
             let file =
                 fs.contents.shared_file(call, &fs.open_files.handles, node)?.ok_or(FsError::NotFound)?;
@@ -115,6 +118,7 @@ fn attributes_once(
         {
             attributes.is_sized = false;
         }
+        Node::Brokers(_) if matches!(effort, Effort::Bytes(_)) => attributes.is_sized = false,
         Node::Topics(_) | Node::TopicInfo(..) => {
             let made = overview::text_within(call, &fs.rights, node, effort)?;
             attributes.set_size(made.map(|made| made.len() as u64));
@@ -198,13 +202,19 @@ fn written(call: &Call<'_>, node: &Node) -> Result<Option<SystemTime>, FsError> 
     const END: Offset = Offset(i64::MAX);
     Ok(Some(match node {
         Node::Of(key, Item::Records(records)) => written_below(call, key, records.end.unwrap_or(END))?,
-        Node::Of(key, Item::Timed(timed)) => no_later(written_below(call, key, timed.end)?, timed.period),
+        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => {
+            no_later(written_below(call, key, timed.end)?, timed.period)
+        }
         Node::Of(key, Item::Dump(dump)) => source_time(&source_files::path_of(call, key, &dump.name)?),
         Node::OfAll(key, AllItem::Records(records)) => {
             call.look_at_topic(&key.topic);
             let later = |latest: SystemTime, key| written_below(call, &key, END).map(|time| latest.max(time));
             let latest = call.partitions_in(node).into_iter().try_fold(UNIX_EPOCH, later)?;
-            if let AllKind::Period(period) = records.kind { no_later(latest, period) } else { latest }
+            if let AllKind::Period(period) | AllKind::Table(period) = records.kind {
+                no_later(latest, period)
+            } else {
+                latest
+            }
         }
         _ => return Ok(None),
     }))

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::fs::call::Call;
-use crate::fs::content::merging::{self, ends_of, merge, stamp};
+use crate::fs::content::merging::{self, merge};
 use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
 use crate::fs::names::dumps::whole_file;
@@ -33,7 +33,6 @@ use crate::view::files::record_file::RecordFile;
 use crate::view::find::filtered::Filtered;
 use crate::view::find::key_history::KeyHistory;
 use crate::view::find::merged::Merged;
-use crate::view::find::passing::{Filter, Passing};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 
@@ -162,7 +161,9 @@ impl ContentCache {
             Node::Of(key, Item::Records(records)) => {
                 Content::RecordFile(self.record_file(call, handles, key, records)?, Vec::new())
             }
-            Node::Of(key, Item::Timed(_)) => Content::Filtered(self.filtered(call, key, node)?),
+            Node::Of(key, Item::Timed(_) | Item::Table(_)) => {
+                Content::Filtered(self.filtered(call, key, node)?)
+            }
             Node::Of(key, Item::KeyRecords(records)) => {
                 Content::KeyHistory(self.key_history(call, key, records)?)
             }
@@ -229,20 +230,27 @@ impl ContentCache {
         if let Some(filtered) = self.get(node) {
             return Ok(filtered);
         }
-        let (format, filter, range, generation) = match node {
+        let (format, kind, range, generation) = match node {
             Node::Of(_, Item::Timed(timed)) => (
                 key.shown(timed.format),
-                Filter::Period(timed.period),
+                AllKind::Period(timed.period),
                 timed.start..timed.end,
                 timed.generation,
             ),
+            Node::Of(_, Item::Table(table)) => (
+                key.shown(table.format),
+                AllKind::Table(table.period),
+                table.start..table.end,
+                table.generation,
+            ),
             Node::Of(_, Item::Times(times)) => {
-                (Format::Blank, Filter::Period(times.period), times.start..times.end, times.generation)
+                (Format::Blank, AllKind::Period(times.period), times.start..times.end, times.generation)
             }
             _ => return Err(FsError::NotFound),
         };
         let partition = call.partition(key)?;
-        let passing = Passing { view: partition.view().clone(), isolation: key.isolation, filter, range };
+        let passing =
+            merging::passing_in(vec![(partition.view().clone(), range)], key.isolation, &kind).remove(0);
         let filtered = Arc::new(Filtered::new(passing, format));
         check_generation(&partition, generation)?;
         Ok(self.keep(node.clone(), filtered))
@@ -331,22 +339,9 @@ impl ContentCache {
         if let Some(Content::Merged(merged)) = handles.content_of(|handle| *handle.node == node) {
             return Ok(self.keep(node, merged));
         }
-        let partitions = call.partitions(key)?;
-        if stamp(&partitions)? != records.stamp {
-            return Err(FsError::UnknownHandle);
-        }
-        let filter = match &records.kind {
-            AllKind::Log | AllKind::Tail | AllKind::Range => Filter::Everything,
-            AllKind::Period(period) => Filter::Period(*period),
-            AllKind::Key(key) => Filter::Key(key.clone()),
-            AllKind::ShownKey(key) => Filter::ShownKey(key.clone()),
-        };
-        let mut found = AllRecords { format: node.shown(records.format), ..records.clone() };
-        if records.starts.contains(&AT_OPENING) {
-            found.starts =
-                merging::last_records(call, key, &partitions, records.stamp, &ends_of(&partitions)?)?;
-        }
-        let merged = Arc::new(merge(&partitions, key.isolation, &found, &filter));
+        let (partitions, mut found) = merging::resolved(call, key, records)?;
+        found.format = node.shown(records.format);
+        let merged = Arc::new(merge(&partitions, key.isolation, &found));
         Ok(self.keep(node, merged))
     }
 

@@ -1,18 +1,21 @@
 //! Merges the partitions of a topic, and finds where the merged records begin and end.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::fs::names::node::{AllKey, AllKind, AllRecords};
+use crate::fs::names::node::{AT_OPENING, AllKey, AllKind, AllRecords};
 use crate::log::partition::{Partition, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
-use crate::units::Offset;
+use crate::units::{Offset, Period};
 use crate::view::find::merged::{Merged, Share};
 use crate::view::find::passing::{Filter, Passing};
+use crate::view::find::table::Rows;
 use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
 
@@ -26,6 +29,23 @@ pub(crate) fn last_records(
 ) -> Result<Arc<[Offset]>, FsError> {
     let count = call.of_topic(&key.topic).options.tail_records;
     last_of(snapshots, key.isolation, stamp, ends, count)
+}
+
+/// Returns the partitions of a merged file, and the file with the starts that its look-up has left open.
+pub(crate) fn resolved(
+    call: &Call<'_>,
+    key: &AllKey,
+    records: &AllRecords,
+) -> Result<(Vec<Rc<Snapshot>>, AllRecords), FsError> {
+    let partitions = call.partitions(key)?;
+    if stamp(&partitions)? != records.stamp {
+        return Err(FsError::UnknownHandle);
+    }
+    let mut found = records.clone();
+    if records.starts.contains(&AT_OPENING) {
+        found.starts = last_records(call, key, &partitions, records.stamp, &ends_of(&partitions)?)?;
+    }
+    Ok((partitions, found))
 }
 
 /// Adds the partitions that were created after a growing file was.
@@ -65,7 +85,7 @@ pub(crate) fn last_of(
     announce(wants.filter(|(_, offsets)| !offsets.is_empty()));
     let starts = snapshots.iter().map(|snapshot| snapshot.start_of_last(count)).collect::<Result<_, _>>()?;
     let records = range(stamp, Format::Blank, starts, ends.clone());
-    Ok(merge(snapshots, isolation, &records, &Filter::Everything).last(count)?)
+    Ok(merge(snapshots, isolation, &records).last(count)?)
 }
 
 pub(crate) const fn range(
@@ -77,20 +97,49 @@ pub(crate) const fn range(
     AllRecords { kind: AllKind::Range, format, starts, ends: Some(ends), stamp }
 }
 
-/// Returns the records of these partitions that pass `filter`, as one file.
-pub(crate) fn merge(
+/// Returns the records of these partitions as one file.
+pub(crate) fn merge(partitions: &[Rc<Snapshot>], isolation: Isolation, records: &AllRecords) -> Merged {
+    let shares = passing_of(partitions, isolation, records)
+        .into_iter()
+        .map(|passing| Share::new(passing, records.format));
+    Merged::new(shares.collect(), records.starts.clone())
+}
+
+/// Returns the records that a merged file has of each partition.
+pub(crate) fn passing_of(
     partitions: &[Rc<Snapshot>],
     isolation: Isolation,
     records: &AllRecords,
-    filter: &Filter,
-) -> Merged {
-    let AllRecords { format, ref starts, ref ends, .. } = *records;
-    let share = |(number, (partition, start)): (usize, (&Rc<Snapshot>, &Offset))| {
-        let end = ends.as_ref().and_then(|ends| ends.get(number).copied());
-        let (view, range) = (partition.view(), *start..end.unwrap_or(Offset(i64::MAX)));
-        Share::new(Passing { view: view.clone(), isolation, filter: filter.clone(), range }, format)
+) -> Vec<Passing> {
+    let ends =
+        records.ends.iter().flat_map(|ends| ends.iter().copied()).chain(std::iter::repeat(Offset(i64::MAX)));
+    let offsets = records.starts.iter().zip(ends).map(|(start, end)| *start..end);
+    let ranges = Vec::from_iter(partitions.iter().map(|partition| partition.view().clone()).zip(offsets));
+    passing_in(ranges, isolation, &records.kind)
+}
+
+/// Returns the records that a file of this kind has of each range.
+pub(crate) fn passing_in(
+    ranges: Vec<(Arc<PartitionView>, Range<Offset>)>,
+    isolation: Isolation,
+    kind: &AllKind,
+) -> Vec<Passing> {
+    let for_all = |filter| vec![filter; ranges.len()];
+    let filters = match kind {
+        AllKind::Log | AllKind::Tail | AllKind::Range => for_all(Filter::Everything),
+        AllKind::Period(period) => for_all(Filter::Period(*period)),
+        AllKind::Key(key) => for_all(Filter::Key(key.clone())),
+        AllKind::ShownKey(key) => for_all(Filter::ShownKey(key.clone())),
+        AllKind::Table(period) => {
+            let time = Some(period.to).filter(|time| *time < Period::ALL.to);
+            Rows::of_table(ranges.clone(), isolation, time).map(Filter::Table).collect()
+        }
     };
-    Merged::new(partitions.iter().zip(starts.iter()).enumerate().map(share).collect(), starts.clone())
+    ranges
+        .into_iter()
+        .zip(filters)
+        .map(|((view, range), filter)| Passing { view, isolation, filter, range })
+        .collect()
 }
 
 /// Returns a hash of the partitions and their generations.

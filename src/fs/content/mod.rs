@@ -2,6 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `brokers` | the brokers of a live cluster |
 //! | `opening` | chooses the content for each kind of node |
 //! | `content_cache` | makes and keeps the files of records, which all their readers share |
 //! | `record`, `merging` | the file of a single record; the merged partitions of a topic |
@@ -9,6 +10,7 @@
 //! | [`manifest`] | `.topicfs/manifest` |
 //! | `not_text` | warns of tables with bytes that are no text |
 
+pub(crate) mod brokers;
 pub(super) mod content_cache;
 pub mod files;
 pub mod manifest;

@@ -38,6 +38,8 @@ In the root:
   topics.tsv            one line per partition: topic, partition, start offset, end offset, bytes, time of the last batch (UTC).
                         There is no header line. `-` means unknown.  column -t topics.tsv;  sort -nk5 topics.tsv
   topics.jsonl          the same as JSON objects:  jq -s 'map(.bytes) | add' topics.jsonl
+  brokers.tsv           of a live cluster, one line per broker: id, host, port, rack, whether it is the controller, partitions,
+                        those that it leads, those that are out of sync, bytes.  brokers.jsonl has the same as JSON objects
   groups.tsv            one line per consumer group: group, type, state, members, topics, lag, last commit.
                         topicfs groups SOURCE --summary sorts them by the age of their oldest unread record
   groups.jsonl          the same as JSON objects
@@ -54,8 +56,9 @@ In a topic:
   groups.tsv            the groups that read the topic, and how far behind they are
   all/                  not listed: all partitions merged by time, with log, tail, tail-5.jsonl, follow, by-time/ and by-key/
   log  follow  ..       not listed: the names of all/ work here too
+  table.jsonl           not listed: the latest record of each key;  by-time/..2026-11-29/table.jsonl  the same at that time
   0@committed/          not listed: the partition as a read_committed consumer sees it
-  0@decoded/            not listed: Avro and Protobuf as JSON; all@decoded/ too
+  0@decoded/            not listed: Avro and Protobuf as JSON; all@decoded/ too, which is also TOPIC@decoded/ in the root
   schemas/              not listed: the schemas that the topic's records use
 
 In a partition:
@@ -63,6 +66,7 @@ In a partition:
   tail                  the last records (option tail_records); grows while it is open
   head-10  tail-10      not listed: the first and the last ten records, or any other number
   follow                not listed: new records only; reading waits for them:  cat follow.jsonl | jq --unbuffered .value
+  table                 not listed: the latest value of each key
   by-offset/12345       the value of one record
   by-key/KEY            the latest value of a key;  by-key/KEY.jsonl  all records with that key
   by-time/2026-11-29/   the records of a day;  by-time/last-10m.jsonl  the last ten minutes
@@ -110,6 +114,7 @@ pub fn ignore<'a>(searched: &str, extensions: impl Iterator<Item = &'a str>) -> 
 # rg and fd read this file. With it they search only `{searched}` of each partition, so they find each record once.
 # To search keys and headers too: rg --no-ignore -g log.jsonl PATTERN
 README.txt
+brokers.*
 topics.*
 groups.*
 transactions.*

@@ -26,6 +26,7 @@ pub(crate) fn small_file(fs: &Fs, call: &Call<'_>, node: &Node) -> Result<Vec<u8
         Node::Ignore => ignore_file(call),
         Node::ControlFile(file) => files::control_file(fs, *file),
         Node::Topics(_) | Node::TopicInfo(..) => overview::text(call, &fs.rights, node)?,
+        Node::Brokers(form) => super::brokers::text(call, *form)?,
         Node::Coordinator(node) => answers::file(call, node)?,
         Node::Of(_, Item::ByOffsetReadme) => readmes::BY_OFFSET.into(),
         Node::Of(_, Item::ByKeyReadme) | Node::OfAll(_, AllItem::ByKeyReadme) => readmes::BY_KEY.into(),

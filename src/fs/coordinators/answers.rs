@@ -137,13 +137,30 @@ pub(crate) fn committed_offset(
     escaped: &str,
     partition: &TopicPartition,
 ) -> Result<i64, FsError> {
-    let name = match key_names::parse_whole(escaped.as_bytes()).ok_or(FsError::NotFound)? {
-        NamedKey::Whole(name) => name.into(),
-        shortened => group_named(call, &shortened)?,
-    };
+    let name = unescaped(call, escaped)?;
     let read = || groups_of(call, GroupFilter::One(&name)).and_then(|known| only_group(known, &name));
     let group = call.coordinators.recent_group(&name, read)?;
     group.offset_in(partition).filter(|offset| *offset >= 0).ok_or(FsError::NotFound)
+}
+
+/// Returns the group with this escaped name, and obeys `on_damage`.
+pub(crate) fn checked_group(call: &Call<'_>, escaped: &str) -> Result<Group, FsError> {
+    let name = unescaped(call, escaped)?;
+    let known = groups_of(call, GroupFilter::One(&name))?;
+    gaps::check_state_topic(
+        call,
+        OFFSETS_TOPIC,
+        known.found.first().and_then(|group| group.partition),
+        &known.spread,
+    )?;
+    only_group(known, &name)
+}
+
+fn unescaped(call: &Call<'_>, escaped: &str) -> Result<Arc<[u8]>, FsError> {
+    match key_names::parse_whole(escaped.as_bytes()).ok_or(FsError::NotFound)? {
+        NamedKey::Whole(name) => Ok(name.into()),
+        shortened => group_named(call, &shortened),
+    }
 }
 
 /// Returns the group that was asked for, or the error that says whether it may exist.

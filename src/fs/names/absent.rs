@@ -3,7 +3,8 @@
 use crate::fs::coordinators::answers;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{ByOffset, OffsetExpr, with_groups_replaced};
-use crate::fs::names::node::{CoordinatorNode, GroupFile, Item, Node};
+use crate::fs::names::node::{AllItem, CoordinatorNode, GroupFile, Item, Node};
+use crate::fs::names::table;
 use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 impl Fs {
@@ -24,6 +25,12 @@ impl Fs {
             }
             (Node::Coordinator(CoordinatorNode::Group(_)), answers::COMMITS) => {
                 "a live cluster tells only the last commits".to_owned()
+            }
+            (Node::Root | Node::Control, "brokers.tsv" | "brokers.jsonl") => "only a live cluster tells its brokers".to_owned(),
+            (Node::Of(_, Item::Times(_)) | Node::OfAll(_, AllItem::ByTime | AllItem::Times { .. }), _)
+                if table::format_of(&call, names.last()?).is_some() =>
+            {
+                "a table needs all earlier records, so its period has no start, as in by-time/..2026-11-28T10/table.jsonl".to_owned()
             }
             (Node::Of(key, Item::ByOffset | Item::Offsets), name) => {
                 if let Err(group) = with_groups_replaced(name, |group| Err(group.to_owned())) {

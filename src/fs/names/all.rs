@@ -15,12 +15,11 @@ use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
 use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, Follow, FollowStart, Node};
 use crate::fs::names::tails::{TailOf, TailStart, Tails, Window};
 use crate::fs::names::time_names::{ByTime, Unit};
-use crate::fs::names::{by_key, key_names};
+use crate::fs::names::{by_key, key_names, table};
 use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, Period};
 use crate::view::find::keys::{KeyRange, SearchedKey};
-use crate::view::find::passing::Filter;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 
@@ -32,6 +31,7 @@ pub(crate) fn shortcut(call: &Call<'_>, parent: &Node, name: &str) -> Option<All
     let Node::Topic(topic) = parent else { return None };
     let is_of_all = find_name(DIRECTORIES, name).is_some()
         || call.follow_format(name).is_some()
+        || table::format_of(call, name).is_some()
         || call.growing_format(name, [(); 2]).is_some()
         || HeadOrTail::parse(name, call.formats()).is_some();
     is_of_all.then(|| AllKey { topic: topic.clone(), isolation: call.isolation_of(topic), is_decoded: false })
@@ -44,6 +44,9 @@ pub(super) fn child(call: &Call<'_>, tails: &Tails, key: &AllKey, name: &str) ->
     }
     if let Some(format) = call.follow_format(name) {
         return follow_node(key, Follow { format, since: FollowStart::Now });
+    }
+    if let Some(format) = table::format_of(call, name) {
+        return table::of_topic(call, key, Period::ALL, format);
     }
     if let Some(edge) = HeadOrTail::parse(name, call.formats()) {
         return head_or_tail(call, key, edge);
@@ -72,7 +75,7 @@ fn head_or_tail(
     } else {
         let starts = starts_of(&snapshots)?;
         let all = range(stamp, Format::Blank, starts.clone(), ends);
-        let ends = merge(&snapshots, key.isolation, &all, &Filter::Everything).first(count)?;
+        let ends = merge(&snapshots, key.isolation, &all).first(count)?;
         for (snapshot, end) in snapshots.iter().zip(ends.iter()) {
             // The lost end of a partition that has no record left may belong to the head.
             if !snapshot.partition.makes_segments() && snapshot.nth_at(*end, 0)?.is_none() {
@@ -199,6 +202,9 @@ pub(super) fn period_child(
     {
         return follow_node(key, Follow { format, since });
     }
+    if let Some(format) = table::format_of(call, name) {
+        return table::of_topic(call, key, times.0, format);
+    }
     if times.1 == Unit::Records {
         return Err(FsError::NotFound);
     }
@@ -211,8 +217,8 @@ fn named_time(call: &Call<'_>, key: &AllKey, named: ByTime) -> Result<Node, FsEr
     let ByTime { period, unit, utc_offset, format } = named;
     let Some(format) = format else {
         return match unit {
-            // A period without an end has `follow`.
-            Unit::Records if since(period).is_none() => Err(FsError::NotFound),
+            // A period without an end has `follow`, and one without a start has `table`.
+            Unit::Records if since(period).is_none() && !table::exists_in(period) => Err(FsError::NotFound),
             _ => Ok(Node::OfAll(key.clone(), AllItem::Times { period, unit, utc_offset })),
         };
     };
@@ -239,7 +245,7 @@ pub(super) fn period_names(
     times: PeriodDirectory,
 ) -> Result<Vec<(OsString, Node)>, FsError> {
     let (period, unit, utc_offset) = times;
-    // The directory only exists for its `follow`. An empty listing would pass for a period without records.
+    // The directory only exists for its `follow` or `table`. An empty listing would pass for a period without records.
     if unit == Unit::Records {
         return Err(FsError::refused(
             "only a partition lists the records of a period; add .txt or .jsonl to the name",

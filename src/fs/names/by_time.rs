@@ -16,6 +16,7 @@ use crate::fs::names::grammar::{
     self, ByOffset, MAX_NAMES, OffsetExpr, RangeEnd, RecordForm, name_of_part, parts,
 };
 use crate::fs::names::node::{Follow, FollowStart, Item, Node, PartitionKey, PeriodFile, Times};
+use crate::fs::names::table;
 use crate::fs::names::time_names::{ByTime, Clock, Unit};
 use crate::fs::options::Listing;
 use crate::units::{Offset, Period, Timestamp};
@@ -46,6 +47,9 @@ pub(super) fn period_child(
         && let Some(format) = call.follow_format(name)
     {
         return Ok(Node::Of(key.clone(), Item::Follow(Follow { format, since })));
+    }
+    if let Some(format) = table::format_of(call, name) {
+        return table::of_partition(call, key, times.period, format);
     }
     if times.unit == Unit::Records {
         return record_in(call, key, times, name);

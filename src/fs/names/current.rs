@@ -25,7 +25,9 @@ pub(crate) fn is_current(call: &Call<'_>, handles: &Handles, node: &Node) -> Res
         Node::Of(key, Item::Records(records)) => Ok(begins_at(call, key, records.generation, records.start)?
             || records.kind == RecordsKind::Tail
                 && tails::keeps_tail(call, handles, key, records.format, &TailStart::of_partition(records))?),
-        Node::Of(key, Item::Timed(timed)) => begins_at(call, key, timed.generation, timed.start),
+        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => {
+            begins_at(call, key, timed.generation, timed.start)
+        }
         Node::Of(key, Item::KeyRecords(of)) => begins_at(call, key, of.generation, of.start),
         Node::Of(key, Item::Dump(dump)) => dumps::is_current(call, key, dump),
         Node::OfAll(key, AllItem::Records(records)) => {
@@ -87,7 +89,9 @@ pub(crate) fn confirm_ends(call: &Call<'_>, node: &Node) -> Result<(), FsError> 
         Node::Of(key, Item::Records(Records { end, .. })) => {
             call.view(key)?.partition.confirm_end(*end)?;
         }
-        Node::Of(key, Item::Timed(timed)) => call.view(key)?.partition.confirm_end(Some(timed.end))?,
+        Node::Of(key, Item::Timed(timed) | Item::Table(timed)) => {
+            call.view(key)?.partition.confirm_end(Some(timed.end))?;
+        }
         Node::Of(key, Item::Follow(_)) => call.view(key)?.partition.confirm_end(None)?,
         Node::OfAll(key, AllItem::Records(_) | AllItem::Follow(_)) => {
             call.partitions(key)?.iter().try_for_each(|one| one.partition.confirm_end(None))?;

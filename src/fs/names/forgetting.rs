@@ -75,7 +75,9 @@ impl Forgetting {
         let mut names = BTreeSet::new();
         for (topic, label) in gone {
             if !tree.topics.contains_key(&**topic) {
-                names.insert((ROOT_INO, OsString::from(&**topic)));
+                names.extend(
+                    ViewName::SUFFIXES.map(|suffix| (ROOT_INO, OsString::from(format!("{topic}{suffix}")))),
+                );
             } else if tree.partition(topic, label).is_none() {
                 let parent = inodes.number(&Node::Topic(topic.clone()));
                 names.extend(

@@ -28,7 +28,7 @@ pub(crate) const MAX_NAMES: i64 = 10_000;
 pub(crate) const README: &str = "README.txt";
 
 /// Precedes the name of a group where it stands for an offset.
-const GROUP_PREFIX: &str = "group-";
+pub(crate) const GROUP_PREFIX: &str = "group-";
 /// The suffix that shows a partition as a `read_committed` consumer sees it.
 const COMMITTED: &str = "@committed";
 /// The suffix that shows keys and values decoded.

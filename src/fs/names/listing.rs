@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use crate::fs::call::Call;
+use crate::fs::content::brokers;
 use crate::fs::coordinators;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
@@ -82,7 +83,9 @@ fn root_names(call: &Call<'_>) -> Vec<(OsString, Node)> {
     let tree = call.tree();
     let mut names = Vec::with_capacity(tree.topics.len() + 8);
 
-    for (name, node) in IN_ROOT.into_iter().chain(coordinators::root_names(call, &tree)) {
+    for (name, node) in
+        IN_ROOT.into_iter().chain(brokers::names(call)).chain(coordinators::root_names(call, &tree))
+    {
         if !tree.topics.contains_key(name) {
             names.push((name.into(), node));
         }

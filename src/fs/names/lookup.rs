@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::fs::attributes::rights::{Origin, Rights, disclosure};
 use crate::fs::call::Call;
+use crate::fs::content::brokers;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::coordinators::{self, answers};
 use crate::fs::error::{BY_OFFSET, FsError};
@@ -21,11 +22,11 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::offsets::{self, offset_of};
 use crate::fs::names::time_names::{ByTime, Unit};
-use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files};
+use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files, table};
 use crate::fs::open_files::handles::Handles;
 use crate::fs::schemas::{self, SCHEMAS};
 use crate::log::coordinators::OFFSETS_TOPIC;
-use crate::units::Offset;
+use crate::units::{Offset, Period};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -87,6 +88,7 @@ impl Resolver<'_> {
                 let file = ControlFile::ALL.into_iter().find(|file| file.name() == text);
                 let node = of_root
                     .or(file.map(Node::ControlFile))
+                    .or_else(|| find_name(brokers::names(self.call), text))
                     .or_else(|| coordinators::root_child(self.call, text));
                 node.ok_or(FsError::NotFound)
             }
@@ -122,6 +124,9 @@ impl Resolver<'_> {
     }
 
     fn partition_child(&self, key: &PartitionKey, name: &str) -> Result<Node, FsError> {
+        if let Some(format) = table::format_of(self.call, name) {
+            return table::of_partition(self.call, key, Period::ALL, format);
+        }
         let item = match find_name(IN_PARTITION, name) {
             Some(item) if has_item(self.call, key, &item)? => item,
             _ => match (self.call.follow_format(name), append_format(name)) {
@@ -213,14 +218,18 @@ fn root_child(call: &Call<'_>, name: &str) -> Result<Node, FsError> {
     if call.tree().topics.contains_key(name) {
         return Ok(Node::Topic(Arc::from(name)));
     }
+    let view = ViewName::parse(name);
+    if call.tree().topics.contains_key(view.label) {
+        return topic_child(call, &view.label.into(), &ViewName { label: "all", ..view }.to_string());
+    }
     match name {
         // `@` is not allowed in the name of a topic, so this name always works.
         "@topicfs" => Ok(Node::Control),
         // In the root of such a mount, `mkdir groups` can create a topic.
         "groups" if call.is_writable => Err(FsError::NotFound),
-        _ => {
-            find_name(IN_ROOT, name).or_else(|| coordinators::root_child(call, name)).ok_or(FsError::NotFound)
-        }
+        _ => find_name(IN_ROOT.into_iter().chain(brokers::names(call)), name)
+            .or_else(|| coordinators::root_child(call, name))
+            .ok_or(FsError::NotFound),
     }
 }
 
@@ -281,9 +290,14 @@ pub(crate) fn is_directory_name(call: &Call<'_>, parent: &Node, name: &str) -> O
     let topic = parent.topic().map_or("", |topic| topic);
     let is_listed = |topic: &str, label| call.source.data_directory_of(topic, label).is_some();
     Some(match parent {
-        Node::Root if is_listed(name, None) || name == "@topicfs" => true,
+        Node::Root if is_listed(ViewName::parse(name).label, None) || name == "@topicfs" => true,
         Node::Root if find_name(IN_ROOT, name).is_some() => find_name(IN_ROOT, name)?.is_dir(),
-        Node::Root if find_name(coordinators::IN_ROOT, name).is_some() => false,
+        Node::Root
+            if find_name(coordinators::IN_ROOT, name).is_some()
+                || find_name(brokers::names(call), name).is_some() =>
+        {
+            false
+        }
         Node::Topic(_) if find_name(IN_TOPIC, name).is_some() || name == TOPIC_GROUPS => false,
         Node::Topic(_) if all::shortcut(call, parent, name).is_some() => {
             find_name(IN_PARTITION, name).is_some()
@@ -378,7 +392,7 @@ mod tests {
 
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
-        let unlisted = "all schemas 0@committed 0@decoded groups @topicfs log by-key by-time today follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
+        let unlisted = "all schemas orders@decoded table table.jsonl ..2026-11-23 0@committed 0@decoded groups @topicfs log by-key by-time today follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
         let listed = fs.list_sorted(directory).unwrap().into_iter().take(16).map(|entry| entry.name);
         let mut count = 0;
         for name in listed.chain(unlisted.split(' ').map(OsString::from)) {

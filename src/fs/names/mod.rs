@@ -3,23 +3,25 @@
 //! | module | content |
 //! |---|---|
 //! | [`grammar`], [`time_names`], [`key_names`] | parse and build the names of records, times and keys |
-//! | [`node`] | all kinds of nodes, and their inode numbers |
+//! | [`node`], `control_file` | all kinds of nodes, and their inode numbers |
 //! | [`lookup`], [`listing`] | finds a name in a directory; lists a directory |
 //! | `by_time`, [`by_key`], `offsets`, `dumps`, `all` | the directories of these names |
 //! | `key_listing`, `source_files` | lists the keys in `by-key`; finds the files of a partition in the source |
+//! | `table` | the tables of topics and partitions |
 //! | `tails` | where each `tail` begins |
 //! | `deferred` | answers look-ups that take long before their nodes are found |
 //! | `current` | checks whether a name still stands for the same node |
 //! | [`inodes`], [`forgetting`] | the nodes that the kernel knows, and those that it should drop |
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
-//! | `records` | the files of records that commands read for a topic, or with `--pretty` |
+//! | `records` | the files of records that commands read for a topic, or with their flags |
 //! | `absent` | says why a file is missing or empty |
 
 mod absent;
 pub(super) mod all;
 pub mod by_key;
 pub(crate) mod by_time;
+mod control_file;
 pub(super) mod current;
 mod deferred;
 pub(super) mod dumps;
@@ -35,6 +37,7 @@ pub(super) mod offsets;
 mod records;
 pub(super) mod source_files;
 pub mod suggest;
+mod table;
 pub(crate) mod tails;
 pub mod time_names;
 pub(crate) mod unreadable;

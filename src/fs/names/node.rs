@@ -16,9 +16,9 @@ use crate::view::dump::entry::Level;
 use crate::view::find::shown_key::ShownKey;
 use crate::view::formats::format::Format;
 use crate::view::lines::LineFormat;
-use crate::view::reports::manifest::Form;
 use crate::view::scope::Isolation;
 
+pub use crate::fs::names::control_file::ControlFile;
 #[doc(hidden)]
 pub use {FollowStart as Since, PeriodFile as Timed};
 
@@ -63,57 +63,8 @@ pub enum Node {
     Schema(Arc<str>, Arc<str>),
     /// An append file of a topic.
     TopicAppend(Arc<str>, LineFormat),
-}
-
-/// A file in `.topicfs`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum ControlFile {
-    /// `version`.
-    Version,
-    /// `config.yaml`: the options in use.
-    Config,
-    /// `problems`: those of the data directories, and of all partitions that were read.
-    Problems,
-    /// `builds`: the indexes that are being built.
-    Builds,
-    /// `metrics`: statistics of the mount for Prometheus.
-    Metrics,
-    /// `manifest`, `manifest.json` or `manifest.sha256`: a description of every file of the source. Making it reads the
-    /// whole source.
-    Manifest(Form),
-}
-
-impl ControlFile {
-    /// All files in `.topicfs`.
-    pub const ALL: [Self; 8] = [
-        Self::Version,
-        Self::Config,
-        Self::Problems,
-        Self::Builds,
-        Self::Metrics,
-        Self::Manifest(Form::Text),
-        Self::Manifest(Form::Json),
-        Self::Manifest(Form::Sha256sum),
-    ];
-
-    /// Returns false for manifests, so that a recursive `grep` doesn't read the whole source.
-    pub const fn is_listed(self) -> bool {
-        !matches!(self, Self::Manifest(_))
-    }
-
-    /// The file name.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Version => "version",
-            Self::Config => "config.yaml",
-            Self::Problems => "problems",
-            Self::Builds => "builds",
-            Self::Metrics => "metrics",
-            Self::Manifest(Form::Text) => "manifest",
-            Self::Manifest(Form::Json) => "manifest.json",
-            Self::Manifest(Form::Sha256sum) => "manifest.sha256",
-        }
-    }
+    /// `brokers.tsv`, or `brokers.jsonl`.
+    Brokers(OverviewForm),
 }
 
 /// A partition in a path, and the records that the path shows.
@@ -218,6 +169,8 @@ pub enum AllKind {
     Key(Arc<[u8]>),
     /// The same for a decoded key.
     ShownKey(ShownKey),
+    /// `table`, of the records before the end of this period.
+    Table(Period),
 }
 
 /// A file or directory below a partition.
@@ -278,6 +231,8 @@ pub enum Item {
     Dump(DumpOf),
     /// A name that can't be looked up, because the partition is unreadable.
     Unreadable(UnreadableName),
+    /// `table`, of the records before the end of its period.
+    Table(PeriodFile),
 }
 
 impl Item {
@@ -451,7 +406,7 @@ impl Node {
     pub(crate) const fn format(&self) -> Option<Format> {
         Some(match self {
             Self::Of(_, Item::Records(records)) => records.format,
-            Self::Of(_, Item::Timed(period)) => period.format,
+            Self::Of(_, Item::Timed(period) | Item::Table(period)) => period.format,
             Self::Of(_, Item::KeyRecords(records)) => records.format,
             Self::Of(_, Item::Record(_, RecordForm::Rendered(format), _)) => *format,
             Self::Of(_, Item::Follow(follow)) | Self::OfAll(_, AllItem::Follow(follow)) => follow.format,
@@ -490,6 +445,7 @@ impl Node {
             | Self::Ignore
             | Self::ControlFile(_)
             | Self::Topics(_)
+            | Self::Brokers(_)
             | Self::TopicInfo(..)
             | Self::TopicAppend(..)
             | Self::Schema(..) => false,

@@ -1,21 +1,28 @@
-//! Chooses the files that `topicfs cat` and `tail` read for a topic, for its end, and for `--pretty`.
+//! Chooses the files that `topicfs cat` and `tail` read for a topic, for its end, and for their flags.
 
-use crate::fs::content::merging::{ends_of, last_of};
+use crate::fs::content::merging::{self, ends_of, last_of};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
-use crate::fs::names::node::{AllItem, AllKind, AllRecords, Item, Node};
+use crate::fs::names::node::{
+    AT_OPENING, AllItem, AllKey, AllKind, AllRecords, FollowStart, Item, Node, PartitionKey, RecordsKind,
+};
 use crate::fs::names::walk::ExistingPath;
+use crate::log::partition::ALL_OFFSETS;
+use crate::units::{Offset, Period};
+use crate::view::find::passing::Passing;
 use crate::view::formats::format::Format;
 
 impl Fs {
-    /// Returns the `log` of a topic. `None` for any other path.
+    /// Returns the `log` of a topic, also of `TOPIC@decoded`. `None` for any other path.
     pub(crate) fn log_in(&self, directory: &ExistingPath) -> Result<Option<ExistingPath>, FsError> {
-        if !matches!(directory.node, Node::Topic(_)) {
-            return Ok(None);
-        }
+        let is_topic = directory.node.topic().is_some() && !directory.path.contains('/');
+        is_topic.then(|| self.log_of(directory)).transpose()
+    }
+
+    pub(crate) fn log_of(&self, directory: &ExistingPath) -> Result<ExistingPath, FsError> {
         let node = self.child(&directory.node, "log".as_ref())?;
-        Ok(Some(ExistingPath { path: format!("{}/log", directory.path), node }))
+        Ok(ExistingPath { path: format!("{}/log", directory.path), node })
     }
 
     /// Returns a growing file that begins with the records of `tail-COUNT`, if `node` is a merged log with a line for each record.
@@ -32,23 +39,100 @@ impl Fs {
             Ok(Some(Node::OfAll(key.clone(), AllItem::Records(tail))))
         })
     }
+
+    /// Returns the records that a file has of each partition, for a command that reads them without the file.
+    pub(crate) fn records_in(&self, node: &Node) -> Result<Vec<Passing>, FsError> {
+        const NO_END: Offset = ALL_OFFSETS.end;
+        let call = self.call();
+        if let Node::OfAll(key, AllItem::Records(records)) = node {
+            let (partitions, records) = merging::resolved(&call, key, records)?;
+            return Ok(merging::passing_of(&partitions, key.isolation, &records));
+        }
+        if let Node::OfAll(key, _) = node {
+            call.snapshots(key)?;
+        }
+        let mut all = Vec::new();
+        for key in call.partitions_in(node) {
+            let (offsets, kind) = match node {
+                Node::Of(_, Item::Records(records)) if records.start == AT_OPENING => {
+                    let count = call.of_topic(&key.topic).options.tail_records;
+                    (call.snapshot(&key)?.start_of_last(count)?..NO_END, AllKind::Tail)
+                }
+                Node::Of(_, Item::Records(records)) => {
+                    (records.start..records.end.unwrap_or(NO_END), AllKind::Range)
+                }
+                Node::Of(_, Item::Record(offset, ..)) => (*offset..offset.next(), AllKind::Range),
+                Node::Of(_, Item::Timed(file)) => (file.start..file.end, AllKind::Period(file.period)),
+                Node::Of(_, Item::Table(file)) => (file.start..file.end, AllKind::Table(file.period)),
+                Node::Of(_, Item::KeyRecords(of)) => (
+                    of.start..of.end,
+                    of.shown.clone().map_or_else(|| AllKind::Key(of.key.clone()), AllKind::ShownKey),
+                ),
+                _ => match node.follow_start().ok_or(FsError::NotFound)? {
+                    FollowStart::Now => (call.snapshot(&key)?.end()?..NO_END, AllKind::Log),
+                    FollowStart::Offset(start) => (start..NO_END, AllKind::Log),
+                    FollowStart::Time(from) => {
+                        (Offset(0)..NO_END, AllKind::Period(Period { from, ..Period::ALL }))
+                    }
+                },
+            };
+            all.extend(merging::passing_in(vec![(call.view(&key)?, offsets)], key.isolation, &kind));
+        }
+        Ok(all)
+    }
 }
 
 impl Node {
-    /// Returns the same records as `.jsonl`. `None` if the node is no file of records.
-    pub(crate) fn as_jsonl(&self) -> Option<Self> {
+    /// Returns the same records in another format. `None` if the node is no file of records, or has no such format.
+    pub(crate) fn in_format(&self, format: Format) -> Option<Self> {
         let mut node = self.clone();
         match &mut node {
-            Self::Of(_, Item::Records(records)) => records.format = Format::Jsonl,
-            Self::Of(_, Item::Timed(period)) => period.format = Format::Jsonl,
-            Self::Of(_, Item::KeyRecords(records)) => records.format = Format::Jsonl,
-            Self::Of(_, Item::Record(_, form, _)) => *form = RecordForm::Rendered(Format::Jsonl),
-            Self::Of(_, Item::Follow(follow)) | Self::OfAll(_, AllItem::Follow(follow)) => {
-                follow.format = Format::Jsonl;
-            }
-            Self::OfAll(_, AllItem::Records(records)) => records.format = Format::Jsonl,
+            Self::Of(_, Item::Records(records)) => records.format = format,
+            Self::Of(_, Item::Timed(period)) => period.format = format,
+            Self::Of(_, Item::Record(_, form, _)) => *form = RecordForm::Rendered(format),
+            Self::Of(_, Item::Follow(follow)) => follow.format = format,
+            _ if format.is_of_batches() => return None,
+            Self::Of(_, Item::Table(table)) => table.format = format,
+            Self::Of(_, Item::KeyRecords(records)) => records.format = format,
+            Self::OfAll(_, AllItem::Follow(follow)) => follow.format = format,
+            Self::OfAll(_, AllItem::Records(records)) => records.format = format,
             _ => return None,
         }
         Some(node)
+    }
+
+    /// Returns the same file below `@decoded`.
+    pub(crate) const fn decoded(mut self) -> Self {
+        if let Self::Of(PartitionKey { is_decoded, .. }, _) | Self::OfAll(AllKey { is_decoded, .. }, _) =
+            &mut self
+        {
+            *is_decoded = true;
+        }
+        self
+    }
+
+    /// Whether this is the `log` of a topic or partition.
+    pub(crate) fn is_log(&self) -> bool {
+        match self {
+            Self::Of(_, Item::Records(records)) => records.kind == RecordsKind::Log,
+            Self::OfAll(_, AllItem::Records(records)) => records.kind == AllKind::Log,
+            _ => false,
+        }
+    }
+
+    pub(crate) const fn is_table(&self) -> bool {
+        matches!(
+            self,
+            Self::Of(_, Item::Table(_))
+                | Self::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Table(_), .. }))
+        )
+    }
+
+    /// `None` unless this is a `follow`.
+    pub(crate) const fn follow_start(&self) -> Option<FollowStart> {
+        match self {
+            Self::Of(_, Item::Follow(follow)) | Self::OfAll(_, AllItem::Follow(follow)) => Some(follow.since),
+            _ => None,
+        }
     }
 }

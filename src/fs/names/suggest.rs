@@ -7,7 +7,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 
 /// Names that work but are not listed. Some of them are familiar from other tools.
-pub(crate) const UNLISTED: [&str; 11] = [
+pub(crate) const UNLISTED: [&str; 12] = [
     "all",
     "log",
     "by-key",
@@ -19,6 +19,7 @@ pub(crate) const UNLISTED: [&str; 11] = [
     "tail-10",
     "tail-10.jsonl",
     "head-10.jsonl",
+    "table.jsonl",
 ];
 
 impl Fs {

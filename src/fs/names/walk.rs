@@ -282,10 +282,11 @@ impl Fs {
             is_bare || !is_decoded && matches!(node.format()?, Format::Text | Format::Tsv | Format::Csv);
         let (key, offsets) = shows_bytes.then(|| first_with_records(&call, node))??;
         let mut names: Vec<_> = components(&file.path).map(str::to_owned).collect();
-        if all::shortcut(&call, &Node::Topic(key.topic.clone()), names.get(1)?).is_some() {
+        let has_suffix = *names.first()? != *key.topic;
+        if !has_suffix && all::shortcut(&call, &Node::Topic(key.topic.clone()), names.get(1)?).is_some() {
             names.insert(1, "all".to_owned());
         }
-        let view = names.get_mut(1)?;
+        let view = names.get_mut(usize::from(!has_suffix))?;
         *view = ViewName { is_decoded: true, ..ViewName::parse(view) }.to_string();
         let decoded = names.join("/") + if is_bare { ".txt" } else { "" };
         Some(match schemas::language_at(&call, &key, offsets)? {

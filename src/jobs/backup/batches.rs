@@ -72,7 +72,10 @@ impl Work for Collecting {
     type Output = Batches;
 
     const DONE: &'static str = "saved";
-    const ORDER: Order = Order::Interleaved;
+
+    fn order(&self) -> Order {
+        Order::Interleaved
+    }
 
     fn begin(&self, _partitions: usize) -> Batches {
         Batches::default()

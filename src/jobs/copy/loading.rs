@@ -120,6 +120,7 @@ impl Receiver<Packed> for Loader<'_> {
             bail!("reading {}: {}", path_of(name), gap.problem.cause);
         }
         self.source.check(&gaps)?;
+        self.source.check_decoded(&piece.snapshot)?;
         if piece.progress == Progress::Unanswered {
             self.unanswered.insert(piece.lane);
         } else {

@@ -15,7 +15,9 @@ use crate::log::append::config::LogConfig;
 use crate::log::append::load::Packer;
 use crate::log::backup::topics::LastBatch;
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::{PartitionId, Timestamp};
+use crate::units::Timestamp;
+use crate::view::condition::Condition;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::visible::{BatchDamage, Visible};
 
 /// The size of a load. The next is made while one is stored.
@@ -25,6 +27,7 @@ const MIN_TURN_BYTES: usize = 64 << 10;
 
 /// The way in which the destination takes batches.
 pub(super) struct Packing<'a> {
+    pub(super) condition: &'a Condition,
     pub(super) config: LogConfig,
     /// Whether the destination leaves the codec to its producers.
     pub(super) keeps_codec: bool,
@@ -65,8 +68,11 @@ impl Work for Packing<'_> {
     type Output = Packed;
 
     const DONE: &'static str = "copied";
+
     /// A load with many partitions needs few round trips.
-    const ORDER: Order = Order::Interleaved;
+    fn order(&self) -> Order {
+        Order::Interleaved
+    }
 
     fn begin(&self, partitions: usize) -> Packed {
         let turn_bytes = (self.load_bytes() / partitions).max(MIN_TURN_BYTES);
@@ -96,7 +102,7 @@ impl Work for Packing<'_> {
                 .as_ref()
                 .map(|meanings| meanings.first_uses(records.clone()))
                 .unwrap_or_default();
-            result = self.pack(reader.view.partition.name.partition, batch, records, packed);
+            result = self.pack(reader.view, batch, records, packed);
         })?;
         result.map_err(|error| LogError::io(&reader.segment.path, "copy", error))?;
         for warning in new_ids.iter().filter_map(|first| self.meanings.as_ref()?.check(first)) {
@@ -121,13 +127,15 @@ impl Packing<'_> {
 
     fn pack(
         &self,
-        id: PartitionId,
+        view: &PartitionView,
         batch: &Batch<'_>,
-        mut records: Visible<'_>,
+        records: Visible<'_>,
         packed: &mut Packed,
     ) -> io::Result<()> {
+        let id = view.partition.name.partition;
+        let mut chooser = self.condition.chooser(&view.renderer);
         if self.config.needs_keys
-            && let Some(record) = records.clone().find(|record| record.key.is_none())
+            && let Some(record) = records.clone().find(|record| record.key.is_none() && chooser.takes(record))
         {
             return Err(io::Error::other(format!("offset {}: {}", record.offset, AppendError::NoKey)));
         }
@@ -136,6 +144,7 @@ impl Packing<'_> {
         let codec = batch.header.codec;
         let sizes = least_unchanged(self.cost, codec, packed.turn_bytes)..=self.config.max_batch_bytes();
         if sizes.contains(&batch.bytes.len())
+            && self.condition.takes_all()
             && (self.keeps_codec || codec == self.config.compression.codec)
             && (self.new_ids.is_empty() || !records.clone().any(|record| self.new_ids.change(&record)))
             && let Some(whole) = NewBatch::copy(batch, records.clone())
@@ -147,7 +156,7 @@ impl Packing<'_> {
         if self.keeps_codec {
             packed.packer.prefer(codec);
         }
-        records.try_for_each(|record| {
+        records.filter(|record| chooser.takes(record)).try_for_each(|record| {
             packed.records.add(record.offset..record.offset.next());
             if self.new_ids.change(&record) {
                 return self

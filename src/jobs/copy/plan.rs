@@ -12,6 +12,7 @@ use crate::reader::bounds::Bound;
 use crate::reader::piece::Piece;
 use crate::reader::plan::count;
 use crate::units::{Offset, PartitionId};
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
 
@@ -25,6 +26,7 @@ impl Transfer<'_> {
             destination_id: self.destination.topic_id(topic)?,
             from: self.request.from.clone(),
             isolation,
+            condition: self.source.condition.words(),
             open_requests: self.open_requests_before_new_copy(),
             ..State::default()
         };
@@ -54,6 +56,14 @@ impl Transfer<'_> {
                     saved.isolation,
                     saved.from.as_deref().unwrap_or("earliest")
                 )
+            }
+            Some(saved) if saved.condition != new.condition => {
+                let flags = if saved.condition.is_empty() {
+                    "no --key and no --where".to_owned()
+                } else {
+                    saved.condition.join(" ")
+                };
+                bail!("the earlier copy had {flags}")
             }
             Some(saved) => saved,
             None => new,
@@ -98,10 +108,12 @@ impl Transfer<'_> {
     pub(super) fn add_partitions(&self, state: &mut State, behind: Option<&TopicLog>) -> anyhow::Result<()> {
         let mut views = self.source.views()?;
         // A partition that is added to the source later has only new records.
-        let from = self.source.from.filter(|_| state.partitions.is_empty());
+        let from = |view: &PartitionView| {
+            self.source.bounds.of(&view.partition.name)[0].filter(|_| state.partitions.is_empty())
+        };
         views.retain(|view| !state.partitions.contains_key(&view.partition.name.partition));
         let ids: Vec<_> = views.iter().map(|view| view.partition.name.partition).collect();
-        let plans = self.source.plan(views.into_iter().map(|view| (view, from)))?;
+        let plans = self.source.plan(views.iter().map(|view| (view.clone(), from(view))))?;
         let starts = behind.map_or_else(|| Ok(vec![Offset(0); ids.len()]), |log| log.ends(&ids))?;
         for ((id, plan), Offset(start)) in ids.into_iter().zip(plans).zip(starts) {
             let Offset(first) = plan.offsets.start;

@@ -180,7 +180,11 @@ impl Transfer<'_> {
             }
             let mut hashes = hashes.into_iter();
             let mut passed = Ranges::default();
+            let mut chooser = self.source.condition.chooser(&original.renderer);
             let gaps = stretch::read(original, Offset(place.next)..Offset(i64::MAX), |header, record| {
+                if !chooser.takes(record) {
+                    return ControlFlow::Continue(());
+                }
                 if hashes.next().flatten().is_some_and(|copied| Some(copied) != self.hash_as_sent(record)) {
                     return ControlFlow::Break(());
                 }
@@ -191,6 +195,7 @@ impl Transfer<'_> {
                 place.last = Some(LastBatch::of(header).ending_with(record));
                 if hashes.len() == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
+            self.source.check_decoded(original)?;
             if let Some(restoring) = self.restoring {
                 restoring.map.add(original.partition.name.partition, &passed, offsets.start.0)?;
             }

@@ -34,6 +34,7 @@ impl Transfer<'_> {
     /// The destination must have all records of the state durably.
     pub(super) fn save(&self, state: &mut State, stage: Stage) -> anyhow::Result<()> {
         state.keep_passed_gaps();
+        state.keep_filter_failure(self.source.condition.failure());
         if let Some((restoring, own)) = self.restoring.zip(state.restore.as_mut()) {
             own.map_bytes = restoring.map.sync().context("saving the map of offsets")?;
         }

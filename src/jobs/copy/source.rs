@@ -7,13 +7,15 @@ use anyhow::{anyhow, bail};
 
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
+use crate::jobs::observer::path_of;
 use crate::jobs::status::{self, COULD_NOT_RUN, Reading};
 use crate::log::append::topics;
 use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
-use crate::reader::bounds::Bound;
+use crate::reader::bounds::{Bound, TopicBounds};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::units::{Offset, PartitionId};
+use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -25,7 +27,9 @@ pub(crate) struct Source {
     /// The only partition to copy.
     pub(crate) partition: Option<PartitionId>,
     pub(crate) isolation: Isolation,
-    pub(crate) from: Option<Bound>,
+    pub(crate) bounds: TopicBounds,
+    pub(crate) condition: Arc<Condition>,
+    /// The time to which a restore goes back.
     pub(crate) to: Option<Bound>,
     pub(crate) follows: bool,
     /// See [`Wanted`].
@@ -42,7 +46,8 @@ impl Source {
             topic: topic.to_owned(),
             partition: None,
             isolation: isolation.unwrap_or(Isolation::ReadCommitted),
-            from: None,
+            bounds: TopicBounds::default(),
+            condition: Arc::default(),
             to: None,
             follows: false,
             passes_open_transactions: false,
@@ -77,7 +82,8 @@ impl Source {
     pub(crate) fn wanted(&self, view: Arc<PartitionView>, from: Option<Bound>) -> Wanted {
         let id = view.partition.name.partition;
         let Self { isolation, passes_open_transactions, .. } = *self;
-        let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(self.to);
+        let [_, typed_end] = self.bounds.of(&view.partition.name);
+        let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(self.to).or(typed_end);
         Wanted { view, isolation, passes_open_transactions, from, to }.simplified(&self.fs)
     }
 
@@ -144,6 +150,13 @@ impl Source {
     /// Returns the exit code that a gap gives the copy.
     pub(crate) fn status_of(&self, gap: &Gap) -> u8 {
         status::of_gap(Reading::Copy(self.fs.of_topic(&self.topic).scope()), gap)
+    }
+
+    /// Fails if the condition has judged a record without its schema. A later run may have the schema, and would choose other records.
+    pub(super) fn check_decoded(&self, view: &PartitionView) -> anyhow::Result<()> {
+        self.condition
+            .undecoded_in(&view.renderer)
+            .map_or(Ok(()), |cause| bail!("{}: {cause}", path_of(&view.partition.name)))
     }
 
     /// Fails at the first gap that a copy must not pass.

@@ -30,6 +30,9 @@ pub(crate) struct State {
     /// `--from` as it was typed.
     pub(crate) from: Option<String>,
     pub(crate) isolation: String,
+    /// `--key` and `--where` as they were typed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) condition: Vec<String>,
     /// The producer's id and epoch in a live cluster.
     pub(crate) producer: Option<(i64, i16)>,
     #[serde(default)]
@@ -83,6 +86,8 @@ pub(crate) struct Run {
     pub(crate) has_caught_up: bool,
     /// The warning to give at the first offset that compaction has removed.
     pub(crate) if_compacted: Option<String>,
+    /// The entry of `left_out` that counts the records on which `--where` has failed in this run.
+    pub(crate) filter_failure: Option<String>,
 }
 
 /// The state of one partition.
@@ -134,6 +139,14 @@ impl State {
         self.left_out.extend(passed.map(|(text, _)| text.clone()));
     }
 
+    /// Keeps the count of the records that this run's filter has not judged, in place of its earlier count.
+    pub(super) fn keep_filter_failure(&mut self, failure: Option<String>) {
+        if let Some(outdated) = std::mem::replace(&mut self.run.filter_failure, failure.clone()) {
+            self.left_out.remove(&outdated);
+        }
+        self.left_out.extend(failure);
+    }
+
     /// Notes that all records are copied which the source had at `time`.
     pub(crate) const fn note_caught_up(&mut self, time: Timestamp) {
         self.caught_up_ms = Some(time.0);
@@ -151,6 +164,12 @@ impl State {
             .values()
             .map(|place| place.end.abs_diff(place.start).saturating_sub(place.records))
             .sum()
+    }
+
+    /// Whether each record has the same offset in the copy as in the source.
+    pub(crate) fn keeps_offsets(&self) -> bool {
+        let is_same = |place: &Place| (place.first, place.next) == (place.start, place.end);
+        self.partitions.values().all(is_same) && self.foreign_records() == 0
     }
 
     pub(crate) fn records(&self) -> u64 {

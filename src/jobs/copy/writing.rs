@@ -219,6 +219,7 @@ impl Transfer<'_> {
             meanings: if self.restoring.is_none() { self.meanings() } else { None },
             new_ids: self.restoring.map_or(&SAME_IDS, |restoring| &restoring.new_ids),
             transfers: self.restoring.map_or(&ALONE, |restoring| restoring.transfers),
+            condition: &self.source.condition,
             config: log.config,
             keeps_codec: self.configs.source("compression.type") == ConfigSource::Default
                 || self.configs.rows().get("compression.type").is_some_and(|row| row.value == "producer"),

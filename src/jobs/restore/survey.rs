@@ -139,7 +139,10 @@ impl Work for Survey<'_> {
     type Output = Answer;
 
     const DONE: &'static str = "read";
-    const ORDER: Order = Order::Interleaved;
+
+    fn order(&self) -> Order {
+        Order::Interleaved
+    }
 
     fn begin(&self, _partitions: usize) -> Answer {
         Answer::default()

@@ -23,12 +23,14 @@
 //! | `run` | sorted entries in memory or in a file, and merging them |
 //! | `sorted_file` | the format of files with entries |
 //! | `saved` | saves runs in the cache, and loads them |
+//! | `latest` | finds the latest record of all keys at once, for tables |
 //! | `run_set` | updates the runs of a partition |
 
 mod batch;
 mod entry;
 pub mod hash;
 mod keying;
+pub(crate) mod latest;
 mod run;
 mod run_set;
 mod saved;

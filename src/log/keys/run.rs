@@ -34,6 +34,10 @@ impl KeySpace {
         self.used.load(Ordering::Relaxed) > self.max_memory
     }
 
+    pub(super) const fn max_memory(&self) -> u64 {
+        self.max_memory
+    }
+
     /// The number of entries to collect before they are sorted. They need memory in addition to the limit.
     pub(super) fn chunk(&self) -> usize {
         let part = usize::try_from(self.max_memory / 8).unwrap_or(usize::MAX) / ENTRY_LEN;

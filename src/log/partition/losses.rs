@@ -160,7 +160,7 @@ impl Partition {
     }
 
     /// Returns the offset below which the cleaner has worked; `None` without its checkpoint.
-    fn cleaned_below(&self) -> Option<Offset> {
+    pub(crate) fn cleaned_below(&self) -> Option<Offset> {
         let offsets = self.checkpoints()?.cleaner.as_ref()?.sound_offsets()?;
         Some(offsets.get(&self.name).copied().unwrap_or(Offset(0)))
     }

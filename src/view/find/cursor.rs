@@ -1,6 +1,6 @@
 //! A position in a partition from which each batch is read exactly once.
 //!
-//! A cursor never goes back, and needs no measuring. When the log changes, it continues in the next segment after a roll,
+//! A cursor goes back at most into its last batch, and needs no measuring. When the log changes, it continues in the next segment after a roll,
 //! and in the new file after a compaction. If the last batch that it read is no longer in the log, or if the next one was
 //! deleted, it fails. So it never skips records silently, and never mixes old and new ones.
 
@@ -36,6 +36,8 @@ pub(crate) struct Cursor {
     /// The damage and the hole that the last read has passed.
     pub(crate) gaps: Vec<Gap>,
     at: Option<NextBatch>,
+    /// The place of the last batch that was read.
+    previous: Option<Start>,
     last: Option<LastBatch>,
     continuity: Continuity,
 }
@@ -89,6 +91,7 @@ impl Cursor {
             end: offsets.end,
             gaps: Vec::new(),
             at: None,
+            previous: None,
             last: None,
             continuity,
         }
@@ -165,6 +168,14 @@ impl Cursor {
                 Ok(Stop::End)
             }
             reached => Ok(reached),
+        }
+    }
+
+    /// Goes back to an offset within the batch at which the last read has stopped.
+    pub(crate) const fn go_back_to(&mut self, offset: Offset) {
+        if let (Some(place), Some(start)) = (&mut self.at, self.previous) {
+            place.start = start;
+            self.next = offset;
         }
     }
 
@@ -255,7 +266,10 @@ impl Cursor {
                     return Ok(Stop::End);
                 }
             };
-            self.at = Some(NextBatch { segment: segment.clone(), start: step.after });
+            self.previous = self
+                .at
+                .replace(NextBatch { segment: segment.clone(), start: step.after })
+                .map(|place| place.start);
             if is_enough || step.after.position.since(start.position) >= STEP_BYTES {
                 return Ok(Stop::Enough);
             }

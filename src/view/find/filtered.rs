@@ -43,6 +43,8 @@ struct KnownPieces {
     pieces: Vec<Piece>,
     walk: Walk,
     is_done: bool,
+    /// The position that a read has waited for last. Its block is kept, so that it isn't rendered twice.
+    wanted: u64,
     /// The damage at which the file ends, if the mount reports damage as an error.
     damage: Option<(Arc<SegmentMap>, Offset)>,
 }
@@ -69,7 +71,7 @@ impl Filtered {
     /// Creates the file with these records.
     pub fn new(passing: Passing, format: Format) -> Self {
         let (pieces, walk) = (Vec::new(), Walk::from(passing.range.start));
-        let found = KnownPieces { pieces, walk, is_done: false, damage: None };
+        let found = KnownPieces { pieces, walk, is_done: false, wanted: u64::MAX, damage: None };
         let (found, rendered) = (Mutex::new(found), Mutex::default());
         let generation = passing.view.partition.generation();
         Self { passing, format, generation, found, rendered }
@@ -118,6 +120,9 @@ impl Filtered {
             Effort::Bytes(bytes) => bytes,
             Effort::All | Effort::Background => u64::MAX,
         };
+        if !self.passing.filter.prepare(left)? {
+            return Ok(None);
+        }
         let snapshot = &self.passing.snapshot()?.in_background(effort == Effort::Background);
         loop {
             // The lock is released after each step, so that readers get a turn.
@@ -140,6 +145,9 @@ impl Filtered {
     /// If the log can't be read.
     pub fn is_near(&self, at: u64, distance: u64) -> Result<bool, ViewError> {
         let (mut left, at) = (distance, at.saturating_sub(self.format.header().len() as u64));
+        if !self.passing.filter.prepare(left)? {
+            return Ok(false);
+        }
         let snapshot = &self.passing.snapshot()?;
         loop {
             let mut found = self.found.lock();
@@ -160,6 +168,7 @@ impl Filtered {
     /// If the log can't be read. [`ViewError::Damaged`] at damage, if the mount is configured to report it.
     pub fn read(&self, at: u64, len: usize, out: &mut ReplyBytes) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out.own());
+        self.passing.filter.prepare(u64::MAX)?;
         let snapshot = &self.passing.snapshot()?;
         let (begun, goal) = (out.len(), out.len().saturating_add(len));
         while out.len() < goal {
@@ -217,6 +226,7 @@ impl Filtered {
         end: Offset,
         max_weight: usize,
     ) -> Result<Option<Rendered>, ViewError> {
+        self.passing.filter.prepare(u64::MAX)?;
         let snapshot = &self.passing.snapshot()?;
         loop {
             if let Some(rest) = block.as_mut().filter(|rest| rest.from < end.min(rest.block.last().next())) {
@@ -276,6 +286,7 @@ impl Filtered {
                 let before = index.checked_sub(1).and_then(|before| found.pieces.get(before));
                 return Ok(Some((index, before.map_or(0, |before| before.end), piece.clone())));
             }
+            found.wanted = at;
             if self.find_next_piece(snapshot, &mut found, &mut u64::MAX.clone())? == Some(false) {
                 return Ok(None);
             }
@@ -459,7 +470,7 @@ impl Filtered {
             return Ok(());
         }
         let end = found.size() + bytes.len() as u64;
-        if bytes.len() <= KEPT_BYTES {
+        if bytes.len() <= KEPT_BYTES || (found.size()..end).contains(&found.wanted) {
             *self.rendered.lock() = Some((found.pieces.len(), Arc::new(bytes)));
         }
         found.pieces.push(Piece { map: map.clone(), source: PieceSource::Block(*block, *from, *until), end });

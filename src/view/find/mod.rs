@@ -9,6 +9,7 @@
 //! | `times`, `epochs` | finds records by time, and the ends of leader epochs, like a broker |
 //! | [`keys`], [`key_history`], [`key_list`] | finds records by key; all records of a key as one file; a list of keys |
 //! | `shown_key` | keys by their decoded text |
+//! | `table` | the latest record of each key |
 //! | [`filtered`], [`passing`] | the records that pass a filter as one file; finds them |
 //! | `period_end` | decides where to stop reading a live cluster for a period |
 //! | [`merged`] | records of several partitions, merged by time |
@@ -31,5 +32,6 @@ mod period_end;
 mod shown;
 pub(crate) mod shown_key;
 mod skipped;
+pub(crate) mod table;
 mod times;
 mod walk;

@@ -9,12 +9,14 @@ use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
-use crate::units::{Offset, Period};
+use crate::units::{Offset, Period, Timestamp};
 use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
+use crate::view::error::ViewError;
 use crate::view::files::measuring::Goal;
 use crate::view::find::period_end::PeriodEnd;
 use crate::view::find::shown_key::ShownKey;
+use crate::view::find::table::Rows;
 use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -31,17 +33,30 @@ pub enum Filter {
     Key(Arc<[u8]>),
     /// Records whose key is decoded to one of these texts.
     ShownKey(ShownKey),
+    /// The latest record of each key, without tombstones.
+    Table(Rows),
 }
 
 impl Filter {
+    /// Does the reading that has to precede any judgement, unless it takes more than `most_bytes`. Returns whether it is done.
+    pub(crate) fn prepare(&self, most_bytes: u64) -> Result<bool, ViewError> {
+        if let Self::Table(rows) = self { rows.find(most_bytes) } else { Ok(true) }
+    }
+
     /// Whether a record is selected.
-    pub(super) fn passes(&self, renderer: &Renderer, record: &Record<'_>) -> bool {
+    pub(crate) fn passes(&self, renderer: &Renderer, record: &Record<'_>) -> bool {
         match self {
             Self::Everything => true,
             Self::Period(period) => period.contains(record.timestamp),
             Self::Key(key) => record.key == Some(&**key),
             Self::ShownKey(key) => key.is_of(renderer, record),
+            Self::Table(rows) => rows.contains(record.offset),
         }
+    }
+
+    /// Returns the time by which a record is merged with other partitions. A table has one partition after the other.
+    pub(crate) const fn merge_time(&self, timestamp: Timestamp) -> Timestamp {
+        if matches!(self, Self::Table(_)) { Timestamp(0) } else { timestamp }
     }
 
     /// Whether some records of a block pass, and whether all of them do, as far as the measurement tells.
@@ -54,6 +69,7 @@ impl Filter {
                 (period.overlaps(smallest, largest), all)
             }
             (Self::Key(_) | Self::ShownKey(_), Some(_)) => (true, false),
+            (Self::Table(rows), Some(_)) => (rows.count(&(block.base()..block.last().next())) > 0, false),
         }
     }
 }

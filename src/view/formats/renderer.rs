@@ -8,7 +8,7 @@ use jiff::fmt::temporal::DateTimePrinter;
 use jiff::tz::TimeZone;
 
 use crate::decode::{
-    Decoded, Part, RecordDecoder, SchemaDecoder, SchemaId, Schemas, TopicSchemas, Way, may_be_framed,
+    Decoded, Note, Part, RecordDecoder, SchemaDecoder, SchemaId, Schemas, TopicSchemas, Way, may_be_framed,
 };
 use crate::format::crc32c::crc32c;
 use crate::format::record::Record;
@@ -166,7 +166,12 @@ impl Renderer {
     }
 
     /// Calls the decoder. All formats do it here.
-    pub(super) fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
+    pub(in crate::view) fn decode(
+        &self,
+        record: &Record<'_>,
+        part: Part,
+        out: &mut Vec<u8>,
+    ) -> Option<Decoded<'_>> {
         self.decoder_called.get_or_init(|| ());
         self.decoder.as_ref()?.decode(record, part, out)
     }
@@ -192,6 +197,13 @@ impl Renderer {
     /// Returns the schemas that must be prepared before records are rendered in `format`.
     pub(crate) fn schemas_for(&self, format: Format) -> Option<&dyn Schemas> {
         self.decoder_for(format, Part::Key).or(self.decoder_for(format, Part::Value))?.schemas()
+    }
+
+    /// Returns the notes on decoding these parts of the records that were read so far. Hexadecimal digits and Base64 need no schema.
+    pub(crate) fn notes_on(&self, parts: &[Part]) -> Vec<Note> {
+        let needs_schema = |part: &Part| !part.choose([self.encodings.key, self.encodings.value]).is_plain();
+        let parts = Vec::from_iter(parts.iter().copied().filter(needs_schema));
+        self.schemas.iter().flat_map(|schemas| schemas.notes_of(self.name.partition, &parts)).collect()
     }
 
     /// Formats a timestamp as ISO 8601 in the topic's timezone. `None` if there is none, or if the year is out of range.

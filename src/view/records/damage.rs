@@ -97,7 +97,7 @@ impl Problems {
     }
 
     /// Adds a problem without logging it. Returns whether it is new.
-    pub(super) fn keep(&self, problem: &Problem) -> bool {
+    pub(in crate::view) fn keep(&self, problem: &Problem) -> bool {
         let mut found = self.found.lock();
         let key = (problem.file.clone(), problem.position);
         if found.kept.len() >= MAX_KEPT && !found.kept.contains_key(&key) {

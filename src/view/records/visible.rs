@@ -104,6 +104,11 @@ impl<'a> BatchReader<'a> {
         Self { offsets, ..self }
     }
 
+    /// Prepares the schemas of another format.
+    pub(crate) fn for_format(&self, format: Format) -> Self {
+        Self { format: Some(format), ..self.clone() }
+    }
+
     /// Adds the schemas that the records name to `all`.
     pub(crate) fn noting_schemas(self, all: &'a Mutex<BTreeSet<SchemaId>>) -> Self {
         Self { named_schemas: Some(all), ..self }

@@ -102,6 +102,10 @@ impl Search {
             found.entries.truncate(entries);
             found.text.truncate(text);
         };
+        // The renderer of `@decoded` insists on its schemas, and the pattern's renderer doesn't.
+        if let Output::Format(format @ Format::Decoded(_)) = self.output {
+            reader.for_format(format).visit(batch, &mut workspace.decoder, |_| ())?;
+        }
         let visited = reader.optimistically(|reader| {
             undo(found);
             reader.visit(batch, &mut workspace.decoder, |records| {

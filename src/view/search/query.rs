@@ -13,13 +13,14 @@
 
 use std::cell::RefCell;
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::decode::headers::number_in;
 use crate::decode::{
-    KeyTexts, Part, RecordDecoder, SchemaDecoder, may_be_compressed, may_have_convention, may_have_id,
-    may_have_prefix,
+    Part, RecordDecoder, SchemaDecoder, may_be_compressed, may_have_convention, may_have_id, may_have_prefix,
 };
 use crate::format::record::{Header, Record};
+use crate::view::condition::{Chooser, Condition};
 use crate::view::formats::json::{as_json, push_integer};
 use crate::view::formats::renderer::Renderer;
 use crate::view::search::escapes::{has_escape, push_unescaped};
@@ -37,8 +38,8 @@ pub(crate) struct Query {
     pub(crate) has_headers: bool,
     /// Whether the hits are the records in which nothing matches.
     pub(crate) is_inverted: bool,
-    /// Records with another key are no hits.
-    pub(crate) key: Option<Vec<u8>>,
+    /// Records that don't meet it are no hits, even if the query is inverted.
+    pub(crate) condition: Arc<Condition>,
 }
 
 /// A query for the records of one batch.
@@ -50,8 +51,7 @@ pub(super) struct BatchQuery<'a> {
     /// Whether a match may span the `=` of a header, which is not stored.
     may_match_headers: bool,
     is_encoded: bool,
-    /// The texts that decoded keys show for [`Query::key`].
-    key_texts: Option<KeyTexts>,
+    chooser: Chooser<'a>,
     scratch: Vec<u8>,
 }
 
@@ -67,7 +67,7 @@ pub(super) enum Matched {
 impl Query {
     /// Returns the parts whose text decides about a hit.
     pub(crate) fn compared_parts(&self) -> Vec<Part> {
-        let is_compared = |part: &Part| self.parts.contains(part) || *part == Part::Key && self.key.is_some();
+        let is_compared = |part: &Part| self.parts.contains(part) || self.condition.parts().contains(part);
         Part::BOTH.into_iter().filter(is_compared).collect()
     }
 
@@ -77,11 +77,6 @@ impl Query {
         BatchQuery {
             may_match_stored,
             may_match_headers: self.has_headers && (may_match_stored || self.pattern.may_contain(b'=')),
-            key_texts: self
-                .key
-                .as_deref()
-                .zip(renderer.schemas.as_deref())
-                .map(|(key, schemas)| schemas.key_texts(key)),
             ..self.for_record(renderer)
         }
     }
@@ -94,7 +89,7 @@ impl Query {
             may_match_stored: true,
             may_match_headers: self.has_headers,
             is_encoded: renderer.encodings.key.is_plain() || renderer.encodings.value.is_plain(),
-            key_texts: None,
+            chooser: self.condition.chooser(renderer),
             scratch: Vec::new(),
         }
     }
@@ -155,6 +150,9 @@ impl Query {
 impl BatchQuery<'_> {
     #[inline]
     pub(super) fn is_hit(&mut self, record: &Record<'_>) -> bool {
+        if !self.chooser.has_key(record) {
+            return false;
+        }
         let mut has_number = false;
         let mut has_id = false;
         for header in record.headers.iter() {
@@ -166,24 +164,11 @@ impl BatchQuery<'_> {
             || may_have_prefix(record)
             || may_have_convention(record);
         let is_as_stored = !self.is_encoded && !is_decoded;
-        if let Some(key) = &self.query.key
-            && record.key != Some(key)
-            && (is_as_stored || !self.shows_key(record))
-        {
-            return false;
-        }
         let may_match_headers =
             self.may_match_headers && !record.headers.is_empty() || has_number && self.query.has_headers;
         let is_ruled_out = is_as_stored && !self.may_match_stored && !may_match_headers;
         (!is_ruled_out && self.matches(record, may_match_headers)) != self.query.is_inverted
-    }
-
-    fn shows_key(&mut self, record: &Record<'_>) -> bool {
-        let is_key = |text: &[u8]| {
-            self.query.key.as_deref() == Some(text)
-                || self.key_texts.iter().any(|texts| texts.iter().any(|own| **own == *text))
-        };
-        self.renderer.text_of(record, Part::Key, &mut self.scratch).is_some_and(is_key)
+            && self.chooser.passes_filter(record)
     }
 
     fn matches(&mut self, record: &Record<'_>, may_match_headers: bool) -> bool {

@@ -148,7 +148,10 @@ impl Reader {
     /// Adds the next record of a partition to the heap, if this round has one.
     fn push_head(&mut self, index: usize) -> Result<(), ViewError> {
         if let Some(head) = self.cursors[index].rendered.as_ref().and_then(Rendered::head) {
-            self.heads.push(Reverse((head.timestamp, index)));
+            self.heads.push(Reverse((
+                self.cursors[index].share.records.passing().filter.merge_time(head.timestamp),
+                index,
+            )));
             return Ok(());
         }
         self.unload(index);
@@ -160,9 +163,10 @@ impl Reader {
             cursor.walk = RecordWalk::from(cursor.next);
             return Ok(());
         };
-        self.heads.push(Reverse((head.timestamp, index)));
+        let place = Reverse((cursor.share.records.passing().filter.merge_time(head.timestamp), index));
+        self.heads.push(place);
         // A large record is rendered again when its turn comes, since each partition may begin with one.
-        if weight > 2 * max_weight && self.heads.peek() != Some(&Reverse((head.timestamp, index))) {
+        if weight > 2 * max_weight && self.heads.peek() != Some(&place) {
             cursor.walk.go_back_to(head.offset);
             self.unload(index);
         }

@@ -25,7 +25,7 @@ use crate::view::formats::record_json::iso;
 use crate::view::formats::tsv;
 
 /// Appends a text column. Characters that control a terminal become `\xHH`, which PostgreSQL's COPY reads too.
-fn push_text(text: &str, out: &mut Vec<u8>) {
+pub(super) fn push_text(text: &str, out: &mut Vec<u8>) {
     let mut buffer = [0; 4];
     for character in text.chars() {
         let bytes = character.encode_utf8(&mut buffer).as_bytes();
@@ -38,7 +38,7 @@ fn push_text(text: &str, out: &mut Vec<u8>) {
 }
 
 /// Appends a tab and a number. An unknown one is `-`.
-fn push_number(number: Option<i64>, out: &mut Vec<u8>) {
+pub(super) fn push_number(number: Option<i64>, out: &mut Vec<u8>) {
     let text = number.map_or_else(|| "-".to_owned(), |number| number.to_string());
     out.extend_from_slice(format!("\t{text}").as_bytes());
 }

@@ -4,6 +4,7 @@
 //! get. A partition without a commit counts from the start of its log.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 
@@ -21,7 +22,7 @@ pub(crate) struct PartitionStanding<'a> {
     pub(crate) offset: Option<i64>,
     log_start: Option<i64>,
     pub(crate) log_end: Option<i64>,
-    lag: Option<i64>,
+    pub(crate) lag: Option<i64>,
     waiting: Option<bool>,
     pub(crate) next_offset: Option<i64>,
     next_timestamp: Option<i64>,
@@ -35,6 +36,8 @@ pub(crate) struct PartitionStanding<'a> {
     metadata: Option<&'a str>,
     expired: bool,
     member: Option<&'a str>,
+    /// Whether the group is stable, but none of its members reads this topic. Its old commits stay until they expire.
+    pub(crate) left: bool,
     /// Why `waiting` is null.
     pub(crate) unknown: Option<String>,
 }
@@ -57,6 +60,8 @@ pub(crate) struct GroupStanding<'a> {
     pub(crate) overtaken_partitions: usize,
     pub(crate) pending_partitions: usize,
     pub(crate) unknown_partitions: usize,
+    /// The topics that the group has left. Their records don't count as waiting.
+    pub(crate) left_topics: BTreeSet<&'a str>,
     #[serde(skip)]
     pub(crate) partitions: Vec<PartitionStanding<'a>>,
 }
@@ -94,7 +99,13 @@ impl GroupPartition {
 }
 
 impl<'a> PartitionStanding<'a> {
-    fn new(lag: &'a GroupLag, one: &'a GroupPartition, known: &NextRecords, now: Timestamp) -> Self {
+    fn new(
+        lag: &'a GroupLag,
+        one: &'a GroupPartition,
+        left_topics: &BTreeSet<&str>,
+        known: &NextRecords,
+        now: Timestamp,
+    ) -> Self {
         let (record, unknown) = match one.next_in(known) {
             Next::Record(offset, time) => (Some((offset, time)), None),
             Next::Nothing => (None, None),
@@ -122,6 +133,7 @@ impl<'a> PartitionStanding<'a> {
             metadata: one.committed.as_ref().map(|committed| committed.metadata.as_str()),
             expired: one.is_expired,
             member: one.member.as_deref(),
+            left: left_topics.contains(&*one.topic),
             unknown,
         }
     }
@@ -130,13 +142,16 @@ impl<'a> PartitionStanding<'a> {
 impl<'a> GroupStanding<'a> {
     /// `known` has the records at the group's positions.
     pub(crate) fn new(lag: &'a GroupLag, known: &NextRecords, now: Timestamp) -> Self {
-        let mut partitions: Vec<_> =
-            lag.with_pending().map(|one| PartitionStanding::new(lag, one, known, now)).collect();
+        let left_topics = left_topics(lag);
+        let mut partitions: Vec<_> = lag
+            .with_pending()
+            .map(|one| PartitionStanding::new(lag, one, &left_topics, known, now))
+            .collect();
         partitions.sort_by_key(|one| (one.topic, one.partition));
         let count = |is_counted: fn(&PartitionStanding<'_>) -> bool| {
-            partitions.iter().filter(|one| is_counted(one)).count()
+            partitions.iter().filter(|one| !one.left && is_counted(one)).count()
         };
-        let waiting = partitions.iter().filter(|one| one.waiting == Some(true));
+        let waiting = partitions.iter().filter(|one| !one.left && one.waiting == Some(true));
         let oldest = waiting.min_by_key(|one| one.next_timestamp.unwrap_or(i64::MAX));
         let unknown_partitions = count(|one| one.unknown.is_some());
         let path = |one: &PartitionStanding<'_>| {
@@ -156,6 +171,7 @@ impl<'a> GroupStanding<'a> {
             overtaken_partitions: count(|one| one.overtaken == Some(true)),
             pending_partitions: count(|one| one.commit_pending == Some(true)),
             unknown_partitions,
+            left_topics,
             partitions,
         }
     }
@@ -172,4 +188,17 @@ impl<'a> GroupStanding<'a> {
         self.partitions.iter().for_each(|one| push_json_line(one, &mut out));
         out
     }
+}
+
+/// Only the known assignments of a stable group tell that it has left a topic. A group without members may just be down.
+fn left_topics(lag: &GroupLag) -> BTreeSet<&str> {
+    let assigned = Vec::from_iter(lag.partitions.iter().filter(|one| one.member.is_some()));
+    // An assignment may have only the id of a topic whose commits have its name.
+    let is_known =
+        !assigned.is_empty() && assigned.iter().all(|one| one.ends.end.is_some() || one.offset.is_some());
+    if lag.group.state() != "Stable" || !is_known {
+        return BTreeSet::new();
+    }
+    let read = BTreeSet::from_iter(assigned.iter().map(|one| &*one.topic));
+    lag.partitions.iter().map(|one| &*one.topic).filter(|topic| !read.contains(topic)).collect()
 }

@@ -1,0 +1,50 @@
+//! The flags with which `cat`, `tail`, `grep` and `copy` choose records, and show them.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+const CHOOSING: &str = "Which records";
+const SHOWING: &str = "How they are shown";
+
+/// The flags that choose records.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ChoiceArgs {
+    /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest, or group-NAME for the commits of a group
+    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
+    pub(crate) from: Option<String>,
+    /// End before this offset, time or group-NAME
+    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
+    pub(crate) to: Option<String>,
+    /// Only records with this key, as it is stored or shown
+    #[arg(long, short = 'k', allow_hyphen_values = true, help_heading = CHOOSING)]
+    pub(crate) key: Option<String>,
+    /// Only records that pass this filter of jq, such as '.value.total > 100'. It sees topic, partition, offset, timestamp, key, value and headers; may be repeated
+    #[arg(long = "where", value_name = "FILTER", allow_hyphen_values = true, help_heading = CHOOSING)]
+    pub(crate) filters: Vec<String>,
+    /// No records of aborted or open transactions
+    #[arg(long, help_heading = CHOOSING)]
+    pub(crate) committed: bool,
+    /// For binary data: keys and values that seem to name an unknown schema are no error
+    #[arg(long, help_heading = CHOOSING)]
+    pub(crate) ignore_missing_schemas: bool,
+}
+
+/// The flags of the commands that print records.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct PrintArgs {
+    #[command(flatten)]
+    pub(crate) choice: ChoiceArgs,
+    /// Only the records that are new since the last run with this file
+    #[arg(long, value_name = "FILE", conflicts_with = "to", help_heading = CHOOSING)]
+    pub(crate) bookmark: Option<PathBuf>,
+    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own
+    #[arg(long, help_heading = SHOWING)]
+    pub(crate) format: Option<String>,
+    /// Print Avro and Protobuf as JSON, as below @decoded
+    #[arg(long, help_heading = SHOWING)]
+    pub(crate) decoded: bool,
+    /// Show each record for people: partition, offset, local time, key, headers, and the decoded and indented value
+    #[arg(long, short = 'p', conflicts_with = "format", help_heading = SHOWING)]
+    pub(crate) pretty: bool,
+}

@@ -1,0 +1,115 @@
+//! Obeys the flags that choose and show records, for `cat`, `tail`, `grep` and `copy`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+
+use super::args::{ChoiceArgs, OptionArgs, PrintArgs};
+use super::{local_time, output};
+use crate::config::Config;
+use crate::fs::mounted::Fs;
+use crate::fs::names::grammar::ViewName;
+use crate::fs::options::Options;
+use crate::jobs::bookmark::{Bookmark, Purpose};
+use crate::reader::bounds::Bounds;
+use crate::view::condition::{Condition, MissingSchemas};
+use crate::view::formats::format::{Format, Formats};
+use crate::view::scope::Isolation;
+
+/// How often a command without an end looks at its filter, and how long it stays silent after a failure.
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const FAILURE_INTERVAL: Duration = Duration::from_secs(10);
+
+impl ChoiceArgs {
+    pub(super) fn condition(&self) -> anyhow::Result<Arc<Condition>> {
+        let missing_schemas =
+            if self.ignore_missing_schemas { MissingSchemas::BinaryData } else { MissingSchemas::Fault };
+        let filter = match self.filters.as_slice() {
+            [] | [_] => self.filters.first().cloned(),
+            // The newline ends a comment.
+            several => Some(format!("({}\n)", several.join("\n) and ("))),
+        };
+        let condition = Condition::new(self.key.clone(), filter.as_deref(), missing_schemas);
+        condition.map(Arc::new).with_context(|| format!("--where '{:.200}'", filter.unwrap_or_default()))
+    }
+
+    /// `path` is the first of those that the user has named.
+    pub(super) fn bounds(&self, options: &Options, path: &str) -> anyhow::Result<Bounds> {
+        let bounds = Bounds::parse([self.from.clone(), self.to.clone()], options)?;
+        let topic = ViewName::parse(path.split('/').next().unwrap_or_default()).label;
+        local_time::note_bounds(options, topic, self.from.iter().chain(&self.to));
+        Ok(bounds)
+    }
+
+    /// `--committed` wins over the rules for single topics.
+    pub(super) fn set_isolation(&self, options: &mut Options) {
+        if self.committed {
+            let rules = options.topics.iter_mut().map(|rule| &mut rule.choices);
+            rules
+                .chain([&mut options.topic])
+                .for_each(|choices| choices.isolation = Some(Isolation::ReadCommitted));
+        }
+    }
+}
+
+impl PrintArgs {
+    /// Like [`OptionArgs::load_for`], with the options that the flags stand for.
+    pub(super) fn load(&self, options: &OptionArgs, source: &str) -> anyhow::Result<(String, Config)> {
+        let (source, mut config) = options.load_for(source)?;
+        self.choice.set_isolation(&mut config.options);
+        if self.pretty {
+            config.options.topic.readable.get_or_insert(true);
+        }
+        self.format(&config.options.formats)?;
+        Ok((source, config))
+    }
+
+    /// Whether the flags leave out records of a file.
+    pub(super) const fn narrows(&self) -> bool {
+        let ChoiceArgs { from, to, key, filters, .. } = &self.choice;
+        from.is_some() || to.is_some() || key.is_some() || !filters.is_empty() || self.bookmark.is_some()
+    }
+
+    /// Returns the format that the flags ask for. `--pretty` is made from `.jsonl`.
+    pub(super) fn format(&self, formats: &Formats) -> anyhow::Result<Option<Format>> {
+        let Some(name) = &self.format else { return Ok(self.pretty.then_some(Format::Jsonl)) };
+        let unknown = || {
+            anyhow!("--format {name}: expected one of {}", Vec::from_iter(formats.extensions()).join(", "))
+        };
+        formats.of_extension(name.trim_start_matches('.')).map(Some).ok_or_else(unknown)
+    }
+
+    /// `purpose` has the command's own arguments.
+    pub(super) fn open_bookmark(
+        &self,
+        fs: &Fs,
+        condition: &Condition,
+        mut purpose: Purpose,
+    ) -> anyhow::Result<Option<Bookmark>> {
+        let Some(path) = &self.bookmark else { return Ok(None) };
+        purpose.selection.extend(condition.words());
+        let from = self.choice.from.as_ref().map(|from| format!("--from={from}"));
+        purpose.start = from.into_iter().chain(purpose.start).reduce(|from, other| format!("{from} {other}"));
+        let bookmark = Bookmark::open(path, fs, purpose, output::settle);
+        bookmark.map(Some).with_context(|| format!("--bookmark {}", path.display()))
+    }
+}
+
+/// Prints the failures of a filter and its hints, unless they were printed before. Returns whether it has judged all records.
+pub(super) fn report_filter(condition: &Condition) -> bool {
+    condition.tell_news(|text| eprintln!("topicfs: {text}"));
+    condition.failure().is_none()
+}
+
+/// Reports a filter from time to time, for a command that only a signal ends.
+pub(super) fn watch_filter(condition: &Arc<Condition>) -> anyhow::Result<()> {
+    let condition = Arc::downgrade(condition);
+    let watch = move || {
+        while let Some(is_sound) = condition.upgrade().as_deref().map(report_filter) {
+            std::thread::sleep(if is_sound { LOOK_INTERVAL } else { FAILURE_INTERVAL });
+        }
+    };
+    std::thread::Builder::new().name("filter".to_owned()).spawn(watch).context("starting a thread")?;
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Finds out whether the partitions still go on from their marks.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use super::file::Mark;
+use crate::fs::mounted::Fs;
+use crate::jobs::continuity::{Evidence, is_replaced};
+use crate::log::LogError;
+use crate::log::append::topics;
+use crate::log::backup::topics::LastBatch;
+use crate::log::gap::{Cause, Gap};
+use crate::log::partition::Partition;
+use crate::log::side_by_side::Crew;
+use crate::reader::stretch;
+use crate::units::{LeaderEpoch, Offset};
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::snapshot::Snapshot;
+
+/// A log that doesn't go on from its mark.
+pub(super) struct Break {
+    pub(super) gap: Gap,
+    /// No unprinted record lies below this offset.
+    pub(super) restart: Offset,
+}
+
+/// Returns the text that tells a topic from an earlier one of its name; `None` before Kafka 2.8.
+pub(super) fn topic_id(fs: &Fs, partition: &Partition) -> Option<String> {
+    let id = match fs.source.services().brokers {
+        Some(cluster) => cluster.last_metadata().topic(&partition.name.topic)?.id,
+        None => topics::topic_id(partition.origin.directory()?),
+    };
+    id.map(|id| id.to_string())
+}
+
+/// Calls `work` for each partition. The batches before their marks are fetched together.
+pub(super) fn at_marks<T: Send>(
+    marks: &[(&Arc<PartitionView>, &Mark)],
+    work: impl Fn(&Snapshot, &Mark) -> T + Sync,
+) -> Vec<T> {
+    let snapshots = Vec::from_iter(marks.iter().map(|(view, _)| Snapshot::new(Arc::clone(view))));
+    let wanted = snapshots.iter().zip(marks).map(|(snapshot, (_, mark))| {
+        let last = mark.last_batch.map_or(mark.next.plus(-1), |last| Offset(last.offset));
+        (snapshot, last..last.next())
+    });
+    // The work meets the error of a partition again, and reports it.
+    let _ = stretch::prepare(wanted.filter(|(snapshot, _)| snapshot.start().is_ok()));
+    let mut results = Vec::new();
+    let Ok(()) = Crew::FOR_REQUESTS.each(
+        marks,
+        |(view, mark)| work(&Snapshot::new(Arc::clone(view)), mark),
+        |result| {
+            results.push(result);
+            Ok::<(), Infallible>(())
+        },
+    );
+    results
+}
+
+pub(super) fn find_break(fs: &Fs, snapshot: &Snapshot, mark: &Mark) -> Result<Option<Break>, LogError> {
+    let partition = &snapshot.partition;
+    let start = snapshot.start()?;
+    let next = mark.next;
+    let is_recreated =
+        topic_id(fs, partition).zip(mark.topic_id.as_ref()).is_some_and(|(now, then)| now != *then);
+    let (cause, text, restart) = if is_recreated {
+        (Cause::Lost, "the topic was deleted and created again since the last run".to_owned(), start)
+    } else if is_truncated(snapshot, mark)? {
+        let text = format!("the log was truncated below the bookmark's offset {next}");
+        (Cause::Lost, text, common_end(snapshot, mark)?.unwrap_or(start))
+    } else if next < start {
+        (
+            Cause::Deleted,
+            format!("retention has deleted the offsets {next}..{start} before they were read"),
+            start,
+        )
+    } else {
+        return Ok(None);
+    };
+    let sequel = if snapshot.scope.fail_on_damage {
+        String::new()
+    } else {
+        format!("; reading goes on at offset {restart}")
+    };
+    Ok(Some(Break { gap: Gap::at(partition.origin.path(), cause, text + &sequel), restart }))
+}
+
+/// Returns the batch with the offset before `next`, if the log has one.
+pub(super) fn batch_before(snapshot: &Snapshot, next: Offset) -> Result<Option<LastBatch>, LogError> {
+    let found = if next > snapshot.start()? { snapshot.partition.find(next.plus(-1))? } else { None };
+    Ok(found.filter(|found| found.header.first_known() < next).map(|found| LastBatch::of(&found.header)))
+}
+
+fn is_truncated(snapshot: &Snapshot, mark: &Mark) -> Result<bool, LogError> {
+    match mark.last_batch {
+        _ if mark.next > snapshot.partition.log_end()? => Ok(true),
+        // Some services make new batches for each fetch.
+        Some(last) if snapshot.partition.makes_segments() => {
+            is_replaced(snapshot, LastBatch { crc: None, ..last }, Evidence::Epoch)
+        }
+        Some(last) => is_replaced(snapshot, last, Evidence::EpochOrBytes),
+        None => Ok(false),
+    }
+}
+
+/// Returns the offset at which a broker has cut the mark's epoch (KIP-320). Files may be cut and written again within one epoch.
+fn common_end(snapshot: &Snapshot, mark: &Mark) -> Result<Option<Offset>, LogError> {
+    let epoch =
+        mark.last_batch.and_then(|last| last.leader_epoch).filter(|_| snapshot.partition.makes_segments());
+    let end = epoch.map(|epoch| snapshot.end_of_epoch(LeaderEpoch(epoch))).transpose()?.flatten();
+    let Some(end) = end.filter(|end| *end < mark.next && mark.topic_id.is_some()) else { return Ok(None) };
+    // If the whole epoch is gone, the logs may have diverged in an earlier one.
+    Ok(batch_before(snapshot, end)?.filter(|last| last.leader_epoch == epoch).map(|_| end))
+}

@@ -1,0 +1,186 @@
+//! Puts the chosen records of all partitions in order: by file, then by time, then by partition.
+//!
+//! A record is written when no partition can bring an earlier one. A partition without a waiting record is known to have none
+//! before the newest time that it has read, so rare hits don't wait for the end of the log.
+
+use std::cmp::Reverse;
+use std::collections::binary_heap::PeekMut;
+use std::collections::{BinaryHeap, VecDeque};
+use std::io;
+
+use super::rendering::{BEFORE_ALL, Rendered};
+use crate::jobs::bookmark::Step;
+use crate::units::Timestamp;
+
+const WRITE_BYTES: usize = 256 << 10;
+
+/// Takes the number of a file, and whole records of it. Its first call for each file has the header, which may be empty.
+pub(super) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + Send);
+
+/// The file, the time and the lane.
+type Rank = (usize, Timestamp, usize);
+
+pub(super) struct Merge<'a> {
+    queues: Vec<Queue>,
+    /// Has each lane that is open or has turns. Ranks only rise, so an outdated one is corrected when it comes first.
+    ranks: BinaryHeap<Reverse<Rank>>,
+    output: Output<'a>,
+}
+
+struct Queue {
+    file: usize,
+    turns: VecDeque<(Rendered, Step)>,
+    /// The number of written hits in the first turn.
+    written: usize,
+    /// The newest time in the turns that are written.
+    newest: Timestamp,
+    /// Whether the other lanes wait for further turns of this one.
+    is_open: bool,
+    is_ranked: bool,
+    bytes: usize,
+}
+
+struct Output<'a> {
+    sink: Sink<'a>,
+    headers: Vec<&'static [u8]>,
+    /// For each file, the number of records that are still to be left out.
+    skips: Vec<u64>,
+    begun_files: usize,
+    file: usize,
+    buffer: Vec<u8>,
+}
+
+impl<'a> Merge<'a> {
+    /// Leaves out the first `skip` records of each file.
+    pub(super) fn new(sink: Sink<'a>, headers: Vec<&'static [u8]>, skip: u64) -> Self {
+        let output = Output {
+            sink,
+            skips: vec![skip; headers.len()],
+            headers,
+            begun_files: 0,
+            file: 0,
+            buffer: Vec::new(),
+        };
+        Self { queues: Vec::new(), ranks: BinaryHeap::new(), output }
+    }
+
+    pub(super) fn add_lane(&mut self, file: usize) {
+        self.queues.push(Queue {
+            file,
+            turns: VecDeque::new(),
+            written: 0,
+            newest: BEFORE_ALL,
+            is_open: false,
+            is_ranked: false,
+            bytes: 0,
+        });
+    }
+
+    /// Makes the other lanes wait for this one, until it is closed.
+    pub(super) fn open(&mut self, lane: usize) {
+        self.queues[lane].is_open = true;
+        self.rank(lane);
+    }
+
+    pub(super) fn close(&mut self, lane: usize) {
+        self.queues[lane].is_open = false;
+    }
+
+    pub(super) fn waiting_bytes(&self, lane: usize) -> usize {
+        self.queues[lane].bytes
+    }
+
+    pub(super) fn add(&mut self, lane: usize, rendered: Rendered, step: Step) {
+        self.queues[lane].bytes += rendered.memory_bytes();
+        self.queues[lane].turns.push_back((rendered, step));
+        self.rank(lane);
+    }
+
+    /// Writes all records that needn't wait. Returns the steps of the turns that are written whole.
+    pub(super) fn write_due(&mut self) -> io::Result<Vec<Step>> {
+        let mut steps = Vec::new();
+        while let Some(mut first) = self.ranks.peek_mut() {
+            let Reverse((file, time, lane)) = *first;
+            let queue = &mut self.queues[lane];
+            let next_time = queue.next_time(&mut steps);
+            if next_time > time {
+                *first = Reverse((file, next_time, lane));
+            } else if let Some(text) = queue.take() {
+                self.output.push(file, text)?;
+            } else if queue.is_open {
+                break;
+            } else {
+                queue.is_ranked = false;
+                PeekMut::pop(first);
+            }
+        }
+        self.output.flush()?;
+        if self.ranks.is_empty() {
+            self.output.begin_files(self.output.headers.len())?;
+        }
+        Ok(steps)
+    }
+
+    fn rank(&mut self, lane: usize) {
+        let queue = &mut self.queues[lane];
+        if !std::mem::replace(&mut queue.is_ranked, true) {
+            self.ranks.push(Reverse((queue.file, queue.newest, lane)));
+        }
+    }
+}
+
+impl Queue {
+    /// Drops the turns that are written, and returns the earliest time that the next record can have.
+    fn next_time(&mut self, steps: &mut Vec<Step>) -> Timestamp {
+        while let Some((rendered, step)) = self.turns.front() {
+            if let Some(hit) = rendered.hits.get(self.written) {
+                return hit.time.max(self.newest);
+            }
+            steps.push(*step);
+            self.newest = self.newest.max(rendered.newest);
+            self.bytes -= rendered.memory_bytes();
+            self.written = 0;
+            self.turns.pop_front();
+        }
+        self.newest
+    }
+
+    fn take(&mut self) -> Option<&[u8]> {
+        let (Rendered { hits, text, .. }, _) = self.turns.front()?;
+        let start = hits[..self.written].last().map_or(0, |previous| previous.text_end);
+        let end = hits.get(self.written)?.text_end;
+        self.written += 1;
+        Some(&text[start..end])
+    }
+}
+
+impl Output<'_> {
+    fn push(&mut self, file: usize, text: &[u8]) -> io::Result<()> {
+        if file != self.file || self.buffer.len() >= WRITE_BYTES {
+            self.flush()?;
+            self.file = file;
+        }
+        self.begin_files(file + 1)?;
+        match &mut self.skips[file] {
+            0 => self.buffer.extend_from_slice(text),
+            left => *left -= 1,
+        }
+        Ok(())
+    }
+
+    fn begin_files(&mut self, count: usize) -> io::Result<()> {
+        while self.begun_files < count {
+            (self.sink)(self.begun_files, self.headers[self.begun_files])?;
+            self.begun_files += 1;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        if !self.buffer.is_empty() {
+            (self.sink)(self.file, &self.buffer)?;
+            self.buffer.clear();
+        }
+        Ok(())
+    }
+}

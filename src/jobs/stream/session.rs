@@ -1,0 +1,312 @@
+//! Plans the partitions of the files, reads them in order, and follows new records.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+
+use super::last;
+use super::merge::{Merge, Sink};
+use super::rendering::{Lane, Rendered, Rendering};
+use super::verdict::Verdict;
+use crate::fs::gaps;
+use crate::fs::mounted::Fs;
+use crate::fs::names::node::Node;
+use crate::fs::names::walk::ExistingPath;
+use crate::jobs::bookmark::{Bookmark, Step};
+use crate::log::gap::Gap;
+use crate::reader::bounds::{Bound, Bounds};
+use crate::reader::following::{self, Follower};
+use crate::reader::piece::{NO_END, Piece, Progress, Turn};
+use crate::reader::plan::{self, Plan, Wanted};
+use crate::reader::rounds::{self, Receiver};
+use crate::reader::work::Order;
+use crate::units::{Offset, Period};
+use crate::view::condition::Condition;
+use crate::view::find::passing::{Filter, Passing};
+use crate::view::formats::format::Format;
+
+pub(crate) struct Request<'a> {
+    /// Files of records.
+    pub(crate) files: &'a [ExistingPath],
+    pub(crate) bounds: &'a Bounds,
+    pub(crate) condition: &'a Condition,
+    pub(crate) start: Start,
+    /// Whether the files that grow are read without an end.
+    pub(crate) follows: bool,
+    pub(crate) on_fault: &'a (dyn Fn(&str) + Sync),
+}
+
+/// The first of the chosen records in each file.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Start {
+    After(u64),
+    Last(u64),
+}
+
+struct Session<'a> {
+    fs: &'a Fs,
+    request: &'a Request<'a>,
+    work: &'a Rendering<'a>,
+    merge: Merge<'a>,
+    verdict: Verdict<'a>,
+    bookmark: Option<Bookmark>,
+    /// Other threads may have read on in these lanes, behind their failures.
+    failed: HashSet<usize>,
+    has_caught_up: bool,
+}
+
+/// Returns whether there was no fault.
+pub(crate) fn run(
+    fs: &Fs,
+    request: &Request<'_>,
+    bookmark: Option<Bookmark>,
+    sink: Sink<'_>,
+) -> anyhow::Result<bool> {
+    let Request { files, condition, on_fault, .. } = *request;
+    let mut verdict =
+        Verdict { condition, has_bookmark: bookmark.is_some(), on_fault, faults: HashSet::new() };
+    let lanes = lanes_of(fs, files, &mut verdict);
+    // Without its partitions, a bookmark would take them for deleted.
+    if bookmark.is_some() && !verdict.faults.is_empty() {
+        return Ok(verdict.finish());
+    }
+    fs.source.begin_scan();
+    // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
+    let is_divisible = lanes.is_sorted_by(|one, next| one.file < next.file)
+        && !lanes.iter().any(|lane| lane.format.is_of_batches());
+    let order = if is_divisible && !request.follows { Order::Consecutive } else { Order::Interleaved };
+    let work = Rendering { condition, lanes: &RwLock::default(), order, format: None };
+    let headers = files.iter().map(|file| format_of(file).header()).collect();
+    let skip = if let Start::After(count) = request.start { count } else { 0 };
+    let merge = Merge::new(sink, headers, skip);
+    let mut session = Session {
+        fs,
+        request,
+        work: &work,
+        merge,
+        verdict,
+        bookmark,
+        failed: HashSet::new(),
+        has_caught_up: false,
+    };
+    let pieces = session.add_lanes(lanes)?;
+    session.check_topics();
+    let endless = session.catch_up(pieces)?;
+    following::follow(fs, &work, endless, &mut session)?;
+    session.write_due()?;
+    session.bookmark.as_mut().map(Bookmark::save).transpose()?;
+    Ok(session.verdict.finish())
+}
+
+fn lanes_of(fs: &Fs, files: &[ExistingPath], verdict: &mut Verdict<'_>) -> Vec<Lane> {
+    let mut lanes = Vec::new();
+    for (index, file) in files.iter().enumerate() {
+        let prepared = fs.records_in(&file.node).and_then(|all| {
+            all.iter().try_for_each(|records| records.filter.prepare(u64::MAX).map(drop))?;
+            Ok(all)
+        });
+        match prepared {
+            Ok(all) => lanes.extend(all.into_iter().map(|records| Lane {
+                file: index,
+                records,
+                format: format_of(file),
+            })),
+            Err(error) => verdict.add_fault(format!("{}: {error}", file.path)),
+        }
+    }
+    lanes
+}
+
+fn format_of(file: &ExistingPath) -> Format {
+    file.node.shown(file.node.format().unwrap_or(Format::Text))
+}
+
+impl Session<'_> {
+    fn add_lanes(&mut self, new: Vec<Lane>) -> anyhow::Result<Vec<Piece>> {
+        let first_lane = self.work.lanes.read().len();
+        let new = Vec::from_iter(new.into_iter().map(Arc::new));
+        self.work.lanes.write().extend(new.iter().cloned());
+        let plans = self.plan(&new)?;
+        let mut pieces = Vec::new();
+        for ((number, lane), plan) in (first_lane..).zip(&new).zip(plans) {
+            self.merge.add_lane(lane.file);
+            let Ok(plan) = plan.inspect_err(|gap| self.verdict.add_fault(gap.to_string())) else { continue };
+            self.verdict.add_gaps(&plan.snapshot, &plan.gaps);
+            if self.is_endless(lane) {
+                pieces.push(plan.into_endless_piece(number));
+            } else {
+                pieces.extend(plan.into_piece(number));
+            }
+        }
+        Ok(pieces)
+    }
+
+    fn is_endless(&self, lane: &Lane) -> bool {
+        self.request.follows && lane.records.range.end == NO_END
+    }
+
+    fn plan(&mut self, lanes: &[Arc<Lane>]) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
+        let wanted = lanes.iter().map(|lane| self.wanted(lane)).collect::<anyhow::Result<Vec<_>>>()?;
+        let mut plans = match &mut self.bookmark {
+            Some(bookmark) => bookmark.plan(self.fs, wanted)?,
+            None => plan::plan(self.fs, &wanted),
+        };
+        for (plan, lane) in plans.iter_mut().zip(lanes) {
+            let Ok(Plan { offsets, limit, .. }) = plan else { continue };
+            let in_file = &lane.records.range;
+            offsets.start = offsets.start.max(in_file.start);
+            if in_file.end < offsets.end {
+                offsets.end = in_file.end;
+                *limit = in_file.end;
+            }
+        }
+        let obeys_start = !self.has_caught_up && self.bookmark.as_ref().is_none_or(Bookmark::is_new);
+        if let (Start::Last(count), true) = (self.request.start, obeys_start) {
+            let search = Rendering { format: Some(Format::Blank), order: Order::Consecutive, ..*self.work };
+            last::narrow(self.fs, &search, &mut self.verdict, &mut plans, count);
+            // No piece will reach the ends of these logs.
+            for plan in plans.iter_mut().flatten().filter(|plan| plan.offsets.is_empty()) {
+                plan.gaps.extend(plan.snapshot.gaps_after(&(plan.offsets.end..plan.limit))?);
+            }
+        }
+        self.bookmark.as_mut().map(|bookmark| bookmark.begin(self.fs, &plans)).transpose()?;
+        Ok(plans)
+    }
+
+    fn wanted(&self, lane: &Lane) -> anyhow::Result<Wanted> {
+        let Passing { view, isolation, filter, range } = &lane.records;
+        let all = Wanted::all(view.clone(), *isolation);
+        // A partition that comes later has only new records.
+        if self.has_caught_up {
+            return Ok(all);
+        }
+        let name = &view.partition.name;
+        let [from, to] = self.request.bounds.in_topic(&self.fs.options, &name.topic)?.of(name);
+        let of_file = match filter {
+            Filter::Period(period) if period.from > Period::ALL.from => Some(Bound::Time(period.from)),
+            // A lost first segment concerns a file that begins with the log.
+            Filter::Everything
+                if !self.request.files[lane.file].node.is_log()
+                    && range.start > view.partition.log_start()? =>
+            {
+                Some(Bound::Offset(range.start))
+            }
+            _ => None,
+        };
+        Ok(Wanted { from: from.or(of_file), to, ..all })
+    }
+
+    /// Reports the gaps that lie in no partition.
+    fn check_topics(&mut self) {
+        let call = self.fs.call();
+        for of_file in self.work.lanes.read().chunk_by(|one, next| one.file == next.file) {
+            let view = &of_file[0].records.view;
+            self.verdict.add_gaps(view, self.fs.source.tree().archive_gaps());
+            if let Node::OfAll(key, _) = &self.request.files[of_file[0].file].node {
+                self.verdict.add_gaps(view, &gaps::of_topic(&call, &key.topic));
+            }
+        }
+        if let Some(gap) = self.bookmark.as_mut().and_then(Bookmark::take_vanished) {
+            self.verdict.add_fault(gap.to_string());
+        }
+    }
+
+    /// Reads the records that exist, and returns the pieces that wait for more. A partition that is ahead of the others gets no turn.
+    fn catch_up(&mut self, mut pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
+        pieces.iter().for_each(|piece| self.merge.open(piece.lane));
+        let mut endless = Vec::new();
+        while !pieces.is_empty() {
+            let turn_bytes = self.work.turn_bytes();
+            let mut due = Vec::from_iter(
+                pieces.extract_if(.., |piece| self.merge.waiting_bytes(piece.lane) <= 2 * turn_bytes),
+            );
+            rounds::round(self.fs, self.work, &mut due, self)?;
+            for piece in due {
+                match piece.progress {
+                    Progress::Open => pieces.push(piece),
+                    Progress::Done | Progress::Unanswered if piece.offsets().end == NO_END => {
+                        endless.push(piece.renewed());
+                    }
+                    _ => {}
+                }
+            }
+        }
+        self.has_caught_up = true;
+        Ok(endless)
+    }
+
+    /// Only a command without an end saves its bookmark on the way.
+    fn write_due(&mut self) -> anyhow::Result<()> {
+        let steps = self.merge.write_due()?;
+        let Some(bookmark) = &mut self.bookmark else { return Ok(()) };
+        steps.into_iter().for_each(|step| bookmark.advance(step));
+        if self.request.follows { bookmark.save_if_due() } else { Ok(()) }
+    }
+
+    /// Returns the partitions that were added to the topic of a merged file.
+    fn new_lanes_of(&self, file: usize) -> anyhow::Result<Vec<Lane>> {
+        let Node::OfAll(key, _) = &self.request.files[file].node else { return Ok(Vec::new()) };
+        let lanes = self.work.lanes.read();
+        let own = Vec::from_iter(lanes.iter().filter(|lane| lane.file == file && self.is_endless(lane)));
+        let Some(first) = own.first() else { return Ok(Vec::new()) };
+        let known =
+            HashSet::<_>::from_iter(own.iter().map(|lane| lane.records.view.partition.name.partition));
+        let tree = self.fs.source.tree();
+        let new = tree.numbered(&key.topic).filter(|partition| !known.contains(&partition.name.partition));
+        let lane = |view| {
+            let records = Passing {
+                view,
+                isolation: key.isolation,
+                filter: first.records.filter.clone(),
+                range: Offset(0)..NO_END,
+            };
+            Lane { file, records, format: first.format }
+        };
+        Ok(self.fs.views_of_all(new.map(|partition| &**partition))?.into_iter().map(lane).collect())
+    }
+}
+
+impl Receiver<Rendered> for Session<'_> {
+    type Error = anyhow::Error;
+
+    fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> anyhow::Result<()> {
+        let is_judged =
+            self.verdict.add_turn(piece, &self.work.lanes.read()[piece.lane].records.filter, &turn);
+        if let (Some(bookmark), false) = (&mut self.bookmark, is_judged) {
+            bookmark.hold(piece.lane);
+        }
+        let step = Step::of(piece, &turn);
+        self.merge.add(piece.lane, turn.output, step);
+        self.failed.extend((piece.progress == Progress::Failed).then_some(piece.lane));
+        if piece.is_last && !piece.is_open() || !self.wants(piece.lane) {
+            self.merge.close(piece.lane);
+        }
+        // New records are merged when their round has ended.
+        if self.has_caught_up { Ok(()) } else { self.write_due() }
+    }
+
+    fn wants(&self, lane: usize) -> bool {
+        !self.failed.contains(&lane)
+    }
+
+    /// A script learns of a fault only by the exit status.
+    fn is_done(&self) -> bool {
+        self.has_caught_up && self.bookmark.is_some() && !self.verdict.faults.is_empty()
+    }
+}
+
+impl Follower<Rendered> for Session<'_> {
+    fn new_pieces(&mut self) -> anyhow::Result<Vec<Piece>> {
+        self.write_due()?;
+        let mut new = Vec::new();
+        for file in 0..self.request.files.len() {
+            new.extend(self.new_lanes_of(file)?);
+        }
+        self.add_lanes(new)
+    }
+
+    fn caught_up(&mut self) -> anyhow::Result<()> {
+        self.write_due()
+    }
+}

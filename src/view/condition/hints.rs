@@ -1,0 +1,91 @@
+//! Notices the mistakes for which jq has no error: a field that no record has, and a number that is compared with text.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use jaq_json::Val;
+
+use super::fields::{Expectations, Expected, Step};
+
+pub(super) struct Hints(Vec<Expectation>);
+
+struct Expectation {
+    path: Vec<Step>,
+    expected: Expected,
+    /// Whether any record agrees with it, and whether any contradicts it.
+    is_met: AtomicBool,
+    is_missed: AtomicBool,
+}
+
+impl Hints {
+    pub(super) fn new(all: Expectations) -> Self {
+        let unseen =
+            |(path, expected)| Expectation { path, expected, is_met: false.into(), is_missed: false.into() };
+        Self(all.into_iter().map(unseen).collect())
+    }
+
+    pub(super) fn observe(&self, record: &Val) {
+        self.unmet().for_each(|one| one.observe(record, &one.path));
+    }
+
+    pub(super) fn texts(&self) -> impl Iterator<Item = String> {
+        self.unmet().filter(|one| one.is_missed.load(Ordering::Relaxed)).map(Expectation::text)
+    }
+
+    fn unmet(&self) -> impl Iterator<Item = &Expectation> {
+        self.0.iter().filter(|one| !one.is_met.load(Ordering::Relaxed))
+    }
+}
+
+impl Expectation {
+    /// Only the first missing step of a path counts as missed, so a typing error gets one hint.
+    fn observe(&self, value: &Val, rest: &[Step]) {
+        if let [Step::Member(name), rest @ ..] = rest
+            && let Some(member) = member_of(value, name)
+        {
+            return self.observe(member, rest);
+        }
+        let verdict = match (rest, value, self.expected) {
+            ([], _, Expected::Present)
+            | ([], Val::Num(_), Expected::Number)
+            | ([], Val::TStr(_), Expected::Text) => &self.is_met,
+            ([], Val::Null, _) => return,
+            ([], ..) => &self.is_missed,
+            ([Step::Each, rest @ ..], Val::Arr(items), _) => {
+                return items.iter().for_each(|item| self.observe(item, rest));
+            }
+            ([Step::Each, rest @ ..], Val::Obj(members), _) => {
+                return members.values().for_each(|item| self.observe(item, rest));
+            }
+            ([Step::Member(_)], _, Expected::Present) => &self.is_missed,
+            _ => return,
+        };
+        // A store for each record would slow the other threads down.
+        if !verdict.load(Ordering::Relaxed) {
+            verdict.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn text(&self) -> String {
+        let step = |step: &Step| match step {
+            Step::Member(name) => format!(".{name}"),
+            Step::Each => "[]".to_owned(),
+        };
+        let path: String = self.path.iter().map(step).collect();
+        match (self.expected, self.path.len()) {
+            (Expected::Present, 1) => format!("no record has the field {path}; did you mean .value{path}?"),
+            (Expected::Present, _) => format!("no record has the field {path}; --pretty shows the fields"),
+            (Expected::Number, _) => format!(
+                "{path} is compared with a number, but no record has a number there; ({path} | tonumber) converts text"
+            ),
+            (Expected::Text, _) => format!("{path} is compared with a text, but no record has a text there"),
+        }
+    }
+}
+
+fn member_of<'a>(value: &'a Val, name: &str) -> Option<&'a Val> {
+    let Val::Obj(members) = value else { return None };
+    members
+        .iter()
+        .find(|(own, _)| matches!(own, Val::TStr(text) if ***text == *name.as_bytes()))
+        .map(|(_, member)| member)
+}

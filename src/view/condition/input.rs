@@ -1,0 +1,165 @@
+//! The record as a filter sees it. `docs/filters.md` describes the members.
+
+use std::borrow::Cow;
+
+use jaq_json::{Map, Num, Val};
+
+use super::fields::Needed;
+use super::parsing;
+use super::program::Program;
+use crate::decode::headers::number_in;
+use crate::decode::{Part, RecordDecoder as _, SchemaDecoder, may_have_convention};
+use crate::format::record::{Header, Record};
+use crate::view::formats::encoding::Encoding;
+use crate::view::formats::renderer::Renderer;
+
+const MEMBERS: [(&str, Member); 10] = [
+    ("topic", Member::Topic),
+    ("partition", Member::Partition),
+    ("offset", Member::Offset),
+    ("timestamp", Member::Timestamp),
+    ("key", Member::Content(Part::Key)),
+    ("value", Member::Content(Part::Value)),
+    ("headers", Member::Headers),
+    ("key_json", Member::Json(Part::Key)),
+    ("value_json", Member::Json(Part::Value)),
+    ("header_pairs", Member::HeaderPairs),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Member {
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    Content(Part),
+    Headers,
+    /// Like `Content`, but null in place of a text.
+    Json(Part),
+    HeaderPairs,
+}
+
+/// Makes the filter's input for the records of one partition.
+pub(super) struct Input<'a> {
+    members: Vec<(Val, Member, &'a Needed)>,
+    renderer: &'a Renderer,
+    decoder: Option<SchemaDecoder>,
+}
+
+/// Whether a filter may read the key, or the value.
+pub(super) fn reads(program: &Program, part: Part) -> bool {
+    members_for(program).any(|(_, member, _)| [Member::Content(part), Member::Json(part)].contains(&member))
+}
+
+/// The second forms of members exist only if the filter spells their names. Otherwise `..` would find each value twice.
+fn members_for(program: &Program) -> impl Iterator<Item = (&'static str, Member, &Needed)> {
+    let needed =
+        MEMBERS.into_iter().filter_map(|(name, member)| Some((name, member, program.needed.member(name)?)));
+    needed.filter(|(name, member, _)| {
+        !matches!(member, Member::Json(_) | Member::HeaderPairs) || program.text.contains(name)
+    })
+}
+
+impl<'a> Input<'a> {
+    pub(super) fn new(program: &'a Program, renderer: &'a Renderer) -> Self {
+        let members =
+            members_for(program).map(|(name, member, needed)| (Val::utf8_str(name), member, needed));
+        Self {
+            members: members.collect(),
+            renderer,
+            decoder: renderer.schema_decoder().map(SchemaDecoder::for_filter),
+        }
+    }
+
+    /// This may wait for a registry.
+    pub(super) fn of(&self, record: &Record<'_>, scratch: &mut Vec<u8>) -> Result<Val, String> {
+        let mut object = Map::default();
+        for (name, member, needed) in &self.members {
+            let value = match *member {
+                Member::Topic => text(self.renderer.name.topic.as_bytes()),
+                Member::Partition => integer(self.renderer.name.partition.into()),
+                Member::Offset => integer(record.offset.0),
+                Member::Timestamp if record.timestamp.is_none() => Val::Null,
+                Member::Timestamp => integer(record.timestamp.0),
+                Member::Content(part) => self.content(record, part, needed, scratch)?,
+                Member::Json(part) => {
+                    let json = self.decoded(record, part, scratch)?.or(part.of(record));
+                    json.and_then(|json| parsed(json, needed)).transpose()?.unwrap_or_default()
+                }
+                Member::Headers => {
+                    let is_needed = |header: &Header<'_>| needed.member(&lossy(header.name)).is_some();
+                    Val::obj(
+                        record.headers.iter().filter(is_needed).map(|header| pair(header).into()).collect(),
+                    )
+                }
+                Member::HeaderPairs => {
+                    record.headers.iter().map(|header| Val::from_iter(pair(header))).collect()
+                }
+            };
+            object.insert(name.clone(), value);
+        }
+        Ok(Val::obj(object))
+    }
+
+    fn content(
+        &self,
+        record: &Record<'_>,
+        part: Part,
+        needed: &Needed,
+        scratch: &mut Vec<u8>,
+    ) -> Result<Val, String> {
+        let Some(bytes) = part.of(record) else { return Ok(Val::Null) };
+        let encoding = part.choose([self.renderer.encodings.key, self.renderer.encodings.value]);
+        if encoding.is_plain() {
+            return Ok(self.renderer.text_of(record, part, scratch).map(text).unwrap_or_default());
+        }
+        // Most keys of digits are ids, which people compare with a text.
+        let may_be_json =
+            part == Part::Value || encoding == Encoding::Json || matches!(bytes.first(), Some(b'{' | b'['));
+        let json = self.decoded(record, part, scratch)?.or(may_be_json.then_some(bytes));
+        json.and_then(|json| parsed(json, needed)).unwrap_or_else(|| Ok(text(bytes)))
+    }
+
+    fn decoded<'s>(
+        &self,
+        record: &Record<'_>,
+        part: Part,
+        json: &'s mut Vec<u8>,
+    ) -> Result<Option<&'s [u8]>, String> {
+        if !self.renderer.may_decode(record) && !may_have_convention(record) {
+            return Ok(None);
+        }
+        json.clear();
+        let decoded = match &self.decoder {
+            Some(decoder) => {
+                decoder.prepare_for(record, part).map_err(|error| error.to_string())?;
+                decoder.decode(record, part, json)
+            }
+            None => self.renderer.decode(record, part, json),
+        };
+        Ok(decoded.map(|_| &json[..]))
+    }
+}
+
+/// As in jq, a byte order mark is skipped, and bytes that are not UTF-8 are replaced.
+fn parsed(json: &[u8], needed: &Needed) -> Option<Result<Val, String>> {
+    parsing::needed_of(lossy(json).trim_start_matches('\u{feff}'), needed)
+}
+
+/// `from_utf8` is several times as fast as `from_utf8_lossy`.
+fn lossy(bytes: &[u8]) -> Cow<'_, str> {
+    std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+}
+
+fn pair(header: Header<'_>) -> [Val; 2] {
+    let number = number_in(header).map(|(_, number)| integer(number));
+    [text(header.name), number.or_else(|| header.value.map(text)).unwrap_or_default()]
+}
+
+fn text(bytes: &[u8]) -> Val {
+    Val::utf8_str(bytes.to_vec())
+}
+
+fn integer(number: i64) -> Val {
+    Val::Num(Num::from_integral(number))
+}

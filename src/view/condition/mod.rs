@@ -1,0 +1,23 @@
+//! Chooses records by `--key` and `--where`. Only commands use it: a filter can read the environment, and run for ever.
+//!
+//! | module | content |
+//! |---|---|
+//! | `choice` | decides whether a record is chosen, and counts the records on which the filter fails |
+//! | `program`, `syntax` | compiles and runs a filter; parses and checks it |
+//! | `builtins`, `regex`, `rewriting` | the functions and operators that replace those of jaq |
+//! | `fields` | finds the fields that a filter reads |
+//! | `input`, `parsing` | the record as a filter sees it; parses only the needed fields of JSON |
+//! | `hints` | notices fields that no record has |
+
+mod builtins;
+mod choice;
+mod fields;
+mod hints;
+mod input;
+mod parsing;
+mod program;
+mod regex;
+mod rewriting;
+mod syntax;
+
+pub(crate) use choice::{Chooser, Condition, MissingSchemas};

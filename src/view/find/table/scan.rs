@@ -1,0 +1,139 @@
+//! Reads the keys of a table's partitions, and finds out whether a log still has all records of an earlier time.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::format::batch::{Decoder, Header};
+use crate::log::keys::index_error;
+use crate::log::keys::latest::{Update, Updates};
+use crate::units::{Offset, Timestamp};
+use crate::view::error::ViewError;
+use crate::view::find::cursor::{Cursor, Stop, Taken};
+use crate::view::records::partition_view::PartitionView;
+use crate::view::records::visible::Visible;
+use crate::view::scope::Isolation;
+
+/// A thread hands its updates over when it has this many.
+const STEP_RECORDS: usize = 1 << 16;
+
+pub(super) struct Scan<'a> {
+    pub(super) updates: Mutex<Updates<'a>>,
+    pub(super) seed: u64,
+    pub(super) isolation: Isolation,
+    pub(super) time: Option<Timestamp>,
+}
+
+/// The facts about one partition that the user should know.
+pub(super) struct Findings {
+    pub(super) keyless: u64,
+    /// The reason why records of the table's time may be gone.
+    pub(super) doubt: Option<String>,
+}
+
+/// The traces of compaction in a log, and their place relative to the table's time.
+#[derive(Default)]
+struct History {
+    /// The offset at which a log without holes goes on.
+    next: i64,
+    /// The offset behind the last removed record.
+    removed_end: Option<i64>,
+    /// The offset behind the last record before the time, and that of the first record which isn't before it.
+    early_end: i64,
+    first_late: Option<i64>,
+    keyless: u64,
+}
+
+impl Scan<'_> {
+    pub(super) fn partition(
+        &self,
+        lane: u32,
+        view: &Arc<PartitionView>,
+        offsets: &Range<Offset>,
+    ) -> Result<Findings, ViewError> {
+        let snapshot = view.snapshot(self.isolation)?;
+        let mut cursor = Cursor::new(view.clone(), offsets.clone());
+        let mut history = History { next: offsets.start.0, early_end: offsets.start.0, ..History::default() };
+        let mut decoder = Decoder::default();
+        let mut found = Vec::new();
+        let mut stop = Stop::Enough;
+        while cursor.next < offsets.end && !matches!(stop, Stop::End | Stop::Limit) {
+            stop = cursor.read_segment(&snapshot.listed_anew(), None, &mut |reader, batch, _| {
+                let before = found.len();
+                let visited = reader.visit(batch, &mut decoder, |records| {
+                    self.add(lane, records, offsets.end, &mut found, &mut history);
+                })?;
+                // A batch shows no record unless all of its records can be read.
+                if visited.result.is_none() {
+                    found.truncate(before);
+                    history.add_hidden(&batch.header);
+                }
+                let is_enough = batch.header.last_offset.next() >= offsets.end || found.len() >= STEP_RECORDS;
+                Ok(Taken { damage: visited.damage, is_enough })
+            })?;
+            let mut updates = self.updates.lock();
+            found
+                .drain(..)
+                .try_for_each(|update| updates.add(update))
+                .map_err(|error| index_error(&view.partition, error))?;
+        }
+        history.skip_to(offsets.end.0);
+        Ok(Findings {
+            keyless: history.keyless,
+            doubt: self.time.and_then(|_| history.doubt(view, offsets.start)),
+        })
+    }
+
+    fn add(
+        &self,
+        lane: u32,
+        records: &mut Visible<'_>,
+        end: Offset,
+        found: &mut Vec<Update>,
+        history: &mut History,
+    ) {
+        for record in records.filter(|record| record.offset < end) {
+            history.skip_to(record.offset.0);
+            history.next = record.offset.next().0;
+            if self.time.is_some_and(|time| record.timestamp >= time) {
+                history.first_late.get_or_insert(record.offset.0);
+                continue;
+            }
+            history.early_end = history.next;
+            match record.key {
+                Some(key) => found.push(Update::new(self.seed, lane, record.offset, key, record.value)),
+                None => history.keyless += 1,
+            }
+        }
+    }
+}
+
+impl History {
+    /// Notes that the offsets up to `offset` have no record.
+    fn skip_to(&mut self, offset: i64) {
+        if offset > self.next {
+            self.removed_end = Some(offset);
+        }
+    }
+
+    /// Markers and aborted records take offsets too.
+    fn add_hidden(&mut self, header: &Header) {
+        self.skip_to(header.first_known().0);
+        self.next = header.last_offset.next().0;
+    }
+
+    /// Compaction changes the table only if it removes an early record in favour of a late one, which may be gone too.
+    fn doubt(&self, view: &PartitionView, start: Offset) -> Option<String> {
+        if start.0 > 0 {
+            return Some(format!("retention or compaction has removed the offsets below {start}"));
+        }
+        let removed_end = self.removed_end?;
+        // The cleaner writes its checkpoint after its work, so that of a running broker may be outdated.
+        let is_current = |cleaned: &Offset| cleaned.0 >= removed_end && !view.partition.is_in_use();
+        let cleaned = view.partition.cleaned_below().filter(is_current).map_or(i64::MAX, |cleaned| cleaned.0);
+        let may_have_used_late =
+            removed_end > self.early_end || self.first_late.is_some_and(|late| late < cleaned);
+        may_have_used_late.then(|| "compaction has removed records".to_owned())
+    }
+}

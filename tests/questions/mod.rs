@@ -1,0 +1,43 @@
+//! The flags that choose records, filters, tables and bookmarks. jq and Kafka's consumer say what is right.
+
+mod bookmarks;
+mod brokers;
+mod filters;
+mod flags;
+mod tables;
+
+use std::path::Path;
+
+use crate::common::sample;
+use crate::common::script::bash;
+
+/// Returns the output and the messages of a script that must end with this status. It stops at its first failure.
+#[track_caller]
+fn run(directory: &impl AsRef<Path>, code: i32, script: &str) -> (String, String) {
+    let (got, output, said) = bash(directory.as_ref(), &format!("set -e -f -o pipefail; {script}"));
+    assert_eq!(got, code, "{script:.1000}: {output:.1000}{said}");
+    (output, said)
+}
+
+/// Returns the output of a script that must succeed without a message.
+#[track_caller]
+fn quiet(directory: &impl AsRef<Path>, script: &str) -> String {
+    let (output, said) = run(directory, 0, script);
+    assert_eq!(said, "", "{script:.1000}");
+    output
+}
+
+/// Returns the output of a script that must end with this status and message.
+#[track_caller]
+fn says(directory: &impl AsRef<Path>, code: i32, script: &str, message: &str) -> String {
+    let (output, said) = run(directory, code, script);
+    assert!(said.contains(message), "{script:.1000}: {said}");
+    output
+}
+
+#[test]
+fn the_manual_shows_real_output() {
+    for page in ["docs/filters.md", "docs/bookmarks.md"] {
+        sample::check_document(page, 3, sample::data().path());
+    }
+}
