@@ -109,7 +109,7 @@ fn print_plan(plan: &Plan) {
         println!("the group {group} gets {}", counted(offsets, "offset"));
     }
     for TopicPlan { name, source, extent, conflicts, .. } in &plan.topics {
-        if source.to.is_some() {
+        if source.bounds.has_end() {
             println!(
                 "{name}: --to leaves out {} behind a newer one",
                 counted(extent.older_left_out, "older record")

@@ -71,6 +71,14 @@ impl Bounds {
 }
 
 impl TopicBounds {
+    pub(crate) fn until(time: Option<Timestamp>) -> Self {
+        Self { fixed: [None, time.map(Bound::Time)], groups: [None, None] }
+    }
+
+    pub(crate) const fn has_end(&self) -> bool {
+        self.fixed[1].is_some() || self.groups[1].is_some()
+    }
+
     /// Returns the start and the end.
     pub(crate) fn of(&self, partition: &TopicPartition) -> [Option<Bound>; 2] {
         let commit = |group: &Group| {

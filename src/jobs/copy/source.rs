@@ -29,8 +29,6 @@ pub(crate) struct Source {
     pub(crate) isolation: Isolation,
     pub(crate) bounds: TopicBounds,
     pub(crate) condition: Arc<Condition>,
-    /// The time to which a restore goes back.
-    pub(crate) to: Option<Bound>,
     pub(crate) follows: bool,
     /// See [`Wanted`].
     pub(crate) passes_open_transactions: bool,
@@ -48,7 +46,6 @@ impl Source {
             isolation: isolation.unwrap_or(Isolation::ReadCommitted),
             bounds: TopicBounds::default(),
             condition: Arc::default(),
-            to: None,
             follows: false,
             passes_open_transactions: false,
             planned_ends: BTreeMap::new(),
@@ -83,7 +80,7 @@ impl Source {
         let id = view.partition.name.partition;
         let Self { isolation, passes_open_transactions, .. } = *self;
         let [_, typed_end] = self.bounds.of(&view.partition.name);
-        let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(self.to).or(typed_end);
+        let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(typed_end);
         Wanted { view, isolation, passes_open_transactions, from, to }.simplified(&self.fs)
     }
 

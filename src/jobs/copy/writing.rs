@@ -199,7 +199,7 @@ impl Transfer<'_> {
         if ended.is_ok() {
             state.open_requests = earlier_requests;
         }
-        if is_at_end && self.source.to.is_none() {
+        if is_at_end && !self.source.bounds.has_end() {
             state.note_caught_up(planned);
         }
         let stage = if is_at_end || ended.is_ok() && state.run.has_caught_up {

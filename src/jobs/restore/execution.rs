@@ -154,7 +154,8 @@ impl Restore<'_> {
                     source.topic.as_str(),
                     source.planned_ends.get(&view.partition.name.partition).copied(),
                 ));
-                wanted.push(Wanted { to: source.to, ..source.wanted(view, None) });
+                let [_, to] = source.bounds.of(&view.partition.name);
+                wanted.push(Wanted { to, ..source.wanted(view, None) });
             }
         }
         let now =

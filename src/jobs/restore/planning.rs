@@ -15,7 +15,7 @@ use crate::jobs::destination::{Destination, check_topic};
 use crate::jobs::observer::{Observer, counted};
 use crate::jobs::selection::{some_of, topics_in};
 use crate::log::side_by_side::Crew;
-use crate::reader::bounds::Bound;
+use crate::reader::bounds::TopicBounds;
 use crate::units::TopicPartition;
 
 impl<'a> Restore<'a> {
@@ -152,7 +152,7 @@ impl<'a> Restore<'a> {
         let options = &self.source.options;
         let source = Source {
             // A record may be older than its schema.
-            to: self.request.to.filter(|_| topic != options.schemas_topic).map(Bound::Time),
+            bounds: TopicBounds::until(self.request.to.filter(|_| topic != options.schemas_topic)),
             passes_open_transactions: true,
             ..Source::new(self.source.clone(), topic, options.chosen_for(topic).isolation)
         };

@@ -15,7 +15,6 @@ use super::plan::{Plan, Restore, TopicPlan};
 use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::LogError;
-use crate::reader::bounds::Bound;
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, count};
 use crate::reader::rounds::{self, Receiver};
@@ -73,7 +72,7 @@ impl Restore<'_> {
             let may_expire = topic.target.retention(RETENTION_MS).is_some() && !self.request.allows_expired;
             for_age.extend(piece(planned.offsets.clone()).filter(|_| may_expire));
             for_ids.extend(piece(planned.offsets.clone()).filter(|_| topic.ids.is_some()));
-            if matches!(topic.source.to, Some(Bound::Time(_))) {
+            if topic.source.bounds.has_end() {
                 behind_cut.extend(piece(planned.offsets.end..planned.snapshot.end()?));
             }
         }
