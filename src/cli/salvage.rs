@@ -98,7 +98,7 @@ fn text_of(report: &Report, writing: Writing) -> String {
     let verb = if writing == Writing::Files { "kept" } else { "would keep" };
     let partitions = report.partitions.len();
     let _ = writeln!(text, "{verb} {}, {}", counted(partitions, "partition"), counts(&kept));
-    let _ = writeln!(text, "left {pieces} pieces, {bytes} bytes");
+    let _ = writeln!(text, "left {}, {bytes} bytes", counted(pieces, "piece"));
     text
 }
 
@@ -107,7 +107,8 @@ fn add_partition(text: &mut String, partition: &PartitionReport) {
     let _ =
         write!(text, "{}: kept {}, log start {log_start}, log end {log_end}", Printable(name), counts(kept));
     if kept.absent > 0 {
-        let _ = write!(text, ", {} offsets between are in no batch", kept.absent);
+        let verb = if kept.absent == 1 { "is" } else { "are" };
+        let _ = write!(text, ", {} between {verb} in no batch", counted(kept.absent, "offset"));
     }
     text.push('\n');
     for left in &partition.left {

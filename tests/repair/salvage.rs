@@ -372,13 +372,13 @@ fn salvage_reports_kept_and_skipped_data() {
     assert!(!Path::new(new).exists(), "a dry run writes nothing");
     let (code, text, error) = run(&["-o", new, &source]);
     assert_eq!((code, error.as_str()), (1, ""));
-    assert_eq!(text.replace("kept 1 partitions", "would keep 1 partitions"), dry);
+    assert_eq!(text.replace("kept 1 partition,", "would keep 1 partition,"), dry);
     let expected = "\
         seg-size-0: kept 3 segments, 19 batches, 72 records, 8617 bytes, log start 0, log end 80, \
         8 offsets between are in no batch\n  \
         left 00000000000000000025.log at 1429, 1047 bytes, offsets 36 to 43: \
         checksum is 0xd5c68c82, the batch says 0x9a92e59d\n\
-        kept 1 partitions, 3 segments, 19 batches, 72 records, 8617 bytes\nleft 1 pieces, 1047 bytes\n";
+        kept 1 partition, 3 segments, 19 batches, 72 records, 8617 bytes\nleft 1 piece, 1047 bytes\n";
     assert_eq!(text, expected);
     // The salvaged directory is intact, so salvaging it again skips nothing.
     let again = out.path().join("again");

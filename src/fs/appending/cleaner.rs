@@ -27,6 +27,7 @@ use crate::log::upkeep::compaction::Compacted;
 use crate::log::upkeep::removal;
 use crate::log::upkeep::work::{Job, RetentionResult};
 use crate::units::TopicPartition;
+use crate::units::printable::counted;
 
 /// How often the thread checks whether retention or compaction is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -170,7 +171,7 @@ impl CleanerThread {
         let done = catch_unwind(AssertUnwindSafe(|| match task {
             Task::Retention => job.retain().map(|retained| {
                 self.removed.retained(&retained);
-                (retained.segments > 0).then(|| format!("deleted {} segments", retained.segments))
+                (retained.segments > 0).then(|| format!("deleted {}", counted(retained.segments, "segment")))
             }),
             Task::Compaction => job.compact(map_bytes, &|_| {}).map(|compacted| {
                 let compacted = compacted?;
