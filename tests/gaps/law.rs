@@ -57,8 +57,7 @@ struct Case {
 #[test]
 fn each_command_is_held_to_the_law_or_reads_no_topic() {
     let help = topicfs().arg("--help").succeed();
-    let lines =
-        help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let lines = help.lines().take_while(|line| *line != "Options:");
     let commands: BTreeSet<_> = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
     let checked = READERS
         .map(|(name, _)| name)

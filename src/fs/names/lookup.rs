@@ -393,7 +393,12 @@ mod tests {
     /// Compares the types of all listed names below `directory`, and of names that no listing has.
     fn compare(fs: &Fs, directory: &Node, depth: usize) -> usize {
         let unlisted = "all schemas orders@decoded table table.jsonl ..2026-11-23 0@committed 0@decoded groups @topicfs log by-key by-time today follow tail-1 0 0.json 0..1 0..1.tsv group-warehouse group-warehouse.. 23 2026-11-28 2026.txt";
-        let listed = fs.list_sorted(directory).unwrap().into_iter().take(16).map(|entry| entry.name);
+        let entries = match fs.list_sorted(directory) {
+            // A period of a whole topic can't list its records.
+            Err(FsError::Refused { .. }) if matches!(directory, Node::OfAll(..)) => Vec::new(),
+            entries => entries.unwrap(),
+        };
+        let listed = entries.into_iter().take(16).map(|entry| entry.name);
         let mut count = 0;
         for name in listed.chain(unlisted.split(' ').map(OsString::from)) {
             let Ok(node) = fs.child(directory, &name) else { continue };
