@@ -209,3 +209,23 @@ fn filters_tables_and_bookmarks_of_a_thousand_partitions_share_their_requests() 
         assert_eq!(run_cheaply(&cluster, directory.path(), &script).0.lines().count(), lines, "{script}");
     }
 }
+
+/// Each partition is larger than its first fetch would be if all were read side by side. Together they take several waves.
+#[test]
+fn a_table_and_a_filter_of_one_partition_after_the_other_share_their_requests() {
+    let cluster = SimulatedCluster::start(400, 0);
+    let directory = tempfile::tempdir().unwrap();
+    for (partition, batch) in (0..400).flat_map(|partition| (0..8).map(move |batch| (partition, batch))) {
+        let keyed = |number: i64| record(partition, batch * 50 + number, 700).with_key([number as u8]);
+        cluster.with(|state| state.logs[partition].append((0..50).map(keyed).collect()));
+    }
+    for (arguments, lines) in
+        [("t/table", "20000\n"), ("--where true t/table", "20000\n"), ("--where true 't/*/log'", "160000\n")]
+    {
+        let script = format!(
+            "rm -rf cache; topicfs cat -o cache_dir=$PWD/cache {} {arguments} | wc -l",
+            cluster.spec()
+        );
+        assert_eq!(run_cheaply(&cluster, directory.path(), &script).0, lines);
+    }
+}

@@ -1,4 +1,4 @@
-//! Puts the chosen records of all partitions in order: by file, then by time, then by partition.
+//! Puts the chosen records of all partitions in order: by section, then by time, then by partition.
 //!
 //! A record is written when no partition can bring an earlier one. A partition without a waiting record is known to have none
 //! before the newest time that it has read, so rare hits don't wait for the end of the log.
@@ -8,7 +8,7 @@ use std::collections::binary_heap::PeekMut;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io;
 
-use super::rendering::{BEFORE_ALL, Rendered};
+use super::rendering::{BEFORE_ALL, Rendered, Section};
 use crate::jobs::bookmark::Step;
 use crate::units::Timestamp;
 
@@ -17,8 +17,8 @@ const WRITE_BYTES: usize = 256 << 10;
 /// Takes the number of a file, and whole records of it. Its first call for each file has the header, which may be empty.
 pub(super) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + Send);
 
-/// The file, the time and the lane.
-type Rank = (usize, Timestamp, usize);
+/// The section, the time and the lane.
+type Rank = (Section, Timestamp, usize);
 
 pub(super) struct Merge<'a> {
     queues: Vec<Queue>,
@@ -28,7 +28,7 @@ pub(super) struct Merge<'a> {
 }
 
 struct Queue {
-    file: usize,
+    section: Section,
     turns: VecDeque<(Rendered, Step)>,
     /// The number of written hits in the first turn.
     written: usize,
@@ -64,9 +64,9 @@ impl<'a> Merge<'a> {
         Self { queues: Vec::new(), ranks: BinaryHeap::new(), output }
     }
 
-    pub(super) fn add_lane(&mut self, file: usize) {
+    pub(super) fn add_lane(&mut self, section: Section) {
         self.queues.push(Queue {
-            file,
+            section,
             turns: VecDeque::new(),
             written: 0,
             newest: BEFORE_ALL,
@@ -100,13 +100,13 @@ impl<'a> Merge<'a> {
     pub(super) fn write_due(&mut self) -> io::Result<Vec<Step>> {
         let mut steps = Vec::new();
         while let Some(mut first) = self.ranks.peek_mut() {
-            let Reverse((file, time, lane)) = *first;
+            let Reverse((section, time, lane)) = *first;
             let queue = &mut self.queues[lane];
             let next_time = queue.next_time(&mut steps);
             if next_time > time {
-                *first = Reverse((file, next_time, lane));
+                *first = Reverse((section, next_time, lane));
             } else if let Some(text) = queue.take() {
-                self.output.push(file, text)?;
+                self.output.push(section.file, text)?;
             } else if queue.is_open {
                 break;
             } else {
@@ -124,7 +124,7 @@ impl<'a> Merge<'a> {
     fn rank(&mut self, lane: usize) {
         let queue = &mut self.queues[lane];
         if !std::mem::replace(&mut queue.is_ranked, true) {
-            self.ranks.push(Reverse((queue.file, queue.newest, lane)));
+            self.ranks.push(Reverse((queue.section, queue.newest, lane)));
         }
     }
 }

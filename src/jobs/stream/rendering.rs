@@ -6,9 +6,9 @@ use parking_lot::RwLock;
 
 use crate::log::LogError;
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::{Offset, Timestamp};
+use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::condition::Condition;
-use crate::view::find::passing::Passing;
+use crate::view::find::passing::{Filter, Passing};
 use crate::view::formats::format::Format;
 use crate::view::records::visible::{BatchDamage, Visible};
 
@@ -25,11 +25,20 @@ pub(super) struct Lane {
     pub(super) format: Format,
 }
 
+/// A part of the output whose lanes are merged by time: a file, or one partition of a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Section {
+    pub(super) file: usize,
+    partition: Option<PartitionId>,
+}
+
 pub(super) struct Rendering<'a> {
     pub(super) condition: &'a Condition,
     /// New partitions are added between two rounds.
     pub(super) lanes: &'a RwLock<Vec<Arc<Lane>>>,
     pub(super) order: Order,
+    /// The number of lanes that share the memory. `None` if no output waits longer than its round.
+    pub(super) sharing: Option<usize>,
     /// Replaces the formats of the lanes.
     pub(super) format: Option<Format>,
 }
@@ -55,6 +64,13 @@ pub(super) struct Hit {
     pub(super) text_end: usize,
 }
 
+impl Lane {
+    pub(super) fn section(&self) -> Section {
+        let is_table = matches!(self.records.filter, Filter::Table(_));
+        Section { file: self.file, partition: is_table.then(|| self.records.view.partition.name.partition) }
+    }
+}
+
 impl Rendered {
     pub(super) const fn memory_bytes(&self) -> usize {
         self.text.len() + self.hits.len() * size_of::<Hit>()
@@ -70,7 +86,7 @@ impl Work for Rendering<'_> {
         self.order
     }
 
-    fn begin(&self, _partitions: usize) -> Rendered {
+    fn begin(&self, partitions: usize) -> Rendered {
         Rendered {
             hits: Vec::new(),
             text: Vec::new(),
@@ -78,7 +94,7 @@ impl Work for Rendering<'_> {
             newest: BEFORE_ALL,
             first_time: None,
             unfinished: None,
-            turn_bytes: self.turn_bytes(),
+            turn_bytes: turn_bytes(self.sharing.unwrap_or(partitions)),
         }
     }
 
@@ -116,11 +132,12 @@ impl Work for Rendering<'_> {
     }
 }
 
-impl Rendering<'_> {
-    pub(super) fn turn_bytes(&self) -> usize {
-        (ROUND_BYTES / self.lanes.read().len().max(1)).clamp(MIN_TURN_BYTES, MAX_TURN_BYTES)
-    }
+/// Returns the output that each of so many lanes may have in a turn.
+pub(super) fn turn_bytes(lanes: usize) -> usize {
+    (ROUND_BYTES / lanes.max(1)).clamp(MIN_TURN_BYTES, MAX_TURN_BYTES)
+}
 
+impl Rendering<'_> {
     fn add_records(
         &self,
         lane: &Lane,

@@ -7,7 +7,7 @@ use parking_lot::RwLock;
 
 use super::last;
 use super::merge::{Merge, Sink};
-use super::rendering::{Lane, Rendered, Rendering};
+use super::rendering::{Lane, Rendered, Rendering, turn_bytes};
 use super::verdict::Verdict;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
@@ -25,6 +25,9 @@ use crate::units::{Offset, Period};
 use crate::view::condition::Condition;
 use crate::view::find::passing::{Filter, Passing};
 use crate::view::formats::format::Format;
+
+/// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
+const WAVE_OFFSETS: u64 = 1 << 16;
 
 pub(crate) struct Request<'a> {
     /// Files of records.
@@ -73,10 +76,10 @@ pub(crate) fn run(
     }
     fs.source.begin_scan();
     // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
-    let is_divisible = lanes.is_sorted_by(|one, next| one.file < next.file)
+    let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section())
         && !lanes.iter().any(|lane| lane.format.is_of_batches());
     let order = if is_divisible && !request.follows { Order::Consecutive } else { Order::Interleaved };
-    let work = Rendering { condition, lanes: &RwLock::default(), order, format: None };
+    let work = Rendering { condition, lanes: &RwLock::default(), order, sharing: None, format: None };
     let headers = files.iter().map(|file| format_of(file).header()).collect();
     let skip = if let Start::After(count) = request.start { count } else { 0 };
     let merge = Merge::new(sink, headers, skip);
@@ -130,7 +133,7 @@ impl Session<'_> {
         let plans = self.plan(&new)?;
         let mut pieces = Vec::new();
         for ((number, lane), plan) in (first_lane..).zip(&new).zip(plans) {
-            self.merge.add_lane(lane.file);
+            self.merge.add_lane(lane.section());
             let Ok(plan) = plan.inspect_err(|gap| self.verdict.add_fault(gap.to_string())) else { continue };
             self.verdict.add_gaps(&plan.snapshot, &plan.gaps);
             if self.is_endless(lane) {
@@ -212,16 +215,50 @@ impl Session<'_> {
         }
     }
 
-    /// Reads the records that exist, and returns the pieces that wait for more. A partition that is ahead of the others gets no turn.
-    fn catch_up(&mut self, mut pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
+    /// Reads the records that exist, and returns the pieces that wait for more.
+    fn catch_up(&mut self, pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
         pieces.iter().for_each(|piece| self.merge.open(piece.lane));
         let mut endless = Vec::new();
+        for wave in self.waves_of(pieces) {
+            endless.extend(self.read_wave(wave)?);
+        }
+        self.has_caught_up = true;
+        Ok(endless)
+    }
+
+    fn waves_of(&self, pieces: Vec<Piece>) -> Vec<Vec<Piece>> {
+        let lanes = self.work.lanes.read();
+        let mut waves: Vec<Vec<Piece>> = Vec::new();
+        let mut offsets = 0_u64;
+        for piece in pieces {
+            let left = piece.offsets();
+            let end = if left.end == NO_END { piece.snapshot.end().unwrap_or(left.start) } else { left.end };
+            let own = plan::count(&(left.start..end));
+            offsets = offsets.saturating_add(own);
+            let is_merged = |last: &Piece| lanes[last.lane].section() == lanes[piece.lane].section();
+            match waves.last_mut() {
+                Some(wave) if offsets <= WAVE_OFFSETS || wave.last().is_some_and(is_merged) => {
+                    wave.push(piece);
+                }
+                _ => {
+                    waves.push(vec![piece]);
+                    offsets = own;
+                }
+            }
+        }
+        waves
+    }
+
+    /// A partition that is ahead of the others gets no turn.
+    fn read_wave(&mut self, mut pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
+        let work = Rendering { sharing: Some(pieces.len()), ..*self.work };
+        let most_waiting = 2 * turn_bytes(pieces.len());
+        let mut endless = Vec::new();
         while !pieces.is_empty() {
-            let turn_bytes = self.work.turn_bytes();
             let mut due = Vec::from_iter(
-                pieces.extract_if(.., |piece| self.merge.waiting_bytes(piece.lane) <= 2 * turn_bytes),
+                pieces.extract_if(.., |piece| self.merge.waiting_bytes(piece.lane) <= most_waiting),
             );
-            rounds::round(self.fs, self.work, &mut due, self)?;
+            rounds::round(self.fs, &work, &mut due, self)?;
             for piece in due {
                 match piece.progress {
                     Progress::Open => pieces.push(piece),
@@ -232,7 +269,6 @@ impl Session<'_> {
                 }
             }
         }
-        self.has_caught_up = true;
         Ok(endless)
     }
 

@@ -106,10 +106,15 @@ impl Table {
         let Some((first, _)) = self.ranges.first() else { return Ok(Vec::new()) };
         let updates = Mutex::new(Updates::new(&first.shared.key_space));
         let scan = Scan { updates, seed: fastrand::u64(..), isolation: self.isolation, time: self.time };
-        let wanted = self.ranges.iter().filter(|(_, offsets)| !offsets.is_empty());
-        announce(wanted.map(|(view, offsets)| (&*view.partition, offsets.clone())));
+        // A cluster fetches ahead for a reader that takes one partition after the other. A bucket has to be told.
+        let far = self
+            .ranges
+            .iter()
+            .filter(|(view, offsets)| view.partition.has_far_files() && !offsets.is_empty());
+        announce(far.map(|(view, offsets)| (&*view.partition, offsets.clone())));
+        let crew = if first.partition.makes_segments() { Crew::of(1) } else { Crew::of_all_processors() };
         let mut findings = Vec::new();
-        Crew::of_all_processors().each(
+        crew.each(
             &Vec::from_iter((0..).zip(&self.ranges)),
             |(lane, (view, offsets))| scan.partition(*lane, view, offsets),
             |found| found.map(|found| findings.push(found)),

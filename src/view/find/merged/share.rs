@@ -44,7 +44,9 @@ pub(super) fn announce_shares<'a>(shares: impl Iterator<Item = (&'a Share, Offse
     for (share, from) in shares.filter(|(share, from)| *from < share.range().end) {
         let first = match share.records.passing().filter {
             Filter::Period(_) => share.records.first_offset()?,
-            Filter::Everything | Filter::Key(_) | Filter::ShownKey(_) | Filter::Table(_) => Some(from),
+            Filter::Everything | Filter::Key(_) | Filter::ShownKey(_) => Some(from),
+            // A table is read one partition after the other.
+            Filter::Table(_) => None,
         };
         wants.extend(first.map(|first| (&**share.partition(), first.max(from)..share.range().end)));
     }
