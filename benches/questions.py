@@ -32,7 +32,7 @@ TOPICS = {
     "keys-12": (CUSTOMER, KEYS, KEYS, 12),
     "updates-12": (CUSTOMER, KEYS, KEYS // 10, 12),
 }
-FILTERS = [".total > 98", '.order | test("47.1$")', "any(.items[]; .price > 50)", 'tojson | contains("order-4711")']
+FILTERS = [".total > 98", '.customer.id == "customer-4711"', ".items[1].quantity > 3", '.order | test("47.1$")', "any(.items[]; .price > 50)", 'tojson | contains("order-4711")']
 TABLES = ["keys-12/{}", "keys-12/{}.jsonl", "updates-12/{}", "keys-1/{}", "keys-1/0/{}", "keys-1/0/{}.jsonl"]
 
 

@@ -17,7 +17,7 @@ use crate::common::skipping::skip;
 
 /// The grammar of filters. `P` is a path, `C` a constant, `V` a value and `T` a test.
 const PATHS: &str = r#".value.a ; .value.b ; .value.a.b ; .value.b.a? ; .value["é"] ; .value.a[0] ; .value.b[]? ; .value.a[1:] ; .value.c
-    ; .value ; .key ; .headers.h ; .headers ; .offset ; .timestamp ; .partition ; .topic ; (.value | .a) ; .value[.key]? ; .value.a[-1].b?"#;
+    ; .value ; .key ; .headers.h ; .headers ; .offset ; .timestamp ; .partition ; .topic ; (.value | .a) ; .value[.key]? ; .value.a[-1].b? ; .value.b[0.5]"#;
 const CONSTANTS: &str =
     r#"0 ; 1 ; 2.5 ; -3 ; 100 ; null ; true ; "a" ; "" ; "Müller" ; "12" ; [] ; [1] ; {"a": 1}"#;
 const VALUES: &str = r#"P ; P ; P ; P ; C ; (V | length) ; (V + V) ; (V * 2) ; (10 / V) ; (V % 3) ; (V // V) ; (V | tonumber?) ; [V] ; (V | type)

@@ -43,11 +43,7 @@ def strflocaltime($format): _seconds | _strflocaltime($format);
 def todate: floor | todateiso8601;
 
 # `rewriting.rs` puts the following functions in the place of operators.
-def _index(container; $at):
-  container
-  | if $at | isstring then .[$at]
-    elif isobject or $at <= true then error("cannot index \(.) with \($at)")
-    else .[$at | if isnumber then floor end] end;
+def _index(container; $at): container | .[_position($at)];
 def first: _index(.; 0);
 def last: _index(.; -1);
 def _slice(container; $from; $to): container | if . != null then .[$from // 0 | floor:$to // length | ceil] end;

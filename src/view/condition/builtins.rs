@@ -6,6 +6,7 @@ use jaq_core::load::{self, Parser};
 use jaq_core::native::{self, Fun, bome, v};
 use jaq_core::{Cv, Error, RunPtr, ValXs};
 use jaq_json::{Val, ValR, read};
+use jaq_std::ValT as _;
 
 use super::fields::Needed;
 use super::parsing::{self, text_of};
@@ -19,9 +20,10 @@ pub(super) fn definitions() -> Option<Vec<Def<&'static str>>> {
 }
 
 pub(super) fn functions() -> impl Iterator<Item = Fun<Data>> {
-    let own: [native::Filter<RunPtr<Data>>; 6] = [
+    let own: [native::Filter<RunPtr<Data>>; 7] = [
         ("fromjson", v(0), |(_, input)| bome(from_json(&input))),
         ("_tonumber", v(0), |(_, input)| bome(to_number(input))),
+        ("_position", v(1), |(mut context, input)| bome(position_in(&input, context.pop_var()))),
         ("_test", v(2), |call| with_pattern(call, regex::test)),
         // jaq defines `match`, `capture`, `scan`, `splits` and `sub` by these three.
         ("matches", v(2), |call| {
@@ -44,6 +46,18 @@ fn with_pattern<'a>(
     let flags = context.pop_var();
     let pattern = context.pop_var();
     bome(regex::Search::new(&input, &pattern, &flags).map(|search| find(&search)))
+}
+
+/// Checks an index as jq does, and rounds it down. Written in jq's language, this would make `.items[0]` slower than jq.
+fn position_in(container: &Val, index: Val) -> ValR {
+    match (container, &index) {
+        (_, Val::TStr(_)) => Ok(index),
+        (Val::Obj(_), _) | (_, Val::Null | Val::Bool(_)) => {
+            Err(Error::str(format_args!("cannot index {container} with {index}")))
+        }
+        _ if index.is_int() => Ok(index),
+        _ => Ok(index.as_f64().map_or(index, |number| Val::from(number.floor() as isize))),
+    }
 }
 
 /// jaq's `fromjson` has no limit for the depth.

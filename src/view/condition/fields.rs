@@ -186,7 +186,7 @@ impl Analysis {
     }
 }
 
-fn constant_text(term: &Term<'_>) -> Option<String> {
+pub(super) fn constant_text(term: &Term<'_>) -> Option<String> {
     let Term::Str(None, parts) = term else { return None };
     let text = |part: &StrPart<&str, _>| match part {
         StrPart::Str(text) => Some((*text).to_owned()),

@@ -8,6 +8,7 @@ use jaq_core::load::parse::{BinaryOp, Pattern};
 use jaq_core::ops::Math;
 use jaq_core::path::{Opt, Part, Path};
 
+use super::fields::constant_text;
 use super::syntax::{Term, children};
 
 /// No filter can spell this name.
@@ -20,7 +21,7 @@ pub(super) fn rewrite(term: &mut Term<'_>) {
         Term::Path(head, path) => *term = take(&mut path.0).into_iter().fold(take(head), with_part),
         // If both sides have several results, jq goes through those of the right side in the outer loop.
         Term::BinOp(left, operator @ (BinaryOp::Math(_) | BinaryOp::Cmp(_)), right)
-            if !matches!(**right, Term::Num(_)) =>
+            if !matches!(**right, Term::Num(_)) && constant_text(right).is_none() =>
         {
             let body = applied(take(left), operator, Term::Var(RIGHT));
             *term = Term::BinOp(take(right), BinaryOp::Pipe(Some(Pattern::Var(RIGHT))), body.into());
