@@ -7,7 +7,7 @@
 //! one comes first.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -93,21 +93,10 @@ impl Archived {
 
     /// Adds the archived segments to `files` that are not there under a plain name.
     pub(in crate::log) fn resolve(self, files: &mut Vec<SegmentInfo>) {
-        let has_plain = !files.is_empty();
-        let mut missing: Vec<SegmentInfo> = Vec::new();
-        for (base, copies) in self.packed {
-            if !files.iter().any(|file| file.base == base) {
-                missing.extend(best(copies).map(|(best, _)| best));
-            }
-        }
-        if !has_plain {
-            for (base, copies) in self.tiered {
-                if !missing.iter().any(|file| file.base == base) {
-                    missing.extend(best(copies).map(|(best, _)| best));
-                }
-            }
-        }
-        files.append(&mut missing);
+        let tiered = files.is_empty().then_some(self.tiered).into_iter().flatten();
+        let mut bases: HashSet<_> = files.iter().map(|file| file.base).collect();
+        let missing = self.packed.into_iter().chain(tiered).filter(|(base, _)| bases.insert(*base));
+        files.extend(missing.filter_map(|(_, copies)| Some(best(copies)?.0)));
     }
 }
 
