@@ -19,6 +19,7 @@ mod cluster;
 mod common;
 mod connect;
 mod damage;
+mod engines;
 mod formats;
 mod gaps;
 mod harness;

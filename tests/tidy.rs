@@ -15,9 +15,10 @@ const LAYERS: [&str; 14] = [
 const SAME_LEVEL: [(&str, &str); 2] = [("config", "mount"), ("mount", "config")];
 
 /// The parts of `view`. Each may only import from itself and the ones before it.
-const VIEW: [&str; 13] = [
+const VIEW: [&str; 14] = [
     "formats",
     "condition",
+    "columns",
     "error",
     "scope",
     "lines",

@@ -9,6 +9,7 @@ mod groups;
 pub(super) mod overview;
 mod replicas;
 mod shared;
+mod splits;
 mod topics;
 pub(super) mod tunnel;
 pub mod upkeep;
@@ -34,6 +35,8 @@ pub use groups::GroupsArgs;
 pub(crate) use groups::ResetArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 pub use shared::{OptionArgs, ReportFormat};
+pub(crate) use splits::ProgramArgs;
+pub use splits::SplitsArgs;
 pub(crate) use topics::TopicOrder;
 pub use topics::TopicsArgs;
 pub use writing::{AppendArgs, CopyArgs};
@@ -73,6 +76,8 @@ pub enum Command {
     Tail(TailArgs),
     /// Search the keys, values and headers of all topics
     Grep(Box<GrepArgs>),
+    /// Divide topics into pieces that `cat --split` reads side by side
+    Splits(SplitsArgs),
     /// Show how far consumer groups are behind, and move their offsets
     Groups(GroupsArgs),
     /// Measure all partitions now, so that mounts know the sizes of large files at once
@@ -228,11 +233,13 @@ pub struct CatArgs {
     /// As for `mount`
     pub source: String,
     /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
-    #[arg(required = true)]
+    #[arg(required_unless_present = "split")]
     pub paths: Vec<String>,
     /// The flags that choose and show records.
     #[command(flatten)]
     pub(crate) print: PrintArgs,
+    #[command(flatten)]
+    pub(crate) program: ProgramArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,

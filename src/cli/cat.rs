@@ -18,21 +18,18 @@ use crate::units::printable::Printable;
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
-    let CatArgs { source, paths, print, options } = args;
-    if print.narrows() {
-        let paths = paths.iter().collect();
-        return Stream {
-            source,
-            paths,
-            print,
-            options,
-            start: Start::After(0),
-            follows: false,
-            has_titles: false,
-        }
-        .run();
-    }
+    let CatArgs { source, paths, print, program, options } = args;
     let (source, config) = print.load(options, source)?;
+    if print.narrows()
+        || print.is_arrow(&config.options.formats)
+        || program.split.is_some()
+        || program.types.is_some()
+    {
+        let paths = paths.iter().collect();
+        let start = Start::After(0);
+        return Stream { source: &source, paths, print, program, start, follows: false, has_titles: false }
+            .run(config);
+    }
     let fs = mount::open(&source, &config)?;
     let (look, mut code, mut hint) = (Look::of(print), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();

@@ -10,13 +10,14 @@ use super::{local_time, output};
 use crate::config::Config;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::ViewName;
-use crate::fs::options::Options;
+use crate::fs::options::{OnDamage, Options};
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::reader::bounds::Bounds;
 use crate::view::condition::{Condition, MissingSchemas};
 use crate::view::formats::format::{Format, Formats};
 use crate::view::scope::Isolation;
 
+const ARROW: &str = "arrow";
 /// How often a command without an end looks at its filter, and how long it stays silent after a failure.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const FAILURE_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,21 +35,13 @@ impl ChoiceArgs {
         condition.map(Arc::new).with_context(|| format!("--where '{:.200}'", filter.unwrap_or_default()))
     }
 
-    /// `path` is the first of those that the user has named.
     pub(super) fn bounds(&self, options: &Options, path: &str) -> anyhow::Result<Bounds> {
-        let bounds = Bounds::parse([self.from.clone(), self.to.clone()], options)?;
-        let topic = ViewName::parse(path.split('/').next().unwrap_or_default()).label;
-        local_time::note_bounds(options, topic, self.from.iter().chain(&self.to));
-        Ok(bounds)
+        bounds_of(&[self.from.clone(), self.to.clone()], options, path)
     }
 
-    /// `--committed` wins over the rules for single topics.
     pub(super) fn set_isolation(&self, options: &mut Options) {
         if self.committed {
-            let rules = options.topics.iter_mut().map(|rule| &mut rule.choices);
-            rules
-                .chain([&mut options.topic])
-                .for_each(|choices| choices.isolation = Some(Isolation::ReadCommitted));
+            read_committed(options);
         }
     }
 }
@@ -71,11 +64,23 @@ impl PrintArgs {
         from.is_some() || to.is_some() || key.is_some() || !filters.is_empty() || self.bookmark.is_some()
     }
 
-    /// Returns the format that the flags ask for. `--pretty` is made from `.jsonl`.
+    /// A user's own format of that name wins.
+    pub(super) fn is_arrow(&self, formats: &Formats) -> bool {
+        self.format.as_ref().is_some_and(|name| name.trim_start_matches('.') == ARROW)
+            && formats.of_extension(ARROW).is_none()
+    }
+
+    /// Returns the format that the flags ask for. `--pretty` is made from `.jsonl`, and Arrow from the records of a text file.
     pub(super) fn format(&self, formats: &Formats) -> anyhow::Result<Option<Format>> {
+        if self.is_arrow(formats) {
+            return Ok(Some(Format::Text));
+        }
         let Some(name) = &self.format else { return Ok(self.pretty.then_some(Format::Jsonl)) };
         let unknown = || {
-            anyhow!("--format {name}: expected one of {}", Vec::from_iter(formats.extensions()).join(", "))
+            anyhow!(
+                "--format {name}: expected one of {}, {ARROW}",
+                Vec::from_iter(formats.extensions()).join(", ")
+            )
         };
         formats.of_extension(name.trim_start_matches('.')).map(Some).ok_or_else(unknown)
     }
@@ -94,6 +99,29 @@ impl PrintArgs {
         let bookmark = Bookmark::open(path, fs, purpose, output::settle);
         bookmark.map(Some).with_context(|| format!("--bookmark {}", path.display()))
     }
+}
+
+/// Parses `--from` and `--to`. `path` is the first of those that the user has named.
+pub(super) fn bounds_of(
+    texts: &[Option<String>; 2],
+    options: &Options,
+    path: &str,
+) -> anyhow::Result<Bounds> {
+    let bounds = Bounds::parse(texts.clone(), options)?;
+    let topic = ViewName::parse(path.split('/').next().unwrap_or_default()).label;
+    local_time::note_bounds(options, topic, texts.iter().flatten());
+    Ok(bounds)
+}
+
+/// `--committed` wins over the rules for single topics.
+pub(super) fn read_committed(options: &mut Options) {
+    let rules = options.topics.iter_mut().map(|rule| &mut rule.choices);
+    rules.chain([&mut options.topic]).for_each(|choices| choices.isolation = Some(Isolation::ReadCommitted));
+}
+
+/// Makes `on_damage=error` the default, for output that a program reads.
+pub(super) fn fail_at_gaps(options: &mut Options) {
+    options.topic.on_damage.get_or_insert(OnDamage::Error);
 }
 
 /// Prints the failures of a filter and its hints, unless they were printed before. Returns whether it has judged all records.

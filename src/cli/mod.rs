@@ -10,6 +10,7 @@
 //! | [`demo`] | `demo` |
 //! | [`ls`], [`cat`], [`tail`], [`index`] | work on the same files without a mount |
 //! | `choice`, `stream` | obey the flags that choose and show records; `cat` and `tail` with these flags |
+//! | `arrow`, `splits` | print records in Arrow, and pieces of work, for other programs |
 //! | `topics` | lists topics, and describes one |
 //! | `grep` | searches the records of all topics |
 //! | [`groups`] | shows how far consumer groups are, and moves their offsets |
@@ -53,6 +54,7 @@ macro_rules! eprintln {
 
 pub mod append;
 pub mod args;
+mod arrow;
 mod backup;
 mod cache;
 pub mod cat;
@@ -89,6 +91,7 @@ pub mod recover;
 pub mod reindex;
 mod restore;
 pub mod salvage;
+mod splits;
 mod status;
 mod stream;
 pub mod tail;
@@ -155,6 +158,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Cat(args) => prepare_reading(level).and_then(|()| cat::run(args)),
         Command::Tail(args) => prepare_reading(level).and_then(|()| tail::run(args)),
         Command::Grep(args) => grep::run(args, level),
+        Command::Splits(args) => prepare_reading(level).and_then(|()| splits::run(args)),
         Command::Groups(args) if args.reset.execute => {
             prepare_changes(level).and_then(|()| groups::run(args))
         }

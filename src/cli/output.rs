@@ -11,6 +11,8 @@ use rustix::io::{Errno, ioctl_fionread};
 
 /// How long the reader of a pipe must stay after it has taken the last byte. `head` takes more than it prints, and then ends.
 const READER_TIME: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// Linux allows no more by default.
+const WIDE_PIPE_BYTES: usize = 1 << 20;
 
 static FAILURE: OnceLock<Errno> = OnceLock::new();
 
@@ -37,6 +39,11 @@ impl Write for Stdout {
 /// The error of the first write that has failed.
 pub(super) fn failure() -> Option<io::Error> {
     FAILURE.get().map(|errno| (*errno).into())
+}
+
+/// Lets a pipe hold more, so that this process and its reader take turns less often. Other outputs stay as they are.
+pub(super) fn widen_pipe() {
+    let _ = rustix::pipe::fcntl_setpipe_size(io::stdout(), WIDE_PIPE_BYTES);
 }
 
 /// Waits until the output is on its disk, or the reader of its pipe has taken it. Fails if that reader has ended.

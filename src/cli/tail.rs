@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 
-use super::args::{Lines, TailArgs};
+use super::args::{Lines, ProgramArgs, TailArgs};
 use super::messages::counted;
 use super::mount;
 use super::output::Stdout;
@@ -44,7 +44,8 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let TailArgs { print, options, .. } = args;
     // Each record of `--pretty` names its partition.
     let has_titles = !args.quiet && !print.pretty;
-    if print.narrows() {
+    let (source, config) = print.load(options, source)?;
+    if print.narrows() || print.is_arrow(&config.options.formats) {
         ensure!(
             args.follow || print.bookmark.is_none(),
             "tail takes --bookmark only with -f; cat prints all new records and ends"
@@ -53,9 +54,10 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             Lines::Last(count) => Start::Last(count),
             Lines::From(first) => Start::After(first.saturating_sub(1)),
         };
-        return Stream { source, paths, print, options, start, follows: args.follow, has_titles }.run();
+        let program = &ProgramArgs::default();
+        return Stream { source: &source, paths, print, program, start, follows: args.follow, has_titles }
+            .run(config);
     }
-    let (source, config) = print.load(options, source)?;
     let fs = mount::open(&source, &config)?;
     let (look, mut code, mut found) = (Look::of(print), ExitCode::SUCCESS, Vec::new());
     for pattern in paths {

@@ -41,7 +41,7 @@ pub(crate) use keys::option_words;
 pub(crate) use kind::local_timezone;
 pub(crate) use named::source_names;
 pub(crate) use text::read as read_text;
-pub(crate) use value::parse_duration;
+pub(crate) use value::{parse_duration, parse_size};
 pub use words::Caller;
 
 /// All settings that the user can choose.

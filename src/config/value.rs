@@ -139,7 +139,7 @@ const DURATIONS: &[(&[&str], u64)] =
     &[(&["ms"], 1), (&["s"], 1_000), (&["m", "min"], 60_000), (&["h"], 3_600_000), (&["d"], 86_400_000)];
 
 /// Parses `64MiB`, `64M`, `64MB` or `67108864`.
-fn parse_size(text: &str) -> Option<u64> {
+pub(crate) fn parse_size(text: &str) -> Option<u64> {
     parse_with_unit(text, SIZES)
 }
 

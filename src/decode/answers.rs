@@ -238,6 +238,17 @@ impl TopicSchemas {
         self.ask(id, |question| self.places.find(question))
     }
 
+    /// Returns the usable versions of the topic's subject, or the schemas that its rule names. The oldest comes first.
+    pub(super) fn versions(&self, part: Part) -> Vec<Arc<Schema>> {
+        let subject = match self.rule(part) {
+            Some(Rule { target: Target::Subject(subject), .. }) => subject.clone(),
+            Some(rule) => return Vec::from_iter(self.find_rule(part, rule)),
+            None => subject(&self.topic, part),
+        };
+        let id = SchemaId { part, kind: IdKind::Registry, number: 0 };
+        self.ask(id, |question| self.places.versions(Question { subject: &subject, ..question }))
+    }
+
     /// Returns the id of the newest version of a subject: of this kind if the registry has such ids, or else as Confluent's.
     pub(super) fn latest(&self, part: Part, subject: &str, kind: IdKind) -> Result<SchemaId, Miss> {
         self.ask(SchemaId { part, kind, number: 0 }, |question| {

@@ -172,12 +172,17 @@ impl SchemaDecoder {
 
     /// Returns the decoder whose JSON a filter sees. The options that only change the look of the output don't concern it.
     pub(crate) fn for_filter(&self) -> Self {
-        let style = Style { avro_json: AvroJson::Plain, is_readable: true, numbers: Numbers::Bare };
+        let style = Style {
+            avro_json: AvroJson::Plain,
+            is_readable: true,
+            numbers: Numbers::Bare,
+            tags_rivals: false,
+        };
         Self { style, ..self.clone() }
     }
 
     /// Returns `None` for null.
-    fn read(
+    pub(super) fn read(
         &self,
         record: &Record<'_>,
         part: Part,

@@ -56,7 +56,7 @@ pub(crate) struct Misfit {
 }
 
 impl Misfit {
-    pub(super) fn new(cause: impl fmt::Display) -> Self {
+    pub(crate) fn new(cause: impl fmt::Display) -> Self {
         Self { path: String::new(), cause: cause.to_string(), is_ambiguous: false }
     }
 
@@ -65,13 +65,18 @@ impl Misfit {
     }
 
     /// Makes the path begin at the enclosing object.
-    pub(super) fn in_member(mut self, name: &str) -> Self {
+    pub(crate) fn in_member(mut self, name: &str) -> Self {
         self.path.insert_str(0, &format!(".{name}"));
         self
     }
 
+    /// Returns the message for a place below `root`.
+    pub(crate) fn below(&self, root: &str) -> String {
+        format!("{root}{}: {}", self.path, self.cause)
+    }
+
     /// Makes the path begin at the enclosing array.
-    pub(super) fn in_item(mut self, index: usize) -> Self {
+    pub(crate) fn in_item(mut self, index: usize) -> Self {
         self.path.insert_str(0, &format!("[{index}]"));
         self
     }

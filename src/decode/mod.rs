@@ -18,6 +18,7 @@
 //! | `framing`, `ids` | how a record names its schema |
 //! | `avro`, `protobuf`, `plain` | the encodings |
 //! | `connect`, `window`, `headers` | the conventions of Connect, Streams and Spring, for the option `readable` |
+//! | `columns`, `column_schemas` | the types of keys and values in a table; the schemas that count for a column |
 //! | `style` | the settings of decoding and encoding |
 //! | `logical`, `decimal`, `time` | decimals, dates and times as text |
 //! | `fault`, `varint` | limits and errors; integers of variable length |
@@ -28,6 +29,8 @@
 
 mod answers;
 mod avro;
+mod column_schemas;
+mod columns;
 mod connect;
 mod decimal;
 mod decoder;
@@ -71,8 +74,11 @@ pub use stage::{Decoded, RecordDecoder, Schemas};
 pub use style::AvroJson;
 
 pub(crate) use answers::{KeyTexts, TopicSchemas};
+pub(crate) use column_schemas::{ColumnSchemas, TYPE_MEMBER};
+pub(crate) use columns::{ColumnType, Fit};
 pub(crate) use decoder::{SchemaDecoder, Way, may_have_convention};
 pub(crate) use encoder::{Compared, Described, Encoder, Line};
+pub(crate) use fault::Misfit;
 pub(crate) use framing::{
     Encoded, may_be_compressed, may_be_framed, may_have_framed_key, may_have_id, may_have_prefix,
 };
@@ -81,6 +87,7 @@ pub(crate) use migration::{Conflict, NewIds, UsedIds};
 pub(crate) use notes::{Effect, Note};
 pub(crate) use plain::PlainType;
 pub(crate) use style::{Provenance, Style};
+pub(crate) use time::Digits;
 pub(crate) use typed::{Input, Notation, Outcome};
 pub(crate) use usage::{Sampler, Usage};
 pub(crate) use used::NamedIds;

@@ -3,7 +3,7 @@
 //! Decoding must not fail, so a schema that was used stays in memory until the mount ends. Its text is kept compressed. Compiled forms
 //! are much larger, so the oldest of them are dropped, and made again when a record needs them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
 use md5::{Digest, Md5};
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decode::avro;
 use crate::decode::avro::container::read_payload;
+use crate::decode::columns::ColumnType;
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::framing::{Frame, Layout};
 use crate::decode::ids::Part;
@@ -191,6 +192,43 @@ impl Schema {
             Some(messages.types.clone())
         } else {
             None
+        }
+    }
+
+    /// Returns the type of its values in a table. JSON Schema leaves the fields open, so they stay JSON.
+    pub(super) fn column_type(
+        self: &Arc<Self>,
+        message: Option<&MessageDescriptor>,
+    ) -> Result<ColumnType, Misfit> {
+        match (&*self.compiled().map_err(Misfit::new)?, message) {
+            (Compiled::Avro(schema), _) => schema.column_type(),
+            (Compiled::Protobuf(messages), Some(message)) => messages.types.column_type(message),
+            _ => Ok(ColumnType::Json),
+        }
+    }
+
+    /// Returns the full name of an Avro record.
+    pub(super) fn record_name(self: &Arc<Self>) -> Option<String> {
+        let Compiled::Avro(schema) = &*self.compiled().ok()? else { return None };
+        schema.record_name().map(str::to_owned)
+    }
+
+    /// Returns the Protobuf message that a frame names, if that takes no decoding.
+    pub(super) fn message_in(self: &Arc<Self>, mut frame: Frame<'_>) -> Option<MessageDescriptor> {
+        let Compiled::Protobuf(messages) = &*self.compiled().ok()? else { return None };
+        messages.take_type(frame.layout, &mut frame.body).filter(|_| frame.layout != Layout::GlueZlib)
+    }
+
+    /// Returns the Protobuf messages with these names, or the first one for no name. Another language has one root without a message.
+    pub(super) fn messages_named(self: &Arc<Self>, names: &BTreeSet<&str>) -> Vec<Option<MessageDescriptor>> {
+        match self.compiled().as_deref() {
+            Ok(Compiled::Protobuf(messages)) if names.is_empty() => {
+                Vec::from_iter(messages.first().map(Some))
+            }
+            Ok(Compiled::Protobuf(messages)) => {
+                names.iter().filter_map(|name| messages.named(name)).map(Some).collect()
+            }
+            _ => vec![None],
         }
     }
 

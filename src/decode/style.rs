@@ -37,6 +37,8 @@ pub(crate) struct Style {
     /// The option `readable`: whether the conventions of Connect, Debezium, Streams and Spring are decoded.
     pub(crate) is_readable: bool,
     pub(crate) numbers: Numbers,
+    /// Whether an Avro union with several branches beside null names its branch, as the columns of a table do.
+    pub(crate) tags_rivals: bool,
 }
 
 /// The JSON of decimals, of Protobuf's 64-bit integers, and of floats that are not finite.

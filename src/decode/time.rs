@@ -7,18 +7,19 @@ use jiff::civil::{Date, DateTime, Time, date};
 use jiff::fmt::temporal::Pieces;
 
 const EPOCH: Date = date(1970, 1, 1);
-const DAY_S: i64 = 86_400;
+pub(super) const DAY_S: i64 = 86_400;
 
 /// The unit of a time, as the number of digits after the point.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Digits {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Digits {
     Millis = 3,
     Micros = 6,
     Nanos = 9,
 }
 
 impl Digits {
-    const fn per_second(self) -> i64 {
+    pub(super) const fn per_second(self) -> i64 {
         match self {
             Self::Millis => 1_000,
             Self::Micros => 1_000_000,

@@ -1,9 +1,14 @@
 //! Finds out whether a log still has a batch that was read earlier. A log that was cut and has grown again looks fine by its offsets.
 
+use std::path::Path;
+
 use crate::format::batch::Batch;
 use crate::format::recut;
+use crate::fs::mounted::Fs;
 use crate::log::LogError;
+use crate::log::append::topics;
 use crate::log::backup::topics::LastBatch;
+use crate::log::partition::Partition;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::snapshot::Snapshot;
 
@@ -44,4 +49,34 @@ pub(super) fn is_replaced(
     let has_other_bytes =
         is_comparable && current.crc.zip(last.crc).is_some_and(|(current, last)| current != last);
     Ok(current.leader_epoch != last.leader_epoch || has_other_bytes)
+}
+
+/// Returns the batch with the offset before `next`, if the log has one.
+pub(super) fn batch_before(snapshot: &Snapshot, next: Offset) -> Result<Option<LastBatch>, LogError> {
+    let found = if next > snapshot.start()? { snapshot.partition.find(next.plus(-1))? } else { None };
+    Ok(found.filter(|found| found.header.first_known() < next).map(|found| LastBatch::of(&found.header)))
+}
+
+/// Returns the text that tells a topic from an earlier one of its name; `None` before Kafka 2.8.
+pub(super) fn topic_id(fs: &Fs, partition: &Partition) -> Option<String> {
+    let id = match fs.source.services().brokers {
+        Some(cluster) => cluster.last_metadata().topic(&partition.name.topic)?.id,
+        None => topics::topic_id(partition.origin.directory()?),
+    };
+    id.map(|id| id.to_string())
+}
+
+/// A cluster stays the same under another address, and a directory under another spelling.
+pub(super) fn source_identity(fs: &Fs) -> String {
+    if let Some(id) =
+        fs.source.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone())
+    {
+        return format!("cluster {id}");
+    }
+    let absolute = |place: &str| {
+        Path::new(place)
+            .canonicalize()
+            .map_or_else(|_| place.trim_end_matches('/').to_owned(), |path| path.display().to_string())
+    };
+    Vec::from_iter(fs.source.spec.split(',').map(absolute)).join(",")
 }

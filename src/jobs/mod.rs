@@ -7,13 +7,14 @@
 //! | `copy` | transfers the records of one topic, also for a restore |
 //! | `compare` | compares the committed records of two sources |
 //! | `stream` | gives the records that the flags of `cat` and `tail` choose |
+//! | `splits` | divides topics into pieces for other processes |
 //! | `bookmark` | remembers how far a command has printed |
 //! | `selection` | the topics that patterns select |
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
 //! | `continuity` | finds out whether a log still goes on from a batch |
 //! | `destination` | opens and creates the topics that are written to |
 //! | `refused_configs` | names the settings of a topic that a cluster refuses |
-//! | `observer`, `status` | warnings and progress; the exit status for a gap |
+//! | `observer`, `status`, `faults` | warnings and progress; the exit status for a gap; counts the gaps that fail a job |
 
 pub(crate) mod backup;
 pub(crate) mod bookmark;
@@ -23,9 +24,11 @@ mod continuity;
 pub(crate) mod copy;
 mod descriptions;
 pub(crate) mod destination;
+mod faults;
 pub(crate) mod observer;
 mod refused_configs;
 pub(crate) mod restore;
 pub(crate) mod selection;
+pub(crate) mod splits;
 pub(crate) mod status;
 pub(crate) mod stream;

@@ -16,6 +16,8 @@ pub(crate) enum Reading {
     Stream(Scope),
     /// The same with a bookmark.
     Bookmark,
+    /// `splits`, and `cat` for a split or in Arrow. No person reads their warnings.
+    Program(Scope),
     Grep,
     /// Also `backup` and `restore`.
     Copy(Scope),
@@ -26,13 +28,14 @@ pub(crate) enum Reading {
 pub(crate) const fn of_gap(command: Reading, gap: &Gap) -> u8 {
     match (command, gap.cause()) {
         (Reading::Copy(_), Cause::AbsentPartition) => FOUND_WRONG,
+        (Reading::Program(scope), Cause::AbsentPartition) if scope.fail_on_damage => FOUND_WRONG,
         _ if !gap.is_fault() => 0,
-        (Reading::Stream(scope), _) if scope.fail_on_damage => FOUND_WRONG,
-        (Reading::Stream(_), Cause::Deleted) | (Reading::Bookmark, _) => FOUND_WRONG,
+        (Reading::Stream(scope) | Reading::Program(scope), _) if scope.fail_on_damage => FOUND_WRONG,
+        (Reading::Stream(_) | Reading::Program(_), Cause::Deleted) | (Reading::Bookmark, _) => FOUND_WRONG,
         (Reading::Grep, _) | (Reading::Copy(_), Cause::UnknownReplica) => COULD_NOT_RUN,
         (Reading::Copy(scope), _) if scope.fail_on_damage => COULD_NOT_RUN,
         (Reading::Copy(_), _) | (Reading::Topics(_), Cause::CutArchive | Cause::Unreadable) => FOUND_WRONG,
         (Reading::Topics(scope), _) if scope.fail_on_damage => FOUND_WRONG,
-        (Reading::Topics(_) | Reading::Stream(_), _) => 0,
+        (Reading::Topics(_) | Reading::Stream(_) | Reading::Program(_), _) => 0,
     }
 }

@@ -1,5 +1,6 @@
 //! The topics and partitions of all sources that the user has named.
 
+pub(crate) mod excerpts;
 mod tree;
 
 use std::collections::{BTreeSet, HashMap, HashSet};

@@ -32,6 +32,15 @@ pub fn return_large_buffers() {
     }
 }
 
+/// Undoes [`return_large_buffers`], for a stream that would have the kernel clear new pages for each of its buffers.
+pub(crate) fn keep_large_buffers() {
+    #[cfg(target_env = "gnu")]
+    for (parameter, bytes) in [(libc::M_MMAP_THRESHOLD, 16 << 20), (libc::M_TRIM_THRESHOLD, 64 << 20)] {
+        // SAFETY: mallopt takes two numbers; it is called before there is a second thread.
+        unsafe { libc::mallopt(parameter, bytes) };
+    }
+}
+
 /// Has all threads share two of glibc's arenas. Each arena keeps its freed memory, which adds up in a job with many short-lived threads.
 pub(crate) fn share_arenas() {
     #[cfg(target_env = "gnu")]

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::config::{Config, directories};
 use crate::fs::mounted::Fs;
-use crate::fs::options::Options;
+use crate::fs::options::{Cache, Options};
 use crate::log::LogError;
 use crate::log::archive::Access;
 use crate::log::catalog::Catalog;
@@ -36,6 +36,18 @@ pub(crate) fn uncached(catalog: Catalog, mut options: Options) -> Arc<Fs> {
     catalog.on_demand().inspect(|source| source.bypass_cache());
     options.cache_dir = None;
     Arc::new(Fs::of(catalog, options, String::new()))
+}
+
+/// Opens the files of a split, with the catalog that `open` makes. Nothing is kept on a disk, or looked for in the cache.
+pub(crate) fn open_excerpt(
+    config: &Config,
+    open: impl FnOnce(&Options, &Access) -> Result<Catalog, LogError>,
+) -> Result<Arc<Fs>, LogError> {
+    let options = Options { cache: Cache::Off, cache_dir: None, ..config.options.clone() };
+    options.check_schemas()?;
+    let catalog = open(&options, &options.archive_access())?;
+    catalog.unpack_in(options.unpack_room());
+    Ok(Arc::new(Fs::of(catalog, options, String::new())))
 }
 
 /// Opens a SOURCE for a command that needs no file system.

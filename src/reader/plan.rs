@@ -173,3 +173,10 @@ impl Plan {
 pub(crate) fn count(offsets: &Range<Offset>) -> u64 {
     offsets.end.max(offsets.start).0.abs_diff(offsets.start.0)
 }
+
+/// Divides a range into `parts` ranges whose lengths differ by one at most.
+pub(crate) fn equal_parts(offsets: Range<Offset>, parts: u64) -> impl Iterator<Item = Range<Offset>> {
+    let len = u128::from(count(&offsets));
+    let start_of = move |part: u64| offsets.start.plus((len * u128::from(part) / u128::from(parts)) as i64);
+    (0..parts).map(move |part| start_of(part)..start_of(part + 1))
+}

@@ -98,7 +98,7 @@ pub(crate) fn round<W: Work, R: Receiver<W::Output>>(
     ended.err().flatten().map_or(Ok(()), Err)
 }
 
-pub(super) fn crew(fs: &Fs, partitions: usize) -> Crew {
+pub(crate) fn crew(fs: &Fs, partitions: usize) -> Crew {
     // Nothing fetches a bucket ahead across partitions, so the work on each begins with a wait.
     let waiting = if fs.source.has_far_files() { partitions } else { 0 };
     let threads = Crew::of_all_processors().threads.max(waiting).min(MAX_THREADS);

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`formats`] | one record as bytes |
 //! | `condition` | the records that `--key` and `--where` choose |
+//! | `columns` | records as an Arrow stream |
 //! | [`error`], [`scope`] | errors; which records a reader sees, and how much it may read |
 //! | [`lines`] | lines of append files as records |
 //! | [`caches`] | memory and measurements that outlive a request |
@@ -18,6 +19,7 @@
 //! | `released` | the paths that earlier releases had |
 
 pub mod caches;
+pub(crate) mod columns;
 pub(crate) mod condition;
 pub mod dump;
 pub mod error;

@@ -14,7 +14,7 @@ use crate::common::store::Store;
 /// A reader's name, and its exit status at a fault: by default, and with `on_damage=error`.
 pub type Reader = (&'static str, [i32; 2]);
 
-pub const READERS: [Reader; 14] = [
+pub const READERS: [Reader; 15] = [
     ("cat", [0, 1]),
     ("cat of each partition", [0, 1]),
     ("cat of a period", [0, 1]),
@@ -24,6 +24,7 @@ pub const READERS: [Reader; 14] = [
     ("tail with a filter", [0, 1]),
     ("grep", [2, 2]),
     ("grep backwards", [2, 2]),
+    ("splits", [0, 1]),
     ("copy", [1, 2]),
     ("backup", [1, 1]),
     ("mount", [0, 1]),
@@ -36,6 +37,10 @@ pub const ON_DAMAGE: [&str; 2] = ["skip", "error"];
 const BACKUP: &str = "rm -rf backup; topicfs backup -o $O $S backup t >/dev/null 2>said; saved=$?
     grep -Ev 'onsumer_offsets|the configuration of|Groups' said >&2; topicfs cat -o $O backup 't/?/log'
     topicfs cat -o $O,on_damage=error backup t >/dev/null 2>&1 || exit $saved";
+
+/// Either the plan or a piece has to tell of a fault.
+const SPLITS: &str = r#"topicfs splits --size 500 -o $O $S t > lines; s=$?
+    while read -r line; do topicfs cat --split "$line" -o $O $S || s=$?; done < lines; exit $s"#;
 
 /// A SOURCE, and the directory in which commands run.
 pub struct Source<'a> {
@@ -69,6 +74,7 @@ impl Source<'_> {
             "copy" => {
                 "rm -rf copy state; topicfs copy -o $O --create $S t copy >/dev/null; s=$?; topicfs cat copy 't/?/log' 2>/dev/null; exit $s"
             }
+            "splits" => SPLITS,
             "backup" => BACKUP,
             "example" => &format!("{} $S t > rows; s=$?; cut -f3 rows; exit $s", example()?.display()),
             "mount" => return self.read_mount(on_damage),

@@ -141,7 +141,7 @@ fn a_directory_with_some_partitions_says_so_once_when_the_whole_topic_is_read() 
             );
             assert_eq!(
                 answer.status,
-                i32::from(["copy", "example"].contains(&reader)),
+                i32::from(["splits", "copy", "example"].contains(&reader)),
                 "{reader}: {answer:#?}"
             );
         }

@@ -13,7 +13,7 @@ use crate::common::script::bash;
 
 /// Returns the output and the messages of a script that must end with this status. It stops at its first failure.
 #[track_caller]
-fn run(directory: &impl AsRef<Path>, code: i32, script: &str) -> (String, String) {
+pub fn run(directory: &impl AsRef<Path>, code: i32, script: &str) -> (String, String) {
     let (got, output, said) = bash(directory.as_ref(), &format!("set -e -f -o pipefail; {script}"));
     assert_eq!(got, code, "{script:.1000}: {output:.1000}{said}");
     (output, said)
@@ -21,7 +21,7 @@ fn run(directory: &impl AsRef<Path>, code: i32, script: &str) -> (String, String
 
 /// Returns the output of a script that must succeed without a message.
 #[track_caller]
-fn quiet(directory: &impl AsRef<Path>, script: &str) -> String {
+pub fn quiet(directory: &impl AsRef<Path>, script: &str) -> String {
     let (output, said) = run(directory, 0, script);
     assert_eq!(said, "", "{script:.1000}");
     output
@@ -29,7 +29,7 @@ fn quiet(directory: &impl AsRef<Path>, script: &str) -> String {
 
 /// Returns the output of a script that must end with this status and message.
 #[track_caller]
-fn says(directory: &impl AsRef<Path>, code: i32, script: &str, message: &str) -> String {
+pub fn says(directory: &impl AsRef<Path>, code: i32, script: &str, message: &str) -> String {
     let (output, said) = run(directory, code, script);
     assert!(said.contains(message), "{script:.1000}: {said}");
     output

@@ -38,7 +38,7 @@ pub(crate) struct PrintArgs {
     /// Only the records that are new since the last run with this file
     #[arg(long, value_name = "FILE", conflicts_with = "to", help_heading = CHOOSING)]
     pub(crate) bookmark: Option<PathBuf>,
-    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own
+    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own. cat and tail also write arrow
     #[arg(long, help_heading = SHOWING)]
     pub(crate) format: Option<String>,
     /// Print Avro and Protobuf as JSON, as below @decoded

@@ -111,7 +111,17 @@ Examples:
   topicfs cat data orders/0/tail-10.jsonl          the last ten records with key, headers and time
   topicfs cat data orders/by-time/last-10m.txt     the last ten minutes of all partitions
   topicfs cat data orders/follow.jsonl             new records as they arrive; ^C ends it
-  topicfs cat --committed --format jsonl data orders/0";
+  topicfs cat --committed --format jsonl data orders/0
+  topicfs cat --format arrow --decoded data orders > orders.arrows";
+
+pub(super) const SPLITS_EXAMPLES: &str = "\
+Examples:
+  topicfs splits --from last-1d s3://backups/kafka orders > pieces
+  xargs -a pieces -d '\\n' -P 8 -I {} topicfs cat --split {} --key order-4711 s3://backups/kafka
+
+Each line describes one piece as JSON, and holds no secret. Together the pieces have each record once.
+
+The exit status is 1 if records are known to be missing, unless you set -o on_damage=skip.";
 
 pub(super) const GROUPS_EXAMPLES: &str = "\
 Examples:

@@ -133,6 +133,10 @@ fn search(args: &GrepArgs, patterns: &[String], formats: &Formats) -> anyhow::Re
 }
 
 fn output(args: &GrepArgs, formats: &Formats) -> anyhow::Result<Output> {
+    ensure!(
+        !args.print.is_arrow(formats),
+        "--format arrow needs cat or tail, which choose records with --where"
+    );
     Ok(match args.print.format(formats)? {
         _ if args.quiet || args.count || args.files_with_matches => Output::Nothing,
         Some(format) if args.print.decoded => Output::Format(format.decoded()),

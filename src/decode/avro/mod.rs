@@ -5,9 +5,11 @@
 //! | `schema` | parses schemas into a table of types |
 //! | `read`, `write` | bytes to JSON, and back |
 //! | `canonical` | the fingerprint and the shapes of a schema |
+//! | `columns` | the type of a schema in a table |
 //! | `container` | a file with its own schema, as the value of a record |
 
 mod canonical;
+mod columns;
 pub(super) mod container;
 mod read;
 mod schema;

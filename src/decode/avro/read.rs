@@ -8,7 +8,7 @@ use crate::decode::json::{
     close, push_base64, push_bool, push_float, push_if_plain, push_integer, push_text,
 };
 use crate::decode::logical::Annotation;
-use crate::decode::style::{AvroJson, Context};
+use crate::decode::style::{AvroJson, Context, Style};
 use crate::decode::varint;
 use crate::units::printable::escape_controls;
 
@@ -92,7 +92,7 @@ impl Reader<'_, '_> {
             })?,
             Type::Union(branches) => {
                 let branch = *branches.get(varint::take_index(rest)?).ok_or(Fault::Range)?;
-                self.branch(branch, depth)?;
+                self.branch(branches, branch, depth)?;
             }
         }
         Ok(())
@@ -145,13 +145,16 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn branch(&mut self, branch: TypeIndex, depth: usize) -> Result<(), Fault> {
-        let chosen = self.schema.get(branch);
-        if self.context.style.avro_json == AvroJson::Plain || matches!(chosen, Type::Null) {
-            return self.value(branch, depth);
-        }
+    fn branch(&mut self, branches: &[TypeIndex], branch: TypeIndex, depth: usize) -> Result<(), Fault> {
+        let tag = match (self.schema.get(branch), self.context.style) {
+            (Type::Null, _) => None,
+            (chosen, Style { avro_json: AvroJson::Tagged, .. }) => Some(chosen.name()),
+            (_, Style { tags_rivals: true, .. }) => self.schema.field_of_branch(branches, branch),
+            _ => None,
+        };
+        let Some(tag) = tag else { return self.value(branch, depth) };
         self.out.push(b'{');
-        push_text(chosen.name(), self.out);
+        push_text(tag, self.out);
         self.out.push(b':');
         self.value(branch, depth)?;
         self.out.push(b'}');

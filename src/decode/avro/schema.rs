@@ -16,7 +16,7 @@ pub(in crate::decode) struct Schema {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TypeIndex(usize);
+pub(super) struct TypeIndex(pub(super) usize);
 
 #[derive(Debug)]
 pub(super) enum Type {

@@ -14,7 +14,6 @@ use crate::decode::places::miss::Miss;
 use crate::decode::places::version::{Version, choose, split_context};
 use crate::decode::schema::Definition;
 use crate::log::backup::manifest::Document;
-use crate::log::backup::runs::OpenRun;
 use crate::log::backup::store::Store;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +32,8 @@ pub(crate) struct SavedPlace {
 }
 
 impl SavedPlace {
-    pub(crate) fn of(run: &OpenRun) -> Option<Self> {
-        let document = run.holder.contents.schemas.clone()?;
-        Some(Self { store: run.runs.store.clone(), document, loaded: Mutex::default() })
+    pub(crate) fn new(store: Arc<Store>, document: Document) -> Self {
+        Self { store, document, loaded: Mutex::default() }
     }
 
     pub(super) fn load(&self) -> Result<Arc<Export>, Miss> {
@@ -145,6 +143,10 @@ impl Export {
         self.versions.iter().filter(move |version| {
             version.subject.as_deref().map(split_context) == Some(split_context(subject))
         })
+    }
+
+    pub(super) fn definitions_of(&self, subject: &str) -> Vec<Definition> {
+        self.of_subject(subject).filter_map(|version| self.resolve(version).ok()).collect()
     }
 
     fn resolve(&self, version: &Version) -> Result<Definition, Miss> {

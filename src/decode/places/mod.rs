@@ -152,6 +152,16 @@ impl Places {
         })
     }
 
+    /// Returns the usable versions of the question's subject, from the first place that has any. A place that fails has none.
+    pub(super) fn versions(&self, question: Question<'_>) -> Vec<Arc<Schema>> {
+        let in_backup = || Some(self.saved.as_ref()?.load().ok()?.definitions_of(question.subject));
+        let in_registry = || self.registry.as_ref()?.definitions_of(question).ok();
+        let in_topic = || self.topic.definitions_of(question).ok();
+        let places: [&dyn Fn() -> Option<Vec<Definition>>; 3] = [&in_backup, &in_registry, &in_topic];
+        let found = places.iter().filter_map(|place| place()).find(|all| !all.is_empty());
+        found.iter().flatten().filter_map(|definition| Schema::new(definition).ok()).collect()
+    }
+
     pub(super) fn find_in_folder(
         &self,
         find: impl FnOnce(&Folder) -> Result<Definition, Miss>,

@@ -99,6 +99,17 @@ impl SchemasTopic {
         })
     }
 
+    /// Returns the versions of the question's subject that can be resolved, also the deleted ones.
+    pub(super) fn definitions_of(&self, question: Question<'_>) -> Result<Vec<Definition>, Miss> {
+        let partition = self.open(question)?;
+        let mut index = self.index.lock();
+        index.read_on(&partition).map_err(|error| miss_of(&error))?;
+        let subject = normal(question.subject);
+        let offsets = index.by_id.values().filter_map(|subjects| subjects.get(&subject));
+        let versions = offsets.filter_map(|offset| self.version(&index, &partition, Some(*offset)).ok());
+        Ok(versions.filter_map(|version| self.definition(&index, &partition, version).ok()).collect())
+    }
+
     /// Returns all versions that the log has, also the deleted ones.
     pub(super) fn versions(&self) -> Result<Vec<Version>, Miss> {
         let Some(partition) = self.partition.lock().clone() else { return Ok(Vec::new()) };

@@ -82,7 +82,11 @@ impl Messages {
     }
 
     /// Takes the type from the beginning of `body`, or from the header.
-    fn take_type(&self, layout: Layout<'_>, body: &mut &[u8]) -> Option<MessageDescriptor> {
+    pub(in crate::decode) fn take_type(
+        &self,
+        layout: Layout<'_>,
+        body: &mut &[u8],
+    ) -> Option<MessageDescriptor> {
         let named = match layout {
             Layout::Bare | Layout::ConfluentHeader([]) => self.first(),
             Layout::Prefix => self.take_name(body).or_else(|| self.take_path(body)),
@@ -99,12 +103,12 @@ impl Messages {
         self.chosen.clone().or(named)
     }
 
-    fn first(&self) -> Option<MessageDescriptor> {
+    pub(in crate::decode) fn first(&self) -> Option<MessageDescriptor> {
         self.chosen.clone().or_else(|| self.file.messages().next())
     }
 
     /// Finds a type by its full name, or by the end of it. Apicurio writes a short name, or that of a Java class.
-    fn named(&self, name: &str) -> Option<MessageDescriptor> {
+    pub(in crate::decode) fn named(&self, name: &str) -> Option<MessageDescriptor> {
         let short = name.rsplit(['.', '$']).next()?;
         let mut others = self.file.messages().chain(self.sorted.iter().cloned());
         let exact = self.sorted.iter().find(|message| message.full_name() == name).cloned();

@@ -7,10 +7,11 @@
 //! | `messages` | finds the type that a record names, and encodes JSON |
 //! | `types`, `wire` | the types of a schema as a table; the fields of a message |
 //! | `print`, `scalar`, `well_known` | a message as JSON; its numbers and strings; Google's types |
-//! | `describe` | the shapes of a file |
+//! | `describe`, `columns` | the shapes of a file; the type of a message in a table |
 //! | `raw` | a message without a schema |
 
 mod built_in;
+mod columns;
 mod compile;
 mod describe;
 mod messages;

@@ -28,7 +28,11 @@ impl Options {
             });
         Places {
             folder: self.schemas.as_deref().map(Folder::open),
-            saved: source.backup().and_then(|run| SavedPlace::of(run)),
+            saved: source
+                .archives
+                .saved_schemas
+                .clone()
+                .map(|(store, document)| SavedPlace::new(store, document)),
             registry,
             topic: SchemasTopic::new(&self.schemas_topic),
         }

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 
 use crate::fs::mounted::Fs;
+use crate::jobs::continuity::{batch_before, source_identity, topic_id};
 use crate::jobs::selection::some_of;
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
@@ -29,7 +30,7 @@ use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::units::Offset;
 use file::{Content, LockedFile, Mark, VERSION};
-use resuming::{Break, at_marks, batch_before, find_break, topic_id};
+use resuming::{Break, at_marks, find_break};
 
 /// How often a command that follows new records saves its bookmark.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -93,7 +94,7 @@ impl Bookmark {
         selection.dedup();
         let new = Content {
             topicfs_bookmark: VERSION,
-            source: identity(fs),
+            source: source_identity(fs),
             selection,
             start,
             partitions: BTreeMap::new(),
@@ -282,19 +283,4 @@ impl Bookmark {
 
 fn name_of(partition: &Partition) -> String {
     format!("{}/{}", partition.name.topic, partition.label)
-}
-
-/// A cluster stays the same under another address, and a directory under another spelling.
-fn identity(fs: &Fs) -> String {
-    if let Some(id) =
-        fs.source.services().brokers.and_then(|cluster| cluster.last_metadata().cluster_id.clone())
-    {
-        return format!("cluster {id}");
-    }
-    let absolute = |place: &str| {
-        Path::new(place)
-            .canonicalize()
-            .map_or_else(|_| place.trim_end_matches('/').to_owned(), |path| path.display().to_string())
-    };
-    Vec::from_iter(fs.source.spec.split(',').map(absolute)).join(",")
 }

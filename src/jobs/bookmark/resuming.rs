@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use super::file::Mark;
 use crate::fs::mounted::Fs;
-use crate::jobs::continuity::{Evidence, is_replaced};
+use crate::jobs::continuity::{Evidence, batch_before, is_replaced, topic_id};
 use crate::log::LogError;
-use crate::log::append::topics;
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
-use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
 use crate::reader::stretch;
 use crate::units::{LeaderEpoch, Offset};
@@ -22,15 +20,6 @@ pub(super) struct Break {
     pub(super) gap: Gap,
     /// No unprinted record lies below this offset.
     pub(super) restart: Offset,
-}
-
-/// Returns the text that tells a topic from an earlier one of its name; `None` before Kafka 2.8.
-pub(super) fn topic_id(fs: &Fs, partition: &Partition) -> Option<String> {
-    let id = match fs.source.services().brokers {
-        Some(cluster) => cluster.last_metadata().topic(&partition.name.topic)?.id,
-        None => topics::topic_id(partition.origin.directory()?),
-    };
-    id.map(|id| id.to_string())
 }
 
 /// Calls `work` for each partition. The batches before their marks are fetched together.
@@ -83,12 +72,6 @@ pub(super) fn find_break(fs: &Fs, snapshot: &Snapshot, mark: &Mark) -> Result<Op
         format!("; reading goes on at offset {restart}")
     };
     Ok(Some(Break { gap: Gap::at(partition.origin.path(), cause, text + &sequel), restart }))
-}
-
-/// Returns the batch with the offset before `next`, if the log has one.
-pub(super) fn batch_before(snapshot: &Snapshot, next: Offset) -> Result<Option<LastBatch>, LogError> {
-    let found = if next > snapshot.start()? { snapshot.partition.find(next.plus(-1))? } else { None };
-    Ok(found.filter(|found| found.header.first_known() < next).map(|found| LastBatch::of(&found.header)))
 }
 
 fn is_truncated(snapshot: &Snapshot, mark: &Mark) -> Result<bool, LogError> {

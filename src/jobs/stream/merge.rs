@@ -8,7 +8,8 @@ use std::collections::binary_heap::PeekMut;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io;
 
-use super::rendering::{BEFORE_ALL, Rendered, Section};
+use super::lanes::Section;
+use super::rendering::{BEFORE_ALL, Rendered};
 use crate::jobs::bookmark::Step;
 use crate::units::Timestamp;
 

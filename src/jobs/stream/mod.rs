@@ -2,16 +2,22 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `request`, `lanes` | the records that are wanted; the partitions of the files |
+//! | `column_types` | finds the types of a table's keys and values |
 //! | `session` | plans the partitions, reads them, and follows new records |
 //! | `rendering` | chooses and renders the records of a turn |
 //! | `merge` | puts the records of all partitions in order |
 //! | `last` | finds the last chosen records, for `tail -n` |
-//! | `verdict` | warns of gaps, or counts them as faults |
+//! | `verdict` | finds the faults of each turn |
 
+pub(crate) mod column_types;
+mod lanes;
 mod last;
 mod merge;
 mod rendering;
+mod request;
 mod session;
 mod verdict;
 
-pub(crate) use session::{Request, Start, run};
+pub(crate) use request::{Request, Start};
+pub(crate) use session::run;

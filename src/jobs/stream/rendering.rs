@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
+use super::lanes::Lane;
+use crate::jobs::splits::Split;
 use crate::log::LogError;
+use crate::log::transactions::events::TxnEvent;
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::{Offset, Timestamp};
+use crate::view::columns::{RowWriter, Types};
 use crate::view::condition::Condition;
-use crate::view::find::passing::{Filter, Passing};
 use crate::view::formats::format::Format;
 use crate::view::records::visible::{BatchDamage, Visible};
 
@@ -18,20 +21,6 @@ const MIN_TURN_BYTES: usize = 8 << 10;
 const MAX_TURN_BYTES: usize = 2 << 20;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
-/// One partition of one file.
-pub(super) struct Lane {
-    pub(super) file: usize,
-    pub(super) records: Passing,
-    pub(super) format: Format,
-}
-
-/// A part of the output whose lanes are merged by time: a file, or one partition of a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Section {
-    pub(super) file: usize,
-    partition: Option<PartitionId>,
-}
-
 pub(super) struct Rendering<'a> {
     pub(super) condition: &'a Condition,
     /// New partitions are added between two rounds.
@@ -39,8 +28,17 @@ pub(super) struct Rendering<'a> {
     pub(super) order: Order,
     /// The number of lanes that share the memory. `None` if no output waits longer than its round.
     pub(super) sharing: Option<usize>,
-    /// Replaces the formats of the lanes.
-    pub(super) format: Option<Format>,
+    pub(super) shape: Shape<'a>,
+    pub(super) split: Option<&'a Split>,
+}
+
+/// The output for a chosen record.
+#[derive(Clone, Copy)]
+pub(super) enum Shape<'a> {
+    /// As the format of its lane says.
+    OfLane,
+    Blank,
+    Rows(&'a Types),
 }
 
 /// The output of a turn.
@@ -51,6 +49,8 @@ pub(super) struct Rendered {
     pub(super) records: u64,
     pub(super) newest: Timestamp,
     pub(super) first_time: Option<Timestamp>,
+    /// The markers, and the transactional batches that were not hidden. Only a split with its own transactions has them.
+    pub(super) transactions: Vec<TxnEvent>,
     unfinished: Option<Offset>,
     turn_bytes: usize,
 }
@@ -62,13 +62,6 @@ pub(super) struct Hit {
     pub(super) time: Timestamp,
     pub(super) offset: Offset,
     pub(super) text_end: usize,
-}
-
-impl Lane {
-    pub(super) fn section(&self) -> Section {
-        let is_table = matches!(self.records.filter, Filter::Table(_));
-        Section { file: self.file, partition: is_table.then(|| self.records.view.partition.name.partition) }
-    }
 }
 
 impl Rendered {
@@ -93,6 +86,7 @@ impl Work for Rendering<'_> {
             records: 0,
             newest: BEFORE_ALL,
             first_time: None,
+            transactions: Vec::new(),
             unfinished: None,
             turn_bytes: turn_bytes(self.sharing.unwrap_or(partitions)),
         }
@@ -100,14 +94,26 @@ impl Work for Rendering<'_> {
 
     fn add(&self, input: InBatch<'_>, out: &mut Rendered) -> Result<Option<BatchDamage>, LogError> {
         let lane = &*self.lanes.read()[input.lane];
-        let format = self.format.unwrap_or(lane.format);
+        let format = if matches!(self.shape, Shape::OfLane) { lane.format } else { Format::Blank };
         let reader = &input.reader.for_format(format);
         let InBatch { batch, position, workspace, .. } = input;
+        if format.is_of_batches() && self.is_in_earlier_split(InBatch { reader, workspace, ..input })? {
+            return Ok(None);
+        }
         let hits_before = out.hits.len();
-        let mut result = Ok(());
+        let rows = match self.shape {
+            Shape::Rows(types) => {
+                Some(RowWriter::new(types, &lane.records.view.renderer, batch.header.timestamp_type))
+            }
+            Shape::OfLane | Shape::Blank => None,
+        };
+        let mut result = None;
         let damage = InBatch { reader, workspace, ..input }
-            .visit(|records| result = self.add_records(lane, format, records, out))?;
-        result.map_err(|error| reader.error(error))?;
+            .visit(|records| result = Some(self.add_records(lane, format, rows.as_ref(), records, out)))?;
+        let is_shown = result.transpose().map_err(|error| reader.error(error))?.is_some();
+        if self.split.is_some_and(Split::has_own_transactions) && (is_shown || batch.header.is_control) {
+            out.transactions.extend(TxnEvent::of(batch, &mut workspace.decoder, &reader.segment.limits()));
+        }
         // A range of batches keeps its markers.
         if format.is_of_batches()
             && (out.hits.len() > hits_before || batch.header.is_control && self.condition.takes_all())
@@ -138,10 +144,24 @@ pub(super) fn turn_bytes(lanes: usize) -> usize {
 }
 
 impl Rendering<'_> {
+    /// A split may begin within a batch. The first one with a chosen record prints the batch.
+    fn is_in_earlier_split(&self, input: InBatch<'_>) -> Result<bool, LogError> {
+        let Some(split) = self.split.filter(|split| input.batch.header.first_known() < split.from) else {
+            return Ok(false);
+        };
+        let reader = &input.reader.clone().within(split.first..split.from);
+        let mut chooser = self.condition.chooser(&reader.view.renderer);
+        let mut has_hit = false;
+        InBatch { reader, ..input }
+            .visit(|mut records| has_hit = records.any(|record| chooser.takes(&record)))?;
+        Ok(has_hit)
+    }
+
     fn add_records(
         &self,
         lane: &Lane,
         format: Format,
+        rows: Option<&RowWriter<'_>>,
         records: Visible<'_>,
         out: &mut Rendered,
     ) -> std::io::Result<()> {
@@ -159,7 +179,10 @@ impl Rendering<'_> {
             out.newest = out.newest.max(lane.records.filter.merge_time(record.timestamp));
             out.first_time.get_or_insert(out.newest);
             if chooser.takes(&record) {
-                renderer.try_render(format, &record, &mut out.text)?;
+                match rows {
+                    Some(rows) => rows.push(&record, &mut out.text)?,
+                    None => renderer.try_render(format, &record, &mut out.text)?,
+                }
                 out.hits.push(Hit { time: out.newest, offset: record.offset, text_end: out.text.len() });
             }
         }

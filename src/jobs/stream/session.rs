@@ -5,47 +5,30 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
+use super::lanes::{self, Lane};
 use super::last;
 use super::merge::{Merge, Sink};
-use super::rendering::{Lane, Rendered, Rendering, turn_bytes};
+use super::rendering::{Rendered, Rendering, Shape, turn_bytes};
+use super::request::{Request, Start};
 use super::verdict::Verdict;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
-use crate::fs::names::walk::ExistingPath;
 use crate::jobs::bookmark::{Bookmark, Step};
+use crate::jobs::faults::Faults;
+use crate::jobs::status::Reading;
 use crate::log::gap::Gap;
-use crate::reader::bounds::{Bound, Bounds};
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::Order;
-use crate::units::{Offset, Period};
-use crate::view::condition::Condition;
-use crate::view::find::passing::{Filter, Passing};
-use crate::view::formats::format::Format;
+use crate::units::Offset;
+use crate::view::columns::Types;
+use crate::view::find::passing::Passing;
 
 /// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
 const WAVE_OFFSETS: u64 = 1 << 16;
-
-pub(crate) struct Request<'a> {
-    /// Files of records.
-    pub(crate) files: &'a [ExistingPath],
-    pub(crate) bounds: &'a Bounds,
-    pub(crate) condition: &'a Condition,
-    pub(crate) start: Start,
-    /// Whether the files that grow are read without an end.
-    pub(crate) follows: bool,
-    pub(crate) on_fault: &'a (dyn Fn(&str) + Sync),
-}
-
-/// The first of the chosen records in each file.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Start {
-    After(u64),
-    Last(u64),
-}
 
 struct Session<'a> {
     fs: &'a Fs,
@@ -66,21 +49,38 @@ pub(crate) fn run(
     bookmark: Option<Bookmark>,
     sink: Sink<'_>,
 ) -> anyhow::Result<bool> {
-    let Request { files, condition, on_fault, .. } = *request;
-    let mut verdict =
-        Verdict { condition, has_bookmark: bookmark.is_some(), on_fault, faults: HashSet::new() };
-    let lanes = lanes_of(fs, files, &mut verdict);
+    let Request { files, condition, types, split, .. } = *request;
+    let command = match bookmark {
+        Some(_) => |_| Reading::Bookmark,
+        None if request.is_for_program() => Reading::Program,
+        None => Reading::Stream,
+    };
+    let typed = types.map(Types::decoded_parts).unwrap_or_default();
+    let mut verdict = Verdict::new(Faults::new(command, request.on_fault), condition, &typed);
+    let mut lanes = Vec::new();
+    for file in 0..files.len() {
+        let own =
+            lanes::of_file(fs, request, file).inspect_err(|error| verdict.faults.add(error.to_string()));
+        lanes.extend(own.unwrap_or_default());
+    }
     // Without its partitions, a bookmark would take them for deleted.
     if bookmark.is_some() && !verdict.faults.is_empty() {
-        return Ok(verdict.finish());
+        return Ok(verdict.faults.finish());
     }
     fs.source.begin_scan();
     // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
     let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section())
         && !lanes.iter().any(|lane| lane.format.is_of_batches());
     let order = if is_divisible && !request.follows { Order::Consecutive } else { Order::Interleaved };
-    let work = Rendering { condition, lanes: &RwLock::default(), order, sharing: None, format: None };
-    let headers = files.iter().map(|file| format_of(file).header()).collect();
+    let work = Rendering {
+        condition,
+        lanes: &RwLock::default(),
+        order,
+        sharing: None,
+        shape: types.map_or(Shape::OfLane, Shape::Rows),
+        split,
+    };
+    let headers = files.iter().map(|file| lanes::format_of(file).header()).collect();
     let skip = if let Start::After(count) = request.start { count } else { 0 };
     let merge = Merge::new(sink, headers, skip);
     let mut session = Session {
@@ -99,30 +99,7 @@ pub(crate) fn run(
     following::follow(fs, &work, endless, &mut session)?;
     session.write_due()?;
     session.bookmark.as_mut().map(Bookmark::save).transpose()?;
-    Ok(session.verdict.finish())
-}
-
-fn lanes_of(fs: &Fs, files: &[ExistingPath], verdict: &mut Verdict<'_>) -> Vec<Lane> {
-    let mut lanes = Vec::new();
-    for (index, file) in files.iter().enumerate() {
-        let prepared = fs.records_in(&file.node).and_then(|all| {
-            all.iter().try_for_each(|records| records.filter.prepare(u64::MAX).map(drop))?;
-            Ok(all)
-        });
-        match prepared {
-            Ok(all) => lanes.extend(all.into_iter().map(|records| Lane {
-                file: index,
-                records,
-                format: format_of(file),
-            })),
-            Err(error) => verdict.add_fault(format!("{}: {error}", file.path)),
-        }
-    }
-    lanes
-}
-
-fn format_of(file: &ExistingPath) -> Format {
-    file.node.shown(file.node.format().unwrap_or(Format::Text))
+    Ok(session.verdict.faults.finish())
 }
 
 impl Session<'_> {
@@ -134,8 +111,11 @@ impl Session<'_> {
         let mut pieces = Vec::new();
         for ((number, lane), plan) in (first_lane..).zip(&new).zip(plans) {
             self.merge.add_lane(lane.section());
-            let Ok(plan) = plan.inspect_err(|gap| self.verdict.add_fault(gap.to_string())) else { continue };
-            self.verdict.add_gaps(&plan.snapshot, &plan.gaps);
+            let Ok(plan) = plan.inspect_err(|gap| self.verdict.faults.add(gap.to_string())) else { continue };
+            self.verdict.faults.add_gaps(&plan.snapshot, &plan.gaps);
+            if let Some(Err(change)) = self.request.split.map(|split| split.check(self.fs, &plan)) {
+                self.verdict.faults.add(change.to_string());
+            }
             if self.is_endless(lane) {
                 pieces.push(plan.into_endless_piece(number));
             } else {
@@ -150,23 +130,22 @@ impl Session<'_> {
     }
 
     fn plan(&mut self, lanes: &[Arc<Lane>]) -> anyhow::Result<Vec<Result<Plan, Gap>>> {
-        let wanted = lanes.iter().map(|lane| self.wanted(lane)).collect::<anyhow::Result<Vec<_>>>()?;
+        let wanted = |lane: &Arc<Lane>| match self.has_caught_up {
+            // A partition that comes later has only new records.
+            true => Ok(Wanted::all(lane.records.view.clone(), lane.records.isolation)),
+            false => lane.wanted(self.fs, self.request),
+        };
+        let wanted = lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?;
         let mut plans = match &mut self.bookmark {
             Some(bookmark) => bookmark.plan(self.fs, wanted)?,
             None => plan::plan(self.fs, &wanted),
         };
         for (plan, lane) in plans.iter_mut().zip(lanes) {
-            let Ok(Plan { offsets, limit, .. }) = plan else { continue };
-            let in_file = &lane.records.range;
-            offsets.start = offsets.start.max(in_file.start);
-            if in_file.end < offsets.end {
-                offsets.end = in_file.end;
-                *limit = in_file.end;
-            }
+            plan.iter_mut().for_each(|plan| lane.narrow(plan));
         }
         let obeys_start = !self.has_caught_up && self.bookmark.as_ref().is_none_or(Bookmark::is_new);
         if let (Start::Last(count), true) = (self.request.start, obeys_start) {
-            let search = Rendering { format: Some(Format::Blank), order: Order::Consecutive, ..*self.work };
+            let search = Rendering { shape: Shape::Blank, order: Order::Consecutive, ..*self.work };
             last::narrow(self.fs, &search, &mut self.verdict, &mut plans, count);
             // No piece will reach the ends of these logs.
             for plan in plans.iter_mut().flatten().filter(|plan| plan.offsets.is_empty()) {
@@ -177,41 +156,18 @@ impl Session<'_> {
         Ok(plans)
     }
 
-    fn wanted(&self, lane: &Lane) -> anyhow::Result<Wanted> {
-        let Passing { view, isolation, filter, range } = &lane.records;
-        let all = Wanted::all(view.clone(), *isolation);
-        // A partition that comes later has only new records.
-        if self.has_caught_up {
-            return Ok(all);
-        }
-        let name = &view.partition.name;
-        let [from, to] = self.request.bounds.in_topic(&self.fs.options, &name.topic)?.of(name);
-        let of_file = match filter {
-            Filter::Period(period) if period.from > Period::ALL.from => Some(Bound::Time(period.from)),
-            // A lost first segment concerns a file that begins with the log.
-            Filter::Everything
-                if !self.request.files[lane.file].node.is_log()
-                    && range.start > view.partition.log_start()? =>
-            {
-                Some(Bound::Offset(range.start))
-            }
-            _ => None,
-        };
-        Ok(Wanted { from: from.or(of_file), to, ..all })
-    }
-
     /// Reports the gaps that lie in no partition.
     fn check_topics(&mut self) {
         let call = self.fs.call();
         for of_file in self.work.lanes.read().chunk_by(|one, next| one.file == next.file) {
             let view = &of_file[0].records.view;
-            self.verdict.add_gaps(view, self.fs.source.tree().archive_gaps());
+            self.verdict.faults.add_gaps(view, self.fs.source.tree().archive_gaps());
             if let Node::OfAll(key, _) = &self.request.files[of_file[0].file].node {
-                self.verdict.add_gaps(view, &gaps::of_topic(&call, &key.topic));
+                self.verdict.faults.add_gaps(view, &gaps::of_topic(&call, &key.topic));
             }
         }
         if let Some(gap) = self.bookmark.as_mut().and_then(Bookmark::take_vanished) {
-            self.verdict.add_fault(gap.to_string());
+            self.verdict.faults.add(gap.to_string());
         }
     }
 
@@ -254,7 +210,7 @@ impl Session<'_> {
         let work = Rendering { sharing: Some(pieces.len()), ..*self.work };
         let most_waiting = 2 * turn_bytes(pieces.len());
         let mut endless = Vec::new();
-        while !pieces.is_empty() {
+        while !pieces.is_empty() && !self.is_done() {
             let mut due = Vec::from_iter(
                 pieces.extract_if(.., |piece| self.merge.waiting_bytes(piece.lane) <= most_waiting),
             );
@@ -328,7 +284,8 @@ impl Receiver<Rendered> for Session<'_> {
 
     /// A script learns of a fault only by the exit status.
     fn is_done(&self) -> bool {
-        self.has_caught_up && self.bookmark.is_some() && !self.verdict.faults.is_empty()
+        let stops = self.has_caught_up && self.bookmark.is_some() || self.request.is_for_program();
+        stops && !self.verdict.faults.is_empty()
     }
 }
 

@@ -18,6 +18,7 @@ use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{manifest, shown_run};
 use crate::log::backup::runs::OpenRun;
 use crate::log::backup::topics::{Log, SMALL_SEGMENT_BYTES, Topic};
+use crate::log::files::attached::stored::StoredFile;
 use crate::log::files::attached::tree::{Content, File, Member, Tree, hash};
 use crate::log::files::attached::{self, Archive};
 use crate::log::files::{self, ReadAt};
@@ -34,7 +35,7 @@ struct Directory<'a> {
 
 /// A file that the backup doesn't store.
 #[derive(Debug)]
-struct MadeFile(Vec<u8>);
+pub(super) struct MadeFile(pub(super) Vec<u8>);
 
 /// A segment. Bytes that its file has lost read as zeros, so readers report them as damage and go on behind them.
 #[derive(Debug)]
@@ -205,6 +206,10 @@ impl Content for MadeFile {
     fn fault(&self) -> Option<String> {
         None
     }
+
+    fn stored(&self, _path: &Path) -> io::Result<Option<StoredFile>> {
+        Ok(None)
+    }
 }
 
 impl SegmentContent {
@@ -251,5 +256,9 @@ impl ReadAt for SegmentContent {
 impl Content for SegmentContent {
     fn fault(&self) -> Option<String> {
         self.lost_from.get().map(|_| format!("{} is missing or cut", self.path().display()))
+    }
+
+    fn stored(&self, _path: &Path) -> io::Result<Option<StoredFile>> {
+        self.run.runs.store.stored(&self.file).map_err(io::Error::other)
     }
 }

@@ -7,9 +7,11 @@
 //! | `prefix` | the listing of a bucket, and its renewal |
 //! | `object` | the bytes of an object: ranges, the cache and reading ahead |
 //! | `backup` | a run of a backup as a data directory |
+//! | `described` | the files of a split, which are read without a listing |
 
 mod backup;
-mod object;
+pub(in crate::log) mod described;
+pub(in crate::log) mod object;
 mod prefix;
 mod sparse;
 mod tar;
@@ -25,11 +27,13 @@ use crate::log::LogError;
 use crate::log::archive::object::Remote;
 use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
+use crate::log::backup::manifest::Document;
 use crate::log::backup::names::parse_shown_run;
 use crate::log::backup::runs::{OpenRun, Runs, Wanted};
 use crate::log::backup::store::{RemoteStore, Store};
 use crate::log::cache::DiskCache;
 use crate::log::cache::room::Room;
+use crate::log::files::attached::stored::StoredFile;
 use crate::log::files::attached::tree::{Fault, hash};
 use crate::log::files::attached::{self, Archive, Place};
 use crate::log::files::{self, OpenFile, SourceFile, decompress, read_full};
@@ -79,6 +83,8 @@ pub(crate) struct Archives {
     buckets: Vec<(Arc<Archive>, Arc<Remote>)>,
     /// Each is in one of the lists above, too.
     pub(crate) backups: Vec<Arc<OpenRun>>,
+    /// The schemas of the first backup.
+    pub(crate) saved_schemas: Option<(Arc<Store>, Document)>,
 }
 
 impl Default for ArchiveOptions {
@@ -180,6 +186,10 @@ impl Archives {
         match remote {
             Some(remote) => self.buckets.push((archive, remote)),
             None => self.tars.push(archive),
+        }
+        if self.backups.is_empty() {
+            self.saved_schemas =
+                run.holder.contents.schemas.clone().map(|file| (run.runs.store.clone(), file));
         }
         self.backups.push(run.clone());
         Ok(run.address_of(run.stamp))
@@ -375,7 +385,7 @@ fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option
             );
             unpacking::read(&file, packing, id, &cache, &show)?
         }
-        None => tar::read(TarFile::in_place(file)?, id, &show)?,
+        None => tar::read(TarFile::in_place(file, StoredFile::of(&files::canonical(root)?)?)?, id, &show)?,
     };
     let (tree, bucket) = (Arc::new(tree), attached::locate(root).and_then(|place| place.archive.bucket));
     let (real_root, tree) = (files::canonical(root)?, Box::new(move || tree.clone()));

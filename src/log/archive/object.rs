@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use crate::format::crc32c::crc32c;
 use crate::log::background::Kind;
 use crate::log::cache::contents::OBJECTS;
 use crate::log::cache::{DiskCache, Entry};
+use crate::log::files::attached::stored::{StoredFile, Version};
 use crate::log::files::attached::tree::{Content, hash};
 use crate::log::files::{ReadAt, horizon};
 use crate::net::s3::{Bucket, ListedObject};
@@ -54,12 +55,22 @@ pub(super) struct Remote {
 pub(super) struct Object {
     listed: ListedObject,
     number: u64,
+    /// Nothing outside these positions is fetched.
+    span: Range<u64>,
+    usage: Use,
     remote: Arc<Remote>,
     this: Weak<Self>,
     /// `None` until the object is used.
     state: Mutex<Option<Box<State>>>,
     /// The next log of the partition.
     next: Mutex<Weak<Self>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::log) enum Use {
+    Any,
+    /// No more is fetched than is read.
+    Glance,
 }
 
 #[derive(Debug, Default)]
@@ -100,8 +111,20 @@ impl fmt::Debug for Remote {
 
 impl Object {
     pub(super) fn new(listed: ListedObject, number: u64, remote: Arc<Remote>) -> Arc<Self> {
+        let span = 0..listed.len;
+        Self::within(listed, number, remote, span, Use::Any)
+    }
+
+    /// Like [`Self::new`], for a reader that needs only these positions.
+    pub(super) fn within(
+        listed: ListedObject,
+        number: u64,
+        remote: Arc<Remote>,
+        span: Range<u64>,
+        usage: Use,
+    ) -> Arc<Self> {
         let (state, next) = (Mutex::default(), Mutex::default());
-        Arc::new_cyclic(|this| Self { listed, number, remote, this: this.clone(), state, next })
+        Arc::new_cyclic(|this| Self { listed, number, span, usage, remote, this: this.clone(), state, next })
     }
 
     pub(super) fn key(&self) -> &str {
@@ -118,6 +141,7 @@ impl Object {
 
     fn grain(&self) -> u64 {
         match self.key().rsplit_once('.') {
+            _ if self.usage == Use::Glance => 1,
             Some((_, "index")) => INDEX_GRAIN,
             Some((_, "timeindex" | "indexes")) => SMALL_GRAIN,
             _ => LOG_GRAIN,
@@ -146,7 +170,7 @@ impl Object {
     fn fetch_ahead(self: &Arc<Self>, mut position: u64, mut bytes: u64, mut behind: u64) {
         let mut object = self.clone();
         while bytes > 0 && !object.is_beyond_horizon(position) {
-            if position >= object.listed.len {
+            if position >= object.span.end {
                 let Some(next) = object.next.lock().upgrade() else { return };
                 next.state().read_before = behind;
                 (object, position) = (next, 0);
@@ -154,7 +178,7 @@ impl Object {
             }
             // A part may reach beyond the window. Otherwise each read would add a tiny one.
             let part =
-                object.state().part_at(position, behind.clamp(LOG_GRAIN, LARGEST_PART), 1, object.listed.len);
+                object.state().part_at(position, behind.clamp(LOG_GRAIN, LARGEST_PART), 1, &object.span);
             // Small segments count as larger, which limits the number of requests.
             let counted =
                 (part.range.end - position).max(if part.range.start == position { LOG_GRAIN } else { 0 });
@@ -225,8 +249,8 @@ impl Object {
         let part = state.part_at(
             position,
             len.min(LARGEST_PART),
-            if is_head { HEAD_GRAIN } else { self.grain() },
-            self.listed.len,
+            if is_head { HEAD_GRAIN.min(self.grain()) } else { self.grain() },
+            &self.span,
         );
         let _ = part.is_wanted.set(());
         let (start, read_before) = (state.start_of_run(&part, position), state.read_before);
@@ -263,7 +287,7 @@ impl Object {
 
 impl ReadAt for Object {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        if position >= self.listed.len || buffer.is_empty() {
+        if !self.span.contains(&position) || buffer.is_empty() {
             return Ok(0);
         }
         self.read_from(buffer, position).inspect_err(|error| {
@@ -278,18 +302,28 @@ impl Content for Object {
     fn fault(&self) -> Option<String> {
         self.state.lock().as_ref()?.fault.clone()
     }
+
+    fn stored(&self, _path: &Path) -> io::Result<Option<StoredFile>> {
+        let path = format!("{}/{}", self.remote.bucket.name(), self.key()).into();
+        Ok(Some(StoredFile {
+            path,
+            bytes: self.listed.len,
+            version: self.listed.etag.clone().map(Version::Etag),
+            tar: None,
+        }))
+    }
 }
 
 impl State {
     /// Returns the part that has `position`. A new one has `len` bytes, widened to multiples of `grain`, as far as the
     /// other parts leave room.
-    fn part_at(&mut self, position: u64, len: u64, grain: u64, object_len: u64) -> Arc<Part> {
+    fn part_at(&mut self, position: u64, len: u64, grain: u64, span: &Range<u64>) -> Arc<Part> {
         let before = self.parts.range(..=position).next_back().map(|(_, part)| part);
         if let Some(part) = before.filter(|part| part.range.end > position) {
             return part.clone();
         }
-        let start = (position - position % grain).max(before.map_or(0, |part| part.range.end));
-        let limit = self.parts.range(position..).next().map_or(object_len, |(start, _)| *start);
+        let start = (position - position % grain).max(before.map_or(span.start, |part| part.range.end));
+        let limit = self.parts.range(position..).next().map_or(span.end, |(start, _)| *start);
         let part =
             Arc::new(Part::new(start..position.saturating_add(len).next_multiple_of(grain).min(limit), None));
         self.parts.insert(start, part.clone());

@@ -8,10 +8,12 @@
 //! | pax 1.0 | decimal lines before the data: the count, then each position and length |
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::log::files::FileState;
 use crate::log::files::SourceFile;
+use crate::log::files::attached::stored::{InTar, StoredFile};
 use crate::log::files::attached::tree::Content;
 use crate::log::files::{OpenFile, ReadAt, read_full};
 
@@ -28,6 +30,8 @@ pub(super) struct TarFile {
     pub(super) len: u64,
     /// The state that the headers belong to. `None` for a file in the cache, whose time changes with each use.
     state: Option<FileState>,
+    /// `None` if other processes can't read its members in place.
+    stored: Option<StoredFile>,
 }
 
 /// Where the stored parts of a member belong.
@@ -60,12 +64,12 @@ struct Extent {
 }
 
 impl TarFile {
-    pub(super) fn in_place(file: SourceFile) -> io::Result<Self> {
-        file.state().map(|state| Self { file, len: state.len, state: Some(state) })
+    pub(super) fn in_place(file: SourceFile, stored: Option<StoredFile>) -> io::Result<Self> {
+        file.state().map(|state| Self { file, len: state.len, state: Some(state), stored })
     }
 
     pub(super) fn unpacked(file: SourceFile) -> io::Result<Self> {
-        Ok(Self { state: None, ..Self::in_place(file)? })
+        Ok(Self { state: None, ..Self::in_place(file, None)? })
     }
 }
 
@@ -206,5 +210,22 @@ impl Content for Extents {
         let Self { len, whole_len, .. } = self;
         (len < whole_len)
             .then(|| format!("the archive is cut: it has only {len} of this file's {whole_len} bytes"))
+    }
+
+    fn stored(&self, path: &Path) -> io::Result<Option<StoredFile>> {
+        let packed = || {
+            io::Error::other("a compressed tar file can't be read in pieces; unpack it with gunzip or unzstd")
+        };
+        let tar = InTar {
+            file: self.tar.stored.clone().ok_or_else(packed)?,
+            start: self.parts.first().map_or(0, |first| first.stored),
+            parts: self.parts.iter().map(|part| (part.start, part.end - part.start)).collect(),
+        };
+        Ok(Some(StoredFile {
+            path: path.to_owned(),
+            bytes: self.whole_len,
+            version: None,
+            tar: Some(tar.into()),
+        }))
     }
 }

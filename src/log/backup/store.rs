@@ -17,6 +17,7 @@ use crate::format::crc32c::{Crc32c, crc32c};
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::cache::room::nameless_in;
+use crate::log::files::attached::stored::StoredFile;
 use crate::log::files::disk::failed;
 use crate::log::{LogError, files};
 use crate::net::s3::writing::Encryption;
@@ -82,6 +83,21 @@ impl Store {
             None => unless_missing(files::read_small(&path, MAX_FILE_BYTES)),
         };
         bytes.map_err(|error| failed(&path, "read", error))
+    }
+
+    /// Describes a file for another process. A bucket is not asked.
+    pub(in crate::log) fn stored(&self, file: &Document) -> Result<Option<StoredFile>, LogError> {
+        if let Some(remote) = &self.remote {
+            let path = format!("{}/{}", remote.bucket.name(), remote.key(&file.path)).into();
+            return Ok(Some(StoredFile { path, bytes: file.bytes, version: None, tar: None }));
+        }
+        let path = self.root.join(&file.path);
+        match StoredFile::of(&path).map_err(|error| failed(&path, "stat", error))? {
+            Some(stored) if stored.bytes != file.bytes => {
+                Err(self.fault(&file.path, "this file of the backup is cut"))
+            }
+            stored => Ok(stored),
+        }
     }
 
     /// Returns a file whose size and checksum are right.

@@ -40,6 +40,10 @@ impl SourceFile {
         Self { bytes: Bytes::OnDisk(file, None), id: None }
     }
 
+    pub(in crate::log) fn in_archive(content: Arc<dyn Content>, state: FileState) -> Self {
+        Self { bytes: Bytes::InArchive(content, state), id: None }
+    }
+
     /// Returns the file's metadata. [`OpenFile::state`] works for members of archives too.
     ///
     /// # Errors

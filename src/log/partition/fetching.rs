@@ -65,7 +65,7 @@ fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail
         Detail::Offsets | Detail::Summary | Detail::Stable => {
             // A summary has the time of the last batch, and the last segment of a backup is always empty.
             let is_needed = |segment: &&Arc<Segment>| detail != Detail::Summary || segment.len > 0;
-            let last = far.filter_map(|partition| {
+            let last = far.filter(|partition| partition.known_end().is_none()).filter_map(|partition| {
                 let segments = partition.segments().ok()?;
                 Some((partition, segments.iter().rfind(is_needed).or(segments.last())?.clone()))
             });

@@ -266,11 +266,24 @@ impl Segment {
 
     /// Reads a whole file beside the log; `None` if it can't be read, or is longer than `limit`.
     pub fn read_beside(&self, file_type: FileType, limit: u64) -> Option<Vec<u8>> {
-        let (file, len) = self.open_beside(file_type).filter(|(_, len)| *len <= limit)?;
-        let mut bytes = vec![0; usize::try_from(len).ok()?];
-        let read = files::read_full(&file, &mut bytes, 0).ok()?;
-        bytes.truncate(read);
-        Some(bytes)
+        self.try_read_beside(file_type, limit).ok()?
+    }
+
+    /// Like [`Self::read_beside`], but `None` only means that there is no such file.
+    pub(in crate::log) fn try_read_beside(
+        &self,
+        file_type: FileType,
+        limit: u64,
+    ) -> Result<Option<Vec<u8>>, LogError> {
+        let read = |file: LogFile| {
+            let len = usize::try_from(file.state()?.len).ok().filter(|len| *len as u64 <= limit);
+            let mut bytes = vec![0; len.ok_or(io::ErrorKind::FileTooLarge)?];
+            let read = files::read_full(&file, &mut bytes, 0)?;
+            bytes.truncate(read);
+            Ok(bytes)
+        };
+        let bytes = self.open_file(file_type)?.map(read).transpose();
+        bytes.map_err(|error| LogError::io(&beside::beside(&self.path, file_type), "read", error))
     }
 
     /// The entries of the transaction index; none if it doesn't exist, or can't be read.

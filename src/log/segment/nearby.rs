@@ -7,10 +7,11 @@ use zerocopy::FromBytes;
 
 use crate::format::batch::Decoder;
 use crate::format::index::{OFFSET_ENTRY_LEN, StoredOffsetEntry};
-use crate::format::names::FileType;
+use crate::format::names::{FileType, TieredType};
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step};
-use crate::log::files::{self, ReadAt};
+use crate::log::files::{self, ReadAt, tiered};
+use crate::log::segment::beside::beside;
 use crate::log::segment::{LogFile, Segment};
 use crate::units::{Offset, Position, Timestamp};
 
@@ -40,6 +41,14 @@ impl Segment {
     /// If the segment can't be opened or read, see [`Self::open`].
     pub fn start_near(&self, target: Offset) -> Result<Start, LogError> {
         Ok(self.scan_near(target)?.at())
+    }
+
+    /// Whether the listing shows an offset index. This reads nothing.
+    pub(crate) fn has_listed_index(&self) -> bool {
+        let [indexes, manifest] =
+            [TieredType::Indexes, TieredType::RsmManifest].map(|of| tiered::beside(&self.path, of));
+        files::is_file(&beside(&self.path, FileType::OffsetIndex))
+            || files::is_file(&indexes) && files::is_file(&manifest)
     }
 
     /// Returns a scanner at [`Self::start_near`].
@@ -120,7 +129,8 @@ impl Segment {
 
     /// The last index entry whose offset is at most `target`, and the one before it.
     fn index_floor(&self, target: Offset) -> Option<Neighbours> {
-        let relative = target.0.saturating_sub(self.base.0);
+        // A scan from the start needs no index, which in a bucket would take a request.
+        let relative = Some(target.0.saturating_sub(self.base.0)).filter(|relative| *relative > 0)?;
         self.search_index(|entry_offset, _| entry_offset <= relative)
     }
 

@@ -12,8 +12,10 @@
 //! | `on_demand`, [`services`] | optional parts: fetching records; configurations, coordinators and traffic |
 //! | `spec` | splits SOURCE into paths |
 //! | [`local`], [`cluster`] | the two sources: directories, and a live cluster |
+//! | `excerpt` | the segments of a split |
 
 pub mod cluster;
+pub(crate) mod excerpt;
 mod listing;
 pub mod local;
 pub(crate) mod on_demand;

@@ -61,7 +61,7 @@ pub fn open_at_end(partition: &Partition, budget: u64) -> Result<Option<Transact
     Ok(Some(decided))
 }
 
-fn open(entry: &ProducerEntry) -> Option<OpenTxn> {
+pub(super) fn open(entry: &ProducerEntry) -> Option<OpenTxn> {
     let ProducerEntry { producer_id, producer_epoch, last_timestamp, .. } = *entry;
     let first = entry.current_txn_first_offset?;
     Some(OpenTxn { producer: producer_id, epoch: producer_epoch, first, since: last_timestamp })

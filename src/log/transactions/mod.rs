@@ -7,19 +7,22 @@
 //! | [`outcomes`] | aborted and open transactions at one time |
 //! | `scanned` | scans a segment for transactions, and saves the result in the cache |
 //! | [`nearby`] | the transactions of single segments, for sources that know the last stable offset |
+//! | `indexed` | the transactions of a log in a bucket by its indexes, for splits |
 //! | `carried` | transactions that began before the log's first segment |
 
 mod carried;
 pub mod events;
+mod indexed;
 pub mod nearby;
 pub mod outcomes;
 mod scanned;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 pub use carried::open_at_end;
+pub(crate) use indexed::indexed;
 pub use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 
 use crate::log::LogError;
@@ -36,6 +39,7 @@ pub use {TransactionOutcomes as Decided, outcomes as decided};
 #[derive(Debug, Default)]
 pub struct Transactions {
     state: Mutex<ScanState>,
+    assumed: OnceLock<Arc<TransactionOutcomes>>,
 }
 
 /// The transactions so far, and where the next scan continues.
@@ -51,6 +55,11 @@ impl Transactions {
         self.state.lock().at.is_some()
     }
 
+    /// Takes outcomes that are known in another way. The log is never scanned then.
+    pub(crate) fn assume(&self, outcomes: TransactionOutcomes) {
+        self.assumed.get_or_init(|| Arc::new(outcomes));
+    }
+
     /// Returns the current transactions of `partition`. Continues where the last scan ended. The results for sealed segments are saved
     /// in the cache.
     ///
@@ -61,6 +70,9 @@ impl Transactions {
         partition: &Partition,
         sidecars: Option<&Sidecars>,
     ) -> Result<Arc<TransactionOutcomes>, LogError> {
+        if let Some(assumed) = self.assumed.get() {
+            return Ok(assumed.clone());
+        }
         let mut state = self.state.lock();
         if state.at.is_none() {
             partition.compare_uploads(ALL_OFFSETS)?;

@@ -54,6 +54,20 @@ impl TransactionOutcomes {
         Self { open: open.map(|txn| (txn.producer, txn)).collect(), floor, ..Self::default() }
     }
 
+    /// Returns the outcomes of a log whose transactions have all ended.
+    pub(crate) fn all_ended() -> Self {
+        Self { scanned_to: Offset(i64::MAX), ..Self::default() }
+    }
+
+    /// Replaces the aborted transactions. Those of one producer must come in order.
+    pub(crate) fn with_aborted(mut self, all: impl Iterator<Item = Aborted>) -> Self {
+        self.aborted.clear();
+        for Aborted { producer, first, last } in all {
+            self.aborted.entry(producer).or_default().push((first, last));
+        }
+        self
+    }
+
     /// The last stable offset: where the oldest open transaction begins, or else the end of the scanned records.
     pub fn last_stable(&self) -> Offset {
         let first = self.open.values().map(|txn| txn.first).min();

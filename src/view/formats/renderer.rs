@@ -120,6 +120,16 @@ impl Renderer {
         self.schema_decoder.as_deref()
     }
 
+    /// Whether an option such as `key=hex` shows a part without its schema.
+    pub(crate) const fn is_encoded(&self, part: Part) -> bool {
+        part.choose([self.encodings.key, self.encodings.value]).is_plain()
+    }
+
+    /// Returns the decoder for typed columns, unless the topic is one of Kafka's internal topics.
+    pub(crate) fn column_decoder(&self) -> Option<SchemaDecoder> {
+        self.schema_decoder().map(SchemaDecoder::for_columns)
+    }
+
     /// Decodes keys and values with `decoder`: always in `.jsonl`, and in text formats if the encoding asks for it.
     #[doc(hidden)]
     #[must_use]

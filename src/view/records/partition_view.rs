@@ -113,6 +113,11 @@ impl PartitionView {
         self.suspects.lock()
     }
 
+    /// See [`Transactions::assume`].
+    pub(crate) fn assume_transactions(&self, outcomes: TransactionOutcomes) {
+        self.transactions.assume(outcomes);
+    }
+
     /// Returns the transactions that have ended. The first call scans the log.
     pub(super) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
         self.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())

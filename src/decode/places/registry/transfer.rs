@@ -1,4 +1,4 @@
-//! Lists all schemas of a registry for a backup, and registers schemas for a restore.
+//! Lists the schemas of a registry for a backup or a table, and registers schemas for a restore.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ use crate::decode::places::export::Export;
 use crate::decode::places::miss::Miss;
 use crate::decode::places::registry::{Asking, MAX_PAGES, PAGE, RegistryPlace, escaped, with_language};
 use crate::decode::places::version::{Reference, Version};
+use crate::decode::schema::Definition;
 use crate::log::side_by_side::Crew;
 
 const CREW: Crew = Crew::of(8);
@@ -38,6 +39,19 @@ impl RegistryPlace {
         };
         CREW.each(&subjects, of_subject, |found| found.map(|found| versions.extend(found)))?;
         Ok(Export { is_apicurio, id_in_prefix: asking.registry.id_in_prefix, versions })
+    }
+
+    /// Returns all versions of the question's subject, also the deleted ones.
+    pub(in crate::decode::places) fn definitions_of(
+        &self,
+        question: Question<'_>,
+    ) -> Result<Vec<Definition>, Miss> {
+        let asking = self.asking(question)?;
+        let resolve = |version: Version| {
+            let id = version.id;
+            asking.resolve(version, id)
+        };
+        asking.versions_of(question.subject)?.into_iter().map(resolve).collect()
     }
 
     /// Registers a schema, unless the subject has it. Returns its id and its version.

@@ -2,8 +2,10 @@
 //!
 //! While an archive is attached, the functions of [`files`](super) find `backup.tar/data/orders-0` or
 //! `s3://bucket/data/orders-0` in it. So all code that reads Kafka's files works on archives too, and messages name a file
-//! in a way that commands accept. [`archive`](crate::log::archive) opens archives, and `tree` has their members.
+//! in a way that commands accept. [`archive`](crate::log::archive) opens archives, `tree` has their members,
+//! and `stored` describes a file for another process.
 
+pub(crate) mod stored;
 pub(in crate::log) mod tree;
 
 use std::fmt;
@@ -14,6 +16,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::RwLock;
 use rustix::fs::FileType;
 
+use crate::log::files::attached::stored::StoredFile;
 use crate::log::files::attached::tree::{Content, Tree};
 use crate::log::files::identity::Stat;
 
@@ -113,6 +116,11 @@ impl Place<'_> {
         let mut real = self.archive.real_root.clone();
         real.extend(self.name);
         real
+    }
+
+    /// See [`Content::stored`].
+    pub(in crate::log) fn stored(&self) -> io::Result<Option<StoredFile>> {
+        self.open()?.0.stored(&self.real())
     }
 
     /// Tells why the file is incomplete, or why its last read has failed.

@@ -13,6 +13,7 @@ use rustix::fs::FileType;
 use rustix::io::Errno;
 use siphasher::sip::SipHasher13;
 
+use crate::log::files::attached::stored::StoredFile;
 use crate::log::files::identity::{FileId, FileState, Stat};
 use crate::log::files::open_file::ReadAt;
 
@@ -28,6 +29,9 @@ const MAX_FAULTS: usize = 1000;
 pub(in crate::log) trait Content: ReadAt + Debug + Send + Sync {
     /// Tells why the file is incomplete, or why its last read has failed.
     fn fault(&self) -> Option<String>;
+
+    /// Tells where the bytes of the member at `path` are stored. `None` if they exist only in this process.
+    fn stored(&self, path: &Path) -> io::Result<Option<StoredFile>>;
 }
 
 /// The members of an archive.

@@ -55,7 +55,9 @@ struct ChunkIndex {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Indexes {
+    producer_snapshot: Option<Span>,
     offset: Option<Span>,
     timestamp: Option<Span>,
     transaction: Option<Span>,
@@ -115,6 +117,7 @@ impl Manifest {
             FileType::OffsetIndex => indexes.offset?,
             FileType::TimeIndex => indexes.timestamp?,
             FileType::TxnIndex => indexes.transaction?,
+            FileType::Snapshot => indexes.producer_snapshot?,
             _ => return None,
         };
         Some(position.into()..u64::from(position) + u64::from(size))

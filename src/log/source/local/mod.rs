@@ -44,7 +44,7 @@ use crate::log::files::tiered::{UploadEnd, stated_end};
 use crate::log::files::{self, TIME_GRAIN, attached};
 use crate::log::listed::SharedSource;
 use crate::log::partition::Partition;
-use crate::log::problem::Problem;
+use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
 use crate::log::source::local::checkpoints::Checkpoints;
@@ -106,6 +106,11 @@ impl LocalSource {
     /// Makes the next request check the directory, even if it was just checked.
     pub fn look_again(&self) {
         self.directory.look_again();
+    }
+
+    /// Says why a compressed segment could not be read to its end.
+    pub(in crate::log) fn problem_of_unpacking(&self, segment: &SegmentInfo) -> Option<Problem> {
+        Some(Problem::of_file(&segment.path, Kind::Packed, self.pool.unpacked.problem(segment.id)?))
     }
 
     fn take_superseded(&self, uploads: &mut Vec<SegmentInfo>) -> Vec<SegmentInfo> {

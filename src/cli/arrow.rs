@@ -1,0 +1,48 @@
+//! Prints the records of `cat` and `tail` as an Arrow stream.
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::ensure;
+
+use super::args::PrintArgs;
+use super::choice::report_filter;
+use super::output::{self, Stdout};
+use crate::fs::mounted::Fs;
+use crate::jobs::bookmark::Bookmark;
+use crate::jobs::stream::{self, Request, column_types};
+use crate::mount::sys;
+use crate::view::columns::{ArrowStream, Types};
+
+/// Returns whether the stream has all records. Otherwise its end makes a reader fail.
+pub(super) fn print(
+    fs: &Fs,
+    request: &Request<'_>,
+    bookmark: Option<Bookmark>,
+    print: &PrintArgs,
+    mut types: Types,
+) -> anyhow::Result<bool> {
+    if request.files.iter().any(|file| file.node.is_decoded()) {
+        // This search also judges records that the stream leaves out, so it counts its failures apart.
+        let condition = &print.choice.condition()?;
+        types = column_types::find(fs, &Request { condition, ..*request }, types)?;
+    }
+    let mut out = ArrowStream::new(&types, Stdout)?;
+    // No row may wait for later ones, or behind a bookmark.
+    let flushes = request.follows || bookmark.is_some();
+    let mut sink = |_, rows: &[u8]| out.add(rows).and_then(|()| if flushes { out.flush() } else { Ok(()) });
+    let is_whole = stream::run(fs, &Request { types: Some(&types), ..*request }, bookmark, &mut sink)?;
+    if report_filter(request.condition) && is_whole {
+        out.finish()?;
+        return Ok(true);
+    }
+    out.flush()?;
+    Ok(false)
+}
+
+/// Call this before the source is opened.
+pub(super) fn prepare() -> anyhow::Result<()> {
+    ensure!(!io::stdout().is_terminal(), "--format arrow is binary; send it to a file or a program");
+    output::widen_pipe();
+    sys::keep_large_buffers();
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! `topicfs splits`: prints pieces of work, each of which `topicfs cat --split` reads.
+
+use std::io::{BufWriter, Write as _};
+use std::process::ExitCode;
+
+use super::args::SplitsArgs;
+use super::choice::{bounds_of, fail_at_gaps, read_committed};
+use super::mount;
+use super::output::Stdout;
+use super::status::FOUND_WRONG;
+use crate::jobs::splits::{self, Request, Split};
+
+pub(super) fn run(args: &SplitsArgs) -> anyhow::Result<ExitCode> {
+    let (source, mut config) = args.options.load_for(&args.source)?;
+    fail_at_gaps(&mut config.options);
+    if args.committed {
+        read_committed(&mut config.options);
+    }
+    let texts = [args.from.clone(), args.to.clone()];
+    let bounds = bounds_of(&texts, &config.options, args.topics.first().map_or("", |name| name))?;
+    let fs = mount::open(&source, &config)?;
+    let request = Request {
+        names: &args.topics,
+        bounds: &bounds.with_groups(&fs)?,
+        size: args.size,
+        on_fault: &|text| eprintln!("topicfs: {text}"),
+    };
+    let mut out = BufWriter::new(Stdout);
+    let mut print = |split: &Split| writeln!(out, "{}", serde_json::to_string(split)?);
+    let is_whole = splits::plan(&fs, &request, &mut print)?;
+    out.flush()?;
+    Ok(if is_whole { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
+}

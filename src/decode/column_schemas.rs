@@ -1,0 +1,177 @@
+//! Collects the schemas of a column, merges their types, and writes the JSON of its values.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use prost_reflect::MessageDescriptor;
+
+use crate::decode::answers::Need;
+use crate::decode::columns::ColumnType;
+use crate::decode::decoder::{SchemaDecoder, Way};
+use crate::decode::fault::Misfit;
+use crate::decode::ids::{Part, SchemaId};
+use crate::decode::json::push_text;
+use crate::decode::plain::PlainType;
+use crate::decode::reading::{Reading, frames};
+use crate::decode::schema::Schema;
+use crate::decode::stage::RecordDecoder as _;
+use crate::decode::style::{AvroJson, Numbers, Style};
+use crate::format::record::Record;
+
+/// Names the type of each value, if a column has several.
+pub(crate) const TYPE_MEMBER: &str = "@type";
+
+/// The schemas of the keys or of the values in a table.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ColumnSchemas {
+    roots: Vec<Root>,
+    /// Whether a record was seen that fits no schema.
+    has_others: bool,
+}
+
+/// The type of a whole key or value.
+#[derive(Debug, Clone)]
+struct Root {
+    /// `None` for a version that only its subject names.
+    id: Option<SchemaId>,
+    schema: Arc<Schema>,
+    message: Option<MessageDescriptor>,
+}
+
+impl ColumnSchemas {
+    /// Adds the schema of a record. This may wait for a registry. Only a record of a new type is decoded, and asked `is_chosen`.
+    pub(crate) fn add_record(
+        &mut self,
+        decoder: &SchemaDecoder,
+        record: &Record<'_>,
+        part: Part,
+        is_chosen: impl FnOnce() -> bool,
+    ) -> io::Result<()> {
+        let Some(bytes) = part.of(record) else { return Ok(()) };
+        let frame =
+            frames(part, decoder.schemas.rule(part), decoder.style, bytes, record.headers.iter()).next();
+        let is_known = frame.map_or(self.has_others, |frame| {
+            let is_same =
+                |root: &Root| root.message.is_none() || root.message == root.schema.message_in(frame);
+            self.roots.iter().any(|root| root.id == Some(frame.id) && is_same(root))
+        });
+        if is_known || !is_chosen() {
+            return Ok(());
+        }
+        decoder.prepare_for(record, part)?;
+        match decoder.read(record, part, &|_, _| {}, &|_| {}, &mut Vec::new()) {
+            Some(Ok(Reading::Schema { id, schema, message, .. })) => {
+                self.add(Root { id: Some(id), schema, message });
+            }
+            _ => self.has_others = true,
+        }
+        Ok(())
+    }
+
+    /// Whether no record has had a schema.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.roots.is_empty()
+    }
+
+    pub(crate) fn is_among(&self, others: &Self) -> bool {
+        let is_same = |one: &Root, other: &Root| one.schema.fingerprint == other.schema.fingerprint;
+        self.roots.iter().all(|root| others.roots.iter().any(|other| is_same(root, other)))
+    }
+
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.has_others |= other.has_others;
+        other.roots.into_iter().for_each(|root| self.add(root));
+    }
+
+    /// Returns all versions that the topic's subject or its options name. Of Protobuf, the messages count that these records have.
+    pub(crate) fn versions(&self, decoder: &SchemaDecoder, part: Part) -> Self {
+        let mut versions = Self::default();
+        // The subject is a leftover.
+        if self.is_empty() && self.has_others && !decoder.schemas.has_rule(part) {
+            return versions;
+        }
+        let messages = self.roots.iter().filter_map(|root| root.message.as_ref());
+        let names = BTreeSet::from_iter(messages.map(MessageDescriptor::full_name));
+        for schema in decoder.schemas.versions(part) {
+            for message in schema.messages_named(&names) {
+                versions.add(Root { id: None, schema: schema.clone(), message });
+            }
+        }
+        versions
+    }
+
+    /// Returns the type that takes the values of all schemas.
+    pub(crate) fn merged(&self) -> Result<ColumnType, Misfit> {
+        // Threads find the schemas in any order, but the order of the fields must not depend on that.
+        let mut roots = Vec::from_iter(&self.roots);
+        roots.sort_by_key(|root| (root.id, root.message.as_ref().map(MessageDescriptor::full_name)));
+        let names = BTreeSet::from_iter(roots.iter().filter_map(|root| root.name()));
+        let named = ColumnType::Struct(vec![(TYPE_MEMBER.to_owned(), ColumnType::Text)]);
+        let mut merged = if names.len() > 1 { named } else { ColumnType::Null };
+        for Root { schema, message, .. } in roots {
+            merged = merged.merged(schema.column_type(message.as_ref())?)?;
+        }
+        Ok(merged.storable())
+    }
+
+    fn add(&mut self, new: Root) {
+        let is_same = |root: &Root| {
+            (root.id, root.schema.fingerprint) == (new.id, new.schema.fingerprint)
+                && root.name() == new.name()
+        };
+        if !self.roots.iter().any(is_same) {
+            self.roots.push(new);
+        }
+    }
+}
+
+impl Root {
+    fn name(&self) -> Option<String> {
+        self.message
+            .as_ref()
+            .map(|message| message.full_name().to_owned())
+            .or_else(|| self.schema.record_name())
+    }
+}
+
+impl SchemaDecoder {
+    /// Returns the decoder whose JSON fills columns. The options that only change the look of the output don't concern it.
+    pub(crate) fn for_columns(&self) -> Self {
+        let style = Style {
+            avro_json: AvroJson::Plain,
+            is_readable: true,
+            numbers: Numbers::Quoted,
+            tags_rivals: true,
+        };
+        let ways = self.ways.map(|way| if way == Way::IfPossible { Way::WithSchema } else { way });
+        Self { style, ways, ..self.clone() }
+    }
+
+    /// Returns the type that an option such as `key=long` gives.
+    pub(crate) const fn plain_column(&self, part: Part) -> Option<ColumnType> {
+        let Way::As(plain) = part.choose(self.ways) else { return None };
+        Some(match plain {
+            PlainType::Int => ColumnType::Int32,
+            PlainType::Long => ColumnType::Int64,
+            PlainType::Double => ColumnType::Float64,
+            PlainType::Uuid | PlainType::BinaryUuid | PlainType::Text => ColumnType::Text,
+            PlainType::ProtobufRaw => ColumnType::Json,
+        })
+    }
+
+    /// Like `decode`, with [`TYPE_MEMBER`] in an object. Returns whether the record was decoded.
+    pub(crate) fn decode_with_type(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> bool {
+        let start = out.len();
+        let Some(decoded) = self.decode(record, part, out) else { return false };
+        let schema = decoded.schema.and_then(|name| self.schemas.found(name.id(part), Need::Required));
+        let name = schema.and_then(|schema| Root { id: None, schema, message: decoded.message }.name());
+        if let (Some(name), [b'{', rest @ ..]) = (name, &out[start..]) {
+            let mut member = format!("\"{TYPE_MEMBER}\":").into_bytes();
+            push_text(&name, &mut member);
+            member.extend((rest != b"}").then_some(b','));
+            out.splice(start + 1..start + 1, member);
+        }
+        true
+    }
+}

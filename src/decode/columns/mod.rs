@@ -1,0 +1,16 @@
+//! Gives keys and values the types of a table's columns.
+//!
+//! The values are taken from the JSON that files and filters have too. So a type means the same everywhere, and one version of a
+//! schema needs no knowledge of the others.
+//!
+//! | module | content |
+//! |---|---|
+//! | `types` | the type of a column, and the merging of versions |
+//! | `scalars` | the text of a value as the bytes of its column |
+
+mod scalars;
+mod types;
+
+pub(crate) use scalars::Fit;
+pub(crate) use types::ColumnType;
+pub(super) use types::Nesting;

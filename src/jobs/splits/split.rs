@@ -1,0 +1,158 @@
+//! One piece of work, as a line of JSON. The process that reads it fails if the records are not those that were planned.
+
+use std::sync::Arc;
+
+use anyhow::{Context as _, ensure};
+use serde::{Deserialize, Serialize};
+
+use crate::config::Config;
+use crate::fs::mounted::Fs;
+use crate::jobs::continuity::{source_identity, topic_id};
+use crate::jobs::observer::path_of;
+use crate::log::catalog::Catalog;
+use crate::log::catalog::excerpts::SchemaFiles;
+use crate::log::source::excerpt::Excerpt;
+use crate::log::transactions::{Aborted, TransactionOutcomes};
+use crate::reader::opening;
+use crate::reader::plan::Plan;
+use crate::units::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicPartition};
+use crate::view::records::partition_view::PartitionView;
+use crate::view::scope::Isolation;
+
+const VERSION: u32 = 1;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Split {
+    topicfs_split: u32,
+    source: String,
+    topic: String,
+    partition: PartitionId,
+    pub(crate) from: Offset,
+    pub(crate) to: Offset,
+    /// About the stored size.
+    pub(super) bytes: u64,
+    pub(crate) committed: bool,
+    /// The offset at which the first split of the partition begins.
+    pub(in crate::jobs) first: Offset,
+    /// The producer, the first offset and the marker of each aborted transaction. A cluster tells them itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) aborted: Vec<(i64, Offset, Offset)>,
+    /// `None` for a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) files: Option<Excerpt>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) schemas: Option<SchemaFiles>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) topic_id: Option<String>,
+    /// That of the last planned batch of the partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) leader_epoch: Option<i32>,
+}
+
+#[derive(Deserialize)]
+struct Versioned {
+    topicfs_split: u32,
+}
+
+impl Split {
+    /// Returns a split with all planned offsets, and without their place.
+    pub(super) fn of(fs: &Fs, source: String, plan: &Plan) -> Self {
+        let TopicPartition { topic, partition } = plan.snapshot.partition.name.clone();
+        Self {
+            topicfs_split: VERSION,
+            source,
+            committed: fs.of_topic(&topic).options.isolation == Isolation::ReadCommitted,
+            topic,
+            partition,
+            from: plan.offsets.start,
+            to: plan.offsets.end,
+            bytes: 0,
+            first: plan.offsets.start,
+            aborted: Vec::new(),
+            files: None,
+            schemas: None,
+            topic_id: None,
+            leader_epoch: None,
+        }
+    }
+
+    pub(crate) fn parse(line: &str) -> anyhow::Result<Self> {
+        let expected = "expected one line of `topicfs splits`";
+        let Versioned { topicfs_split } = serde_json::from_str(line).context(expected)?;
+        ensure!(
+            topicfs_split == VERSION,
+            "the line comes from another release of topicfs; plan the splits again"
+        );
+        let split: Self = serde_json::from_str(line).context(expected)?;
+        ensure!(Offset(0) <= split.from && split.from < split.to, "{expected}: it has no offsets");
+        Ok(split)
+    }
+
+    /// Returns the path of the file whose records the split has a part of.
+    pub(crate) fn path(&self) -> String {
+        format!("{}/log", path_of(&self.name()))
+    }
+
+    /// Opens SOURCE without the cache. Of files, it has only those of the split.
+    pub(crate) fn open(&self, source: &str, config: &Config) -> anyhow::Result<Arc<Fs>> {
+        let fs = match &self.files {
+            Some(files) => opening::open_excerpt(config, |options, access| {
+                let excerpt = (self.name(), files.clone());
+                Catalog::of_excerpt(source, excerpt, self.schemas.clone(), options.of_source(), access)
+            })?,
+            None => opening::open_uncached(source, config)?,
+        };
+        let named = source_identity(&fs);
+        ensure!(named == self.source, "the split was planned for {}, not for {named}", self.source);
+        ensure!(
+            self.committed || fs.of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
+            "the split was planned without --committed, so it doesn't know the transactions"
+        );
+        if self.has_own_transactions() {
+            let aborted = |(producer, first, last): &(i64, Offset, Offset)| Aborted {
+                producer: ProducerId(*producer),
+                first: *first,
+                last: *last,
+            };
+            let outcomes = TransactionOutcomes::all_ended().with_aborted(self.aborted.iter().map(aborted));
+            fs.views_of(&self.topic)?.iter().for_each(|view| view.assume_transactions(outcomes.clone()));
+        }
+        Ok(fs)
+    }
+
+    /// Whether the line says which records are committed.
+    pub(in crate::jobs) const fn has_own_transactions(&self) -> bool {
+        self.committed && self.files.is_some()
+    }
+
+    /// Fails unless a plan has the split's records. Files report their changes when they are opened.
+    pub(in crate::jobs) fn check(&self, fs: &Fs, plan: &Plan) -> anyhow::Result<()> {
+        let name = path_of(&self.name());
+        let Self { from, to, .. } = *self;
+        let partition = &plan.snapshot.partition;
+        ensure!(
+            self.topic_id.is_none() || self.topic_id == topic_id(fs, partition),
+            "{name}: the topic was deleted and created again since the split was planned"
+        );
+        ensure!(
+            plan.offsets.start <= from,
+            "{name}: the offsets {from}..{} were deleted since the split was planned",
+            plan.offsets.start.min(to)
+        );
+        ensure!(
+            plan.offsets.end >= to && self.end_of_epoch(&plan.snapshot)?.is_none_or(|end| end >= to),
+            "{name}: the log was truncated below offset {to} since the split was planned"
+        );
+        Ok(())
+    }
+
+    /// A broker ends an epoch where it truncates the log (KIP-320).
+    fn end_of_epoch(&self, view: &PartitionView) -> anyhow::Result<Option<Offset>> {
+        let Some(epoch) = self.leader_epoch else { return Ok(None) };
+        Ok(view.partition.known_end_of_epoch(LeaderEpoch(epoch))?.flatten())
+    }
+
+    fn name(&self) -> TopicPartition {
+        TopicPartition { topic: self.topic.clone(), partition: self.partition }
+    }
+}

@@ -1,0 +1,217 @@
+//! Finds the types of decoded keys and values, before the first record is written.
+//!
+//! The versions of a topic's subject give the types. Without a subject, only the records name their schemas, so all are read.
+
+use std::collections::BTreeMap;
+
+use anyhow::{anyhow, bail};
+
+use super::lanes::{self, Lane};
+use super::request::Request;
+use crate::decode::{ColumnSchemas, ColumnType, Part, SchemaDecoder};
+use crate::fs::mounted::Fs;
+use crate::jobs::observer::path_of;
+use crate::log::LogError;
+use crate::reader::piece::{Piece, Progress, Turn};
+use crate::reader::plan::{self, Plan, Wanted};
+use crate::reader::rounds::{self, Receiver};
+use crate::reader::work::{InBatch, Order, Work};
+use crate::view::columns::Types;
+use crate::view::condition::Condition;
+use crate::view::records::visible::BatchDamage;
+use crate::view::scope::Isolation;
+
+/// So many offsets on a disk are read in any case. That also finds the schemas that a subject lacks.
+const CHEAP_OFFSETS: u64 = 10_000_000;
+/// Otherwise both ends of a few partitions tell whether the records use their subject.
+const PROBED_PARTITIONS: usize = 8;
+const PROBED_OFFSETS: i64 = 256;
+
+/// Collects the schemas that records name.
+struct Search<'a> {
+    lanes: &'a [Lane],
+    parts: &'a [Part],
+    condition: &'a Condition,
+}
+
+/// The schemas of keys and of values, by topic.
+#[derive(Default)]
+struct Found(BTreeMap<String, (SchemaDecoder, [ColumnSchemas; 2])>);
+
+/// Returns `given` with a type for each part that has none.
+pub(crate) fn find(fs: &Fs, request: &Request<'_>, mut given: Types) -> anyhow::Result<Types> {
+    let parts = &Vec::from_iter(Part::BOTH.into_iter().filter(|part| given.of(*part).is_none()));
+    if parts.is_empty() {
+        return Ok(given);
+    }
+    let of_files = (0..request.files.len()).map(|file| lanes::of_file(fs, request, file));
+    let lanes = &Vec::from_iter(of_files.collect::<anyhow::Result<Vec<_>>>()?.into_iter().flatten());
+    let search = Search { lanes, parts, condition: request.condition };
+    let found = search.run(fs, plans_of(fs, request, lanes)?)?;
+    for part in parts {
+        let merged = found.merged(*part).map_err(|misfit| {
+            anyhow!("{misfit}; choose records of versions that agree, or a type, as docs/tables.md says")
+        })?;
+        given.complete.extend(merged.is_some().then(|| part.name().to_owned()));
+        let plain = || found.0.values().find_map(|(decoder, _)| decoder.plain_column(*part));
+        let column = if *part == Part::Key { &mut given.key } else { &mut given.value };
+        *column = Some(merged.or_else(plain).unwrap_or(ColumnType::Text));
+    }
+    // Without a schema, a column would be text.
+    for view in lanes.iter().map(|lane| &lane.records.view) {
+        if let Some(cause) = request.condition.undecoded_among(&view.renderer, parts) {
+            bail!("{}: {cause}", path_of(&view.partition.name));
+        }
+    }
+    Ok(given)
+}
+
+/// Aborted records count too, since the search for them may download a whole log.
+fn plans_of(fs: &Fs, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Vec<Plan>> {
+    let wanted =
+        |lane: &Lane| Ok(Wanted { isolation: Isolation::ReadUncommitted, ..lane.wanted(fs, request)? });
+    let plans = plan::plan(fs, &lanes.iter().map(wanted).collect::<anyhow::Result<Vec<_>>>()?);
+    let mut plans = plans.into_iter().collect::<Result<Vec<_>, _>>().map_err(|gap| anyhow!("{gap}"))?;
+    plans.iter_mut().zip(lanes).for_each(|(plan, lane)| lane.narrow(plan));
+    Ok(plans)
+}
+
+impl Search<'_> {
+    fn run(&self, fs: &Fs, plans: Vec<Plan>) -> anyhow::Result<Found> {
+        let offsets = plans.iter().map(|plan| plan::count(&plan.offsets)).fold(0, u64::saturating_add);
+        let is_far =
+            fs.source.has_far_files() || plans.iter().any(|plan| plan.snapshot.partition.makes_segments());
+        if is_far || offsets > CHEAP_OFFSETS {
+            let probed =
+                Search { condition: &Condition::default(), ..*self }.read(fs, self.probes(&plans))?;
+            if self.parts.iter().all(|part| probed.is_enough(*part)) {
+                return Ok(probed);
+            }
+        }
+        if offsets > CHEAP_OFFSETS {
+            tracing::warn!(
+                "no subject has one type for these records, so all are read once to find their schemas"
+            );
+        }
+        self.read(
+            fs,
+            plans.into_iter().enumerate().filter_map(|(lane, plan)| plan.into_piece(lane)).collect(),
+        )
+    }
+
+    fn probes(&self, plans: &[Plan]) -> Vec<Piece> {
+        let mut counts = BTreeMap::<&str, usize>::new();
+        let mut probes = Vec::new();
+        for (lane, plan) in plans.iter().enumerate().filter(|(_, plan)| !plan.offsets.is_empty()) {
+            let count = counts.entry(&self.lanes[lane].records.view.partition.name.topic).or_default();
+            *count += 1;
+            if *count <= PROBED_PARTITIONS {
+                let first = plan.offsets.start..plan.offsets.start.plus(PROBED_OFFSETS).min(plan.offsets.end);
+                let last = plan.offsets.end.plus(-PROBED_OFFSETS).max(first.end)..plan.offsets.end;
+                let ends = [first, last].into_iter().filter(|offsets| !offsets.is_empty());
+                probes.extend(ends.map(|offsets| plan.window(lane, offsets)));
+            }
+        }
+        probes
+    }
+
+    fn read(&self, fs: &Fs, pieces: Vec<Piece>) -> anyhow::Result<Found> {
+        let mut found = Found::default();
+        for renderer in self.lanes.iter().map(|lane| &lane.records.view.renderer) {
+            if let Some(decoder) = renderer.column_decoder() {
+                found.0.entry(renderer.name.topic.clone()).or_insert_with(|| (decoder, Default::default()));
+            }
+        }
+        rounds::read(fs, self, pieces, &mut found)?;
+        Ok(found)
+    }
+}
+
+impl Work for Search<'_> {
+    type Output = [ColumnSchemas; 2];
+
+    const DONE: &'static str = "read";
+
+    fn order(&self) -> Order {
+        Order::Consecutive
+    }
+
+    fn begin(&self, _partitions: usize) -> Self::Output {
+        Default::default()
+    }
+
+    fn add(&self, input: InBatch<'_>, out: &mut Self::Output) -> Result<Option<BatchDamage>, LogError> {
+        let records = &self.lanes[input.lane].records;
+        let renderer = &records.view.renderer;
+        let Some(decoder) = renderer.column_decoder() else { return Ok(None) };
+        let parts = Vec::from_iter(self.parts.iter().copied().filter(|part| !renderer.is_encoded(*part)));
+        let mut chooser = self.condition.chooser(renderer);
+        let reader = input.reader;
+        let mut result = Ok(());
+        let damage = input.visit(|mut visible| {
+            result = visible.try_for_each(|record| {
+                parts.iter().try_for_each(|part| {
+                    let is_chosen = || records.filter.passes(renderer, &record) && chooser.takes(&record);
+                    out[*part as usize].add_record(&decoder, &record, *part, is_chosen)
+                })
+            });
+        })?;
+        result.map(|()| damage).map_err(|error| reader.error(error))
+    }
+
+    fn is_full(&self, _out: &Self::Output) -> bool {
+        false
+    }
+}
+
+impl Receiver<[ColumnSchemas; 2]> for Found {
+    type Error = anyhow::Error;
+
+    /// The gaps that reading can pass are reported when the records are written.
+    fn take(&mut self, piece: &Piece, turn: Turn<[ColumnSchemas; 2]>) -> anyhow::Result<()> {
+        if piece.progress == Progress::Failed {
+            bail!("{}", Vec::from_iter(turn.gaps.iter().map(ToString::to_string)).join("; "));
+        }
+        if let Some((_, known)) = self.0.get_mut(&piece.snapshot.partition.name.topic) {
+            known.iter_mut().zip(turn.output).for_each(|(known, new)| known.extend(new));
+        }
+        Ok(())
+    }
+
+    fn is_done(&self) -> bool {
+        false
+    }
+}
+
+impl Found {
+    /// Whether the subjects have all schemas that were found, and one type takes all their versions.
+    fn is_enough(&self, part: Part) -> bool {
+        let has_versions = |(decoder, used): &(SchemaDecoder, [ColumnSchemas; 2])| {
+            used[part as usize].is_among(&used[part as usize].versions(decoder, part))
+        };
+        self.0.values().all(has_versions) && self.with_versions(part).merged().is_ok()
+    }
+
+    /// Returns `None` if there is no schema. Versions that conflict don't matter if no record uses them.
+    fn merged(&self, part: Part) -> Result<Option<ColumnType>, String> {
+        let all = self.with_versions(part);
+        if all.is_empty() {
+            return Ok(None);
+        }
+        let used = self.used(part);
+        let merged = all.merged().or_else(|misfit| if used.is_empty() { Err(misfit) } else { used.merged() });
+        merged.map(Some).map_err(|misfit| misfit.below(part.name()))
+    }
+
+    fn used(&self, part: Part) -> ColumnSchemas {
+        let mut all = ColumnSchemas::default();
+        self.0.values().for_each(|(_, used)| all.extend(used[part as usize].clone()));
+        all
+    }
+
+    fn with_versions(&self, part: Part) -> ColumnSchemas {
+        let mut all = self.used(part);
+        self.0.values().for_each(|(decoder, used)| all.extend(used[part as usize].versions(decoder, part)));
+        all
+    }
+}

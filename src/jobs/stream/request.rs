@@ -1,0 +1,37 @@
+//! The records that a stream has, and the form that it gives them.
+
+use crate::fs::names::walk::ExistingPath;
+use crate::jobs::splits::Split;
+use crate::reader::bounds::Bounds;
+use crate::view::columns::Types;
+use crate::view::condition::Condition;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'a> {
+    /// Files of records.
+    pub(crate) files: &'a [ExistingPath],
+    pub(crate) bounds: &'a Bounds,
+    pub(crate) condition: &'a Condition,
+    pub(crate) start: Start,
+    /// Whether the files that grow are read without an end.
+    pub(crate) follows: bool,
+    /// With these, the output is rows for an Arrow stream.
+    pub(crate) types: Option<&'a Types>,
+    /// The split that `files` and `bounds` stand for.
+    pub(crate) split: Option<&'a Split>,
+    pub(crate) on_fault: &'a (dyn Fn(&str) + Sync),
+}
+
+/// The first of the chosen records in each file.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Start {
+    After(u64),
+    Last(u64),
+}
+
+impl Request<'_> {
+    /// Whether the reader is a program, which has no use for the records behind a fault.
+    pub(super) const fn is_for_program(&self) -> bool {
+        self.types.is_some() || self.split.is_some()
+    }
+}

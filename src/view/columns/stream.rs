@@ -1,0 +1,169 @@
+//! Collects rows in the eight columns, and writes them as record batches.
+
+use std::io::{self, BufWriter, Write};
+
+use super::column::Column;
+use super::ipc;
+use super::json::Filling;
+use super::rows::{Form, Row, Types};
+use crate::decode::{ColumnType, Digits, Misfit, Part};
+use crate::format::record::Headers;
+use crate::units::Timestamp;
+
+/// The key in the stream's metadata whose value `--types` takes.
+const TYPES_KEY: &str = "topicfs.types";
+/// A batch is written when it has about this size.
+const BATCH_BYTES: usize = 2 << 20;
+/// The usual bytes of a null.
+const NULL_BYTES: usize = 8;
+
+/// An Arrow IPC stream. Unless it is finished, it ends in a way that its reader refuses.
+pub(crate) struct ArrowStream<W: Write> {
+    out: BufWriter<W>,
+    columns: [Column; 8],
+    is_complete: [bool; 2],
+    /// The least bytes of a row, and the bytes of those that wait.
+    row_bytes: usize,
+    bytes: usize,
+    /// Whether the user was told of dropped digits, and of a timestamp that is left out.
+    has_rounded: bool,
+    has_dropped_time: bool,
+    is_finished: bool,
+}
+
+impl<W: Write> ArrowStream<W> {
+    /// Writes the schema at once.
+    pub(crate) fn new(types: &Types, out: W) -> io::Result<Self> {
+        let of_part =
+            |part: Part| Column::new(part.name(), types.of(part).cloned().unwrap_or(ColumnType::Binary));
+        let header = vec![("key".to_owned(), ColumnType::Text), ("value".to_owned(), ColumnType::Binary)];
+        let columns = [
+            of_part(Part::Key),
+            of_part(Part::Value),
+            Column::new("topic", ColumnType::Text),
+            Column::new("partition", ColumnType::Int32),
+            Column::new("offset", ColumnType::Int64),
+            Column::new("timestamp", ColumnType::Timestamp(Digits::Micros)),
+            Column::new("timestampType", ColumnType::Int32),
+            Column::new("headers", ColumnType::List(ColumnType::Struct(header).into())),
+        ];
+        let mut row_bytes = 0;
+        columns.iter().for_each(|column| column.visit(&mut |_| row_bytes += NULL_BYTES));
+        let mut out = BufWriter::new(out);
+        ipc::write_schema(&columns, &[(TYPES_KEY, serde_json::to_string(types)?)], &mut out)?;
+        out.flush()?;
+        Ok(Self {
+            out,
+            columns,
+            is_complete: Part::BOTH.map(|part| types.complete.iter().any(|name| name == part.name())),
+            row_bytes,
+            bytes: 0,
+            has_rounded: false,
+            has_dropped_time: false,
+            is_finished: false,
+        })
+    }
+
+    /// Takes whole rows. Fails for a record that doesn't fit the types.
+    pub(crate) fn add(&mut self, mut rows: &[u8]) -> io::Result<()> {
+        while let Some(row) = Row::take(&mut rows) {
+            self.add_row(&row).map_err(|cause| io::Error::other(format!("{}: {cause}", path_of(&row))))?;
+            let stored = row.parts[0].1.len() + row.parts[1].1.len() + row.headers.bytes().len();
+            self.bytes += self.row_bytes + stored;
+            if self.bytes >= BATCH_BYTES {
+                self.flush()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the rows that wait.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.bytes) > 0 {
+            ipc::write_batch(&self.columns, &mut self.out)?;
+            self.columns.iter_mut().for_each(Column::clear);
+        }
+        self.out.flush()
+    }
+
+    /// Tells the reader that it has all records.
+    pub(crate) fn finish(mut self) -> io::Result<()> {
+        self.flush()?;
+        self.is_finished = true;
+        self.out.write_all(&ipc::END)?;
+        self.out.flush()
+    }
+
+    fn add_row(&mut self, row: &Row<'_>) -> Result<(), String> {
+        for part in Part::BOTH {
+            let rounded = self.add_part(row, part).map_err(|misfit| {
+                format!("{}; docs/tables.md says how to choose another type", misfit.below(part.name()))
+            })?;
+            if let Some(place) = rounded.filter(|_| !std::mem::replace(&mut self.has_rounded, true)) {
+                tracing::warn!("{}: {}, so such values are rounded", path_of(row), place.below(part.name()));
+            }
+        }
+        self.add_metadata(row).map_err(|misfit| misfit.below("headers"))
+    }
+
+    fn add_part(&mut self, row: &Row<'_>, part: Part) -> Result<Option<Misfit>, Misfit> {
+        let column = &mut self.columns[part as usize];
+        let (form, bytes) = part.choose(row.parts);
+        if form == Form::Null || form == Form::Stored && column.of == ColumnType::Binary {
+            return column.push_bytes(Some(bytes).filter(|_| form != Form::Null)).map(|()| None);
+        }
+        let text = std::str::from_utf8(bytes)
+            .map_err(|_| Misfit::new("it fits no schema, and is no text in UTF-8"))?;
+        if form == Form::Stored && matches!(column.of, ColumnType::Text | ColumnType::Json) {
+            return column.push_bytes(Some(bytes)).map(|()| None);
+        }
+        Filling::new(part.choose(self.is_complete)).push(column, text)
+    }
+
+    fn add_metadata(&mut self, row: &Row<'_>) -> Result<(), Misfit> {
+        let head = &row.head;
+        let micros = head.timestamp_ms.checked_mul(1000);
+        if micros.is_none() && !std::mem::replace(&mut self.has_dropped_time, true) {
+            let ms = head.timestamp_ms;
+            tracing::warn!(
+                "{}: a column has no room for the timestamp {ms}, so such timestamps are null",
+                path_of(row)
+            );
+        }
+        let micros = micros.filter(|_| Timestamp(head.timestamp_ms) != Timestamp::NONE).map(i64::to_le_bytes);
+        let [_, _, topic, partition, offset, timestamp, timestamp_type, headers] = &mut self.columns;
+        topic.push_bytes(Some(row.topic))?;
+        partition.push_bytes(Some(&head.partition.to_le_bytes()))?;
+        offset.push_bytes(Some(&head.offset.to_le_bytes()))?;
+        timestamp.push_bytes(micros.as_ref().map(|bytes| &bytes[..]))?;
+        timestamp_type.push_bytes(Some(&i32::from(head.timestamp_type).to_le_bytes()))?;
+        push_headers(headers, row.headers)
+    }
+}
+
+impl<W: Write> Drop for ArrowStream<W> {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // The command has an error to report already.
+            let _ = self.out.write_all(&ipc::BROKEN_END);
+        }
+    }
+}
+
+/// As in Spark, a record without headers has null, and bytes of a name that are not UTF-8 are replaced.
+fn push_headers(column: &mut Column, headers: Headers<'_>) -> Result<(), Misfit> {
+    if headers.is_empty() {
+        return column.push_bytes(None);
+    }
+    let pairs = &mut column.children[0];
+    for header in headers.iter() {
+        pairs.children[0].push_bytes(Some(String::from_utf8_lossy(header.name).as_bytes()))?;
+        pairs.children[1].push_bytes(header.value)?;
+        pairs.end_value()?;
+    }
+    column.end_value()
+}
+
+fn path_of(row: &Row<'_>) -> String {
+    format!("{}/{}/by-offset/{}", String::from_utf8_lossy(row.topic), row.head.partition, row.head.offset)
+}

@@ -1,0 +1,47 @@
+//! The pieces of a live topic. kcat says which records they have together.
+
+use super::READ_ALL;
+use crate::common::kafka::{Broker, Kafka};
+use crate::common::mounted::has;
+use crate::questions::{quiet, says};
+
+pub const TRANSACTIONS: &str = "log.retention.ms=-1\n\
+    transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\ntransaction.state.log.num.partitions=1\n";
+
+#[test]
+#[ignore = "needs a JVM"]
+fn the_pieces_have_the_records_of_a_consumer_until_these_are_deleted() {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
+    let broker = Broker::with(&mut kafka, TRANSACTIONS);
+    broker.start(&mut kafka);
+    let boot = &broker.boot;
+    let scratch = tempfile::tempdir().unwrap();
+    kafka.run(&["create", boot, "t", "1,1,1"]);
+    kafka.run(&["scatter", boot, "t", "4000", "1", "lz4", "true"]);
+    let read = format!(r"{READ_ALL} -o 'formats=own:%p %o %T %K %S\n' --format own kafka://{boot}");
+    for (flags, theirs) in [
+        ("", "-X isolation.level=read_uncommitted"),
+        ("--committed", ""),
+        ("--committed --from @1700000990000", "-o s@1700000990000"),
+    ] {
+        let expected =
+            quiet(&scratch, &format!(r"kcat -C -e -q -b {boot} -t t {theirs} -f '%p %o %T %K %S\n' | sort"));
+        let script = format!(
+            "topicfs splits --size 30K {flags} kafka://{boot} t > lines; test $(wc -l < lines) -gt 5; {read} | sort"
+        );
+        assert!(quiet(&scratch, &script) == expected && expected.len() > 1000, "{flags}");
+    }
+
+    let plan = format!("topicfs splits kafka://{boot} t/0 > lines");
+    let read = format!("topicfs cat --split @lines kafka://{boot}");
+    quiet(&scratch, &plan);
+    kafka.run(&["delete-records", boot, "t", "3"]);
+    assert_eq!(says(&scratch, 1, &read, "the offsets 0..3 were deleted since the split was planned"), "");
+    quiet(&scratch, &plan);
+    kafka.run(&["delete-topic", boot, "t"]);
+    assert_eq!(says(&scratch, 1, &read, "t/0/log"), "");
+    kafka.run(&["create", boot, "t", "1"]);
+    kafka.run(&["scatter", boot, "t", "4000", "2", "lz4", "false"]);
+    assert_eq!(says(&scratch, 1, &read, "created again"), "");
+    broker.stop(&mut kafka);
+}
