@@ -7,8 +7,7 @@ use std::sync::OnceLock;
 use super::mounted::{has, skip};
 use super::skipping::assert_ignored_by_default;
 
-const PACKAGES: [&str; 4] =
-    ["duckdb", "polars", "confluent-kafka[avro,protobuf,json,schemaregistry]==2.16.2", "grpcio-tools"];
+const REQUIREMENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/requirements.txt");
 
 /// Returns the directory of its programs. If it can't be installed, the test is reported as skipped.
 pub fn with_packages() -> Option<PathBuf> {
@@ -17,27 +16,32 @@ pub fn with_packages() -> Option<PathBuf> {
     assert_ignored_by_default("Python packages");
     let python = has("python3").then(|| PYTHON.get_or_init(install))?;
     if python.is_none() {
-        skip(&format!("pip can't install {PACKAGES:?} here"));
+        skip(&format!("pip can't install {REQUIREMENTS} here"));
     }
     python.clone()
 }
 
 fn install() -> Option<PathBuf> {
-    let name = format!("python-{:08x}", crc32c::crc32c(PACKAGES.join(" ").as_bytes()));
+    let name = format!("python-{:08x}", crc32c::crc32c(include_bytes!("requirements.txt")));
     let directory = super::downloads::directory().join(name);
     let python = directory.join("bin/python3");
     let run = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
     let works = || {
         run(Command::new(&python)
-            .args(["-c", "import confluent_kafka, duckdb, fastavro, grpc_tools, polars"]))
+            .args(["-c", "import confluent_kafka, duckdb, fastavro, grpc_tools, polars, pyarrow, pyspark"]))
     };
     let make = || {
         // All checkouts share the environment, so it must not depend on a link to Python in one of them.
         let create = r#""$(realpath "$(command -v python3)")" -m venv --clear "$0""#;
         run(Command::new("sh").args(["-c", create]).arg(&directory))
-            && run(Command::new(&python)
-                .args(["-m", "pip", "install", "--quiet", "--no-compile"])
-                .args(PACKAGES))
+            && run(Command::new(&python).args([
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--requirement",
+                REQUIREMENTS,
+            ]))
     };
     (works() || make() && works()).then(|| directory.join("bin"))
 }

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod buckets;
+mod python;
 mod splits;
 
 /// Reads the pieces in the file `lines` one after the other. The flags and SOURCE follow.

@@ -1,0 +1,138 @@
+"""Runs the command `topicfs`, and turns its messages into errors and warnings."""
+
+import functools
+import importlib.metadata
+import io
+import os
+import shutil
+import subprocess
+import warnings
+import weakref
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from typing import IO
+
+import pyarrow as pa
+
+
+class TopicfsError(Exception):
+    """Records are missing, or the command has failed. The text is its message."""
+
+
+class TopicfsWarning(UserWarning):
+    """The command has succeeded, but has something to say."""
+
+
+class Process:
+    """A running command. It is ended when nothing refers to it any more."""
+
+    def __init__(
+        self, command: str, words: Sequence[str], long_flags: Mapping[str, str]
+    ) -> None:
+        """The values of `long_flags` are passed in files, since an argument has at most 128 KiB."""
+        owned = ExitStack()
+        self.end = weakref.finalize(self, _close_in_parent, owned, os.getpid())
+        # A pipe would block the command while nobody reads its messages.
+        self._messages = owned.enter_context(_file_with(""))
+        files = {
+            flag: owned.enter_context(_file_with(text)).fileno()
+            for flag, text in long_flags.items()
+        }
+        flags = [f"{flag}=@/dev/fd/{number}" for flag, number in files.items()]
+        self._process = subprocess.Popen(
+            [_program(), command, *flags, *words],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=self._messages,
+            pass_fds=list(files.values()),
+        )
+        owned.enter_context(self._process)
+        owned.callback(self._process.kill)
+        assert isinstance(self._process.stdout, io.BufferedReader)
+        self._output = self._process.stdout
+
+    def lines(self) -> list[str]:
+        """Returns the whole output."""
+        output = self._output.read()
+        self._finish()
+        return [line.decode() for line in output.splitlines()]
+
+    def batches(self) -> pa.RecordBatchReader:
+        """Waits for the schema of an Arrow stream. The reader keeps the command running."""
+        try:
+            stream = pa.ipc.open_stream(pa.PythonFile(_IntoBuffers(self._output), "r"))
+        except (pa.ArrowException, OSError) as error:
+            raise self._failure(error) from None
+        return pa.RecordBatchReader.from_batches(stream.schema, self._checked(stream))
+
+    def _checked(self, stream: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
+        try:
+            yield from stream
+        except (pa.ArrowException, OSError) as error:
+            raise self._failure(error) from None
+        # pyarrow takes the output of a killed command for a whole stream.
+        self._finish()
+
+    def _finish(self) -> None:
+        if self._process.wait() != 0:
+            raise self._failure(None)
+        for line in self._take_messages().splitlines():
+            warnings.warn(line, TopicfsWarning, stacklevel=2)
+
+    def _failure(self, cause: Exception | None) -> TopicfsError:
+        # A command that still writes ends at the closed pipe.
+        self._output.close()
+        status = self._process.wait()
+        messages = self._take_messages()
+        if status > 0 and messages:
+            return TopicfsError(messages)
+        ending = f"by signal {-status}" if status < 0 else f"with status {status}"
+        texts = [messages, f"topicfs has ended {ending}", str(cause or "")]
+        return TopicfsError("\n".join(text for text in texts if text))
+
+    def _take_messages(self) -> str:
+        self._messages.seek(0)
+        messages = self._messages.read().decode(errors="replace").strip()
+        self.end()
+        return messages
+
+
+class _IntoBuffers(io.IOBase):
+    """Reads into Arrow's own memory, which is aligned and has huge pages. `bytes` take twice the time."""
+
+    def __init__(self, pipe: io.BufferedReader) -> None:
+        self._pipe = pipe
+
+    def readable(self) -> bool:
+        return True
+
+    def read(self, size: int) -> pa.Buffer:
+        buffer = pa.allocate_buffer(size)
+        return buffer.slice(0, self._pipe.readinto(buffer))
+
+
+def _close_in_parent(owned: ExitStack, parent: int) -> None:
+    # A forked copy of this object must not kill the command of its original.
+    if os.getpid() == parent:
+        owned.close()
+
+
+def _file_with(text: str) -> IO[bytes]:
+    file = os.fdopen(os.memfd_create("topicfs"), "w+b")
+    file.write(text.encode())
+    file.flush()
+    return file
+
+
+@functools.cache
+def _program() -> str:
+    """Returns the command of this package's wheel, which needn't be in PATH. Without a wheel, PATH decides."""
+    try:
+        installed = importlib.metadata.files("topicfs") or []
+    except importlib.metadata.PackageNotFoundError:
+        installed = []
+    own = [str(file.locate()) for file in installed if file.name == "topicfs"]
+    for candidate in [*own, "topicfs"]:
+        if path := shutil.which(candidate):
+            return path
+    raise TopicfsError("the command topicfs is neither part of this package nor in PATH")

@@ -1,0 +1,78 @@
+"""Reads a topic on one machine."""
+
+import datetime
+import json
+import os
+from collections.abc import Mapping, Sequence
+
+import pyarrow as pa
+
+from topicfs._process import Process
+from topicfs._types import to_json
+
+Bound = int | str | datetime.date
+Options = Mapping[str, str | int | os.PathLike[str]]
+
+
+def read(
+    source: str | os.PathLike[str],
+    topic: str | Sequence[str],
+    *,
+    start: Bound | None = None,
+    end: Bound | None = None,
+    where: str | None = None,
+    committed: bool = False,
+    decode: bool = False,
+    schema: pa.Schema | pa.DataType | None = None,
+    key_schema: pa.Schema | pa.DataType | None = None,
+    options: Options | None = None,
+) -> pa.RecordBatchReader:
+    """Returns the records of a topic as a stream, with the columns of Spark's Kafka source.
+
+    Args:
+        source: As for the command: `kafka://host:9092`, a client's file, a directory, a tar file or `s3://bucket/prefix`.
+        topic: A topic, a partition such as `orders/3`, or any file of records such as `customers/table`.
+        start: The first offset or time, or any value of `--from`. A time without a zone has that of the topic, by default UTC.
+        end: The offset or time before which the records end.
+        where: A filter of jq, such as `.value.total > 100`.
+        committed: Leaves out aborted and open transactions.
+        decode: Gives keys and values the types of their schemas. Without a schema they are text.
+        schema: The type of the values, for plain JSON or in place of their schemas.
+        key_schema: The same for keys.
+        options: The options of `-o`, such as `{"key": "long"}`.
+
+    Raises:
+        TopicfsError: If the source can't be opened. Reading raises it if records are missing.
+    """
+    words = ["--format=arrow"]
+    words += flags({"from": _bound(start), "to": _bound(end), "where": where})
+    words += flags({"committed": committed, "decoded": decode})
+    words += [f"-o{_option(name, value)}" for name, value in (options or {}).items()]
+    topics = [topic] if isinstance(topic, str) else topic
+    words += ["--", os.fspath(source), *topics]
+    given = {"key": key_schema, "value": schema}
+    types = {name: to_json(of) for name, of in given.items() if of is not None}
+    return Process("cat", words, {"--types": json.dumps(types)}).batches()
+
+
+def flags(values: Mapping[str, str | bool | None]) -> list[str]:
+    """Returns the words for the flags that are set."""
+    return [
+        f"--{name}" if value is True else f"--{name}={value}"
+        for name, value in values.items()
+        if value is not None and value is not False
+    ]
+
+
+def _bound(bound: Bound | None) -> str | None:
+    if isinstance(bound, datetime.datetime):
+        # Timestamps are milliseconds, and the first one at or after the bound counts.
+        rest = datetime.timedelta(microseconds=-bound.microsecond % 1000)
+        return (bound + rest).isoformat(timespec="milliseconds")
+    return None if bound is None else str(bound)
+
+
+def _option(name: str, value: str | int | os.PathLike[str]) -> str:
+    text = str(value).lower() if isinstance(value, int) else os.fspath(value)
+    escaped = text.replace("\\", "\\\\").replace(",", "\\,")
+    return f"{name}={escaped}"
