@@ -6,6 +6,7 @@ import decimal
 import io
 import json
 import os
+import re
 import subprocess
 import tempfile
 import unittest
@@ -231,6 +232,19 @@ class Columns(unittest.TestCase):
         for field, of in [("id", pa.int32()), ("total", pa.int64()), ("at", pa.date32()), ("tags", pa.list_(pa.int8()))]:
             self.assertRaisesRegex(topicfs.TopicfsError, f"by-offset/0: value.{field}: expected", values, data, schema=pa.schema({field: of}))
         self.assertWarnsRegex(topicfs.TopicfsWarning, "rounded", values, data, schema=pa.schema({"id": pa.float64()}))
+
+    def test_a_field_of_the_users_schema_that_no_record_has_is_named(self):
+        data = tempfile.mkdtemp(dir=".")
+        usual = '{"items": [{"sku": 1}], "tags": {"a": {}}, "none": null}'
+        # Only the first of several batches has the rare field.
+        append(data, "t", [{"value": value} for value in ['{"rare": 1}'] + [usual] * 20_000])
+        item = pa.struct({"sku": pa.int8(), "skew": pa.int8()})
+        fields = {"rare": pa.int8(), "none": item, "totl": item, "items": pa.list_(item), "tags": pa.map_(pa.string(), item)}
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            self.assertGreater(values(data, schema=pa.schema(fields)).num_chunks, 1)
+            values(with_avro([record(a="int"), record(unused="int")], [(0, {"a": 1})]))
+        named = re.findall(r"no record has the field (\S+),", " ".join(str(one.message) for one in caught))
+        self.assertEqual(named, ["value.totl", "value.items[].skew", "value.tags[].sku", "value.tags[].skew"])
 
 
 if __name__ == "__main__":

@@ -15,12 +15,22 @@ pub(super) struct Column {
     pub(super) places: HashMap<String, usize>,
     pub(super) len: usize,
     pub(super) nulls: usize,
+    pub(super) presence: Presence,
     layout: Layout,
     /// Empty until the first null.
     validity: Vec<u8>,
     /// Little-endian ends of 32 bits, behind a zero.
     ends: Vec<u8>,
     data: Vec<u8>,
+}
+
+/// Says whether the objects of a whole stream have had a field. The variants are in the order in which they replace each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Presence {
+    /// There was no object so far, or the column is no field.
+    Unknown,
+    InNone,
+    InSome,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +61,7 @@ impl Column {
             children,
             len: 0,
             nulls: 0,
+            presence: Presence::Unknown,
             layout,
             validity: Vec::new(),
             ends: 0_i32.to_le_bytes().into(),
@@ -130,6 +141,19 @@ impl Column {
     pub(super) fn visit<'a>(&'a self, visit: &mut impl FnMut(&'a Self)) {
         visit(self);
         self.children.iter().for_each(|child| child.visit(visit));
+    }
+
+    /// Returns the paths of the fields that no object has had, as jq writes them.
+    pub(super) fn absent_fields(&self) -> Vec<String> {
+        let below = |step: &str, column: &Self| match column.presence {
+            Presence::InNone => vec![step.to_owned()],
+            _ => column.absent_fields().iter().map(|rest| format!("{step}{rest}")).collect(),
+        };
+        match self.of {
+            ColumnType::List(_) => below("[]", &self.children[0]),
+            ColumnType::Map(..) => below("[]", &self.children[0].children[1]),
+            _ => self.children.iter().flat_map(|field| below(&format!(".{}", field.name), field)).collect(),
+        }
     }
 
     /// Returns the buffers in the order of a record batch.

@@ -7,7 +7,7 @@ use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visito
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::column::Column;
+use super::column::{Column, Presence};
 use crate::decode::{ColumnType, Fit, Misfit};
 
 /// The state of filling one value. Its errors are kept here, since those of `serde` can't collect a path.
@@ -88,8 +88,14 @@ impl Target<'_> {
             };
             pushed.map_err(|error| filling.within(&error, |misfit| misfit.in_member(&name)))?;
         }
-        let len = column.len;
-        column.children.iter_mut().filter(|field| field.len == len).for_each(Column::push_null);
+        for field in &mut column.children {
+            if field.len > column.len {
+                field.presence = Presence::InSome;
+            } else {
+                field.presence = field.presence.max(Presence::InNone);
+                field.push_null();
+            }
+        }
         Target { column, filling }.end()
     }
 

@@ -89,9 +89,19 @@ impl<W: Write> ArrowStream<W> {
     /// Tells the reader that it has all records.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         self.flush()?;
+        self.warn_of_absent_fields();
         self.is_finished = true;
         self.out.write_all(&ipc::END)?;
         self.out.flush()
+    }
+
+    /// In a type that the user has written, such a field is usually a typing error.
+    fn warn_of_absent_fields(&self) {
+        for part in Part::BOTH.into_iter().filter(|part| !part.choose(self.is_complete)) {
+            for path in self.columns[part as usize].absent_fields() {
+                tracing::warn!("no record has the field {}{path}, so its column is null", part.name());
+            }
+        }
     }
 
     fn add_row(&mut self, row: &Row<'_>) -> Result<(), String> {
