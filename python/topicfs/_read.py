@@ -3,11 +3,13 @@
 import datetime
 import json
 import os
+import time
+import warnings
 from collections.abc import Mapping, Sequence
 
 import pyarrow as pa
 
-from topicfs._process import Process
+from topicfs._process import Process, TopicfsWarning
 from topicfs._types import to_json
 
 Bound = int | str | datetime.date
@@ -44,6 +46,9 @@ def read(
     Raises:
         TopicfsError: If the source can't be opened. Reading raises it if records are missing.
     """
+    if "timezone" not in (options or {}):
+        _warn_unless_utc(start)
+        _warn_unless_utc(end)
     words = ["--format=arrow"]
     words += flags({"from": _bound(start), "to": _bound(end), "where": where})
     words += flags({"committed": committed, "decoded": decode})
@@ -64,8 +69,20 @@ def flags(values: Mapping[str, str | bool | None]) -> list[str]:
     ]
 
 
+def _warn_unless_utc(bound: Bound | None) -> None:
+    """`datetime.now()` is a local time without a zone. The records of another hour would look plausible."""
+    if not isinstance(bound, datetime.datetime) or bound.utcoffset() is not None:
+        return
+    if time.timezone or time.altzone:
+        text = f"{bound} has no zone, so it is UTC unless the topic has a timezone; astimezone() makes it local"
+        warnings.warn(text, TopicfsWarning, stacklevel=3)
+
+
 def _bound(bound: Bound | None) -> str | None:
     if isinstance(bound, datetime.datetime):
+        # Adding to a local time would forget whether it is in the repeated hour at the end of summer time.
+        if bound.utcoffset() is not None:
+            bound = bound.astimezone(datetime.timezone.utc)
         # Timestamps are milliseconds, and the first one at or after the bound counts.
         rest = datetime.timedelta(microseconds=-bound.microsecond % 1000)
         return (bound + rest).isoformat(timespec="milliseconds")

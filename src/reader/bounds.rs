@@ -1,5 +1,6 @@
 //! The arguments `--from` and `--to`, and the offsets that they mean in each partition.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::fs::coordinators::answers;
@@ -14,6 +15,9 @@ use crate::log::source::on_demand::Detail;
 use crate::reader::error::Error;
 use crate::units::{Offset, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
+
+/// The years 2011 to 2096, in seconds since 1970.
+const LIKELY_SECONDS: Range<i64> = 1_300_000_000..4_000_000_000;
 
 /// An end of a range of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,6 +123,12 @@ impl Bound {
         bound.ok_or_else(|| {
             Error::argument(format!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861"))
         })
+    }
+
+    /// Returns an offset that could also be seconds or milliseconds since 1970.
+    pub(super) fn offset_like_time(self) -> Option<Offset> {
+        let Self::Offset(offset) = self else { return None };
+        [offset.0, offset.0 / 1000].iter().any(|seconds| LIKELY_SECONDS.contains(seconds)).then_some(offset)
     }
 
     /// Returns the question that a live cluster has to answer for each partition.

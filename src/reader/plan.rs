@@ -111,6 +111,7 @@ impl Wanted {
         );
         gaps.extend(tree.outdated_choice(&snapshot.partition));
         gaps.extend(self.doubt_about_commits(&snapshot)?);
+        gaps.extend(self.doubt_about_offsets(&snapshot)?);
         if is_from_time && from > start {
             gaps.extend(snapshot.gaps_skipped_by_time(from)?);
         }
@@ -119,6 +120,15 @@ impl Wanted {
         }
         // The listing would keep segments in memory until all partitions are read.
         Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps })
+    }
+
+    /// Kafka's own tools take times as bare numbers. As an offset, such a number chooses all records or none.
+    fn doubt_about_offsets(&self, snapshot: &Snapshot) -> Result<Option<Gap>, LogError> {
+        let mut bounds = self.from.into_iter().chain(self.to);
+        let Some(offset) = bounds.find_map(Bound::offset_like_time) else { return Ok(None) };
+        let is_far_behind = (1..offset.0 / 2).contains(&snapshot.end()?.0);
+        let text = format!("the offset {offset} lies far behind the log's end; as a time, write @{offset}");
+        Ok(is_far_behind.then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
     }
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.

@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import unittest
+import zoneinfo
 from pathlib import Path
 
 import duckdb
@@ -82,6 +83,27 @@ class Reading(unittest.TestCase):
             offsets = topicfs.read(Path("data"), topic, **arguments).read_all()["offset"].to_pylist()
             self.assertTrue(offsets and offsets == [json.loads(line)["offset"] for line in expected], arguments)
         self.assertEqual(topicfs.read("data", "orders", start=10**9).read_all().shape, (0, 8))
+
+    def test_a_datetime_keeps_its_instant_when_summer_time_ends(self):
+        berlin = zoneinfo.ZoneInfo("Europe/Berlin")
+        seconds = range(1_761_433_200, 1_761_447_600, 1800)
+        Path("autumn.jsonl").write_text("".join(json.dumps({"timestamp": at * 1000, "value": ""}) + "\n" for at in seconds))
+        run("mkdir autumn; topicfs append --create autumn t/0.jsonl < autumn.jsonl").check_returncode()
+        ends = [datetime.datetime.fromtimestamp(at, berlin) for at in seconds]
+        self.assertTrue(any(end.fold for end in ends))
+        self.assertEqual([topicfs.read("autumn", "t", end=end).read_all().num_rows for end in ends], list(range(len(ends))))
+
+    def test_a_datetime_without_a_zone_gets_a_warning_outside_of_utc(self):
+        for zone, arguments, warns in [
+            ("JST-9", "start=datetime.now()", True),
+            ("JST-9", "end=datetime.now()", True),
+            ("JST-9", "start=datetime.now().astimezone()", False),
+            ("JST-9", "start=datetime.now(), options={'timezone': 'UTC'}", False),
+            ("UTC0", "start=datetime.now()", False),
+        ]:
+            program = f"from datetime import datetime; import topicfs; topicfs.read('data', 'orders', {arguments})"
+            ended = run(f'TZ={zone} "$PYTHON" -c "{program}"')
+            self.assertEqual((ended.returncode, b"has no zone" in ended.stderr), (0, warns), (zone, arguments))
 
     def test_each_engine_gets_all_rows_or_the_message(self):
         shutil.copytree("data", "damaged")

@@ -5,8 +5,8 @@ use std::fs;
 use kafka_protocol::records::Compression;
 
 use super::{quiet, run, says};
-use crate::common::batches::Plan;
-use crate::common::model::Numbers;
+use crate::common::batches::{Plan, plain_batch};
+use crate::common::model::{Directory, Numbers};
 use crate::common::mounted::{Mounted, has};
 use crate::common::sample;
 use crate::common::shown::ShownRecord;
@@ -73,6 +73,26 @@ fn a_filter_works_on_each_file_of_records() {
         assert_eq!(says(&data, 2, &format!("topicfs cat {arguments}"), message), "");
     }
     says(&data, 0, "topicfs cat --from group-warehouse data customers", "the group has no commit");
+}
+
+#[test]
+fn a_time_without_its_sign_gets_one_warning() {
+    let data = sample::data();
+    for (command, code, time) in [
+        ("cat data orders --from", 0, "1795391861000"),
+        ("tail data orders --to", 0, "1795391861"),
+        ("grep order data orders --from", 1, "1795391861"),
+        ("splits data orders --to", 0, "1795391861000"),
+        ("copy --create data orders copy --from", 0, "1795391861000"),
+    ] {
+        let said = run(&data, code, &format!("topicfs {command} {time}")).1;
+        assert_eq!(said.matches(&format!("write @{time}")).count(), 1, "{command}: {said}");
+    }
+    quiet(&data, "topicfs cat --from @1795391861000 --to 9999999999 data orders");
+
+    let long = Directory::default();
+    long.write_segment(1_795_391_861, &plain_batch([ShownRecord::new(1_795_391_861, 1, "a")]));
+    assert_eq!(quiet(&long.path(), "topicfs cat --from 1795391861 --to 1800000000 . t"), "a\n");
 }
 
 #[test]
