@@ -3,12 +3,13 @@
 use std::fs;
 use std::path::Path;
 
+use kafka_protocol::records::Compression;
 use serde_json::Value;
 
 use super::READ_ALL;
-use crate::common::batches::plain_batch;
+use crate::common::batches::{Plan, encode, plain_batch};
 use crate::common::fixtures;
-use crate::common::model::{Directory, Numbers};
+use crate::common::model::{Directory, Isolation, Model, Numbers, Segment};
 use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::store::{Store, has_secret};
@@ -109,4 +110,56 @@ fn committed_pieces_are_planned_from_the_transaction_indexes() {
         assert!(code != 0 || shown::records(output.as_bytes()) == expected, "{plan}");
     }
     assert!(refusals > 0);
+}
+
+/// Returns a log whose transactions cross its segments, and have all ended.
+fn with_transactions(numbers: &mut Numbers) -> Model {
+    let mut segments = Vec::new();
+    let mut is_open = [false; 2];
+    for base in (0..18).step_by(3) {
+        let batch = |offset: i64| {
+            let producer = if offset < 16 { numbers.below(2) } else { offset as usize % 2 };
+            let was_open = is_open[producer];
+            is_open[producer] = !was_open && offset < 16;
+            if !is_open[producer] {
+                return encode(&Plan::marker(offset, producer as i64, !was_open || numbers.below(3) == 0));
+            }
+            let plain = Plan::of(vec![ShownRecord::new(offset, 1_800_000_000_000, "a")], Compression::None);
+            encode(&Plan { producer: producer as i64, is_transactional: true, ..plain })
+        };
+        segments.push(Segment { base, entries: (base..base + 3).flat_map(batch).collect() });
+    }
+    Model { segments, ..Model::default() }
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn the_loss_of_any_transaction_index_is_named_by_some_piece() {
+    let Some(store) = Store::start() else { return };
+    let mut doubts = 0;
+    for seed in 0..3 {
+        let model = with_transactions(&mut Numbers::new(seed));
+        let data = Directory::of(&model);
+        let scratch = tempfile::tempdir().unwrap();
+        store.sh(scratch.path(), &format!("topicfs reindex {}", data.spec())).succeed();
+        let read = |prefix: String| {
+            store.upload(data.path(), &prefix);
+            let source = format!("s3://logs/{prefix}");
+            let plan = format!("topicfs splits --committed --size 1 {source} t > lines");
+            store.sh(scratch.path(), &format!("{plan} && {READ_ALL} --format jsonl {source}")).outcome()
+        };
+        let (code, output, said) = read(format!("{seed}-whole"));
+        assert_eq!((code, said.as_str()), (0, ""));
+        assert!(shown::records(output.as_bytes()) == model.records(Isolation::Committed));
+        for Segment { base, .. } in &model.segments {
+            let index = data.file(*base, "txnindex");
+            let Ok(bytes) = fs::read(&index) else { continue };
+            fs::remove_file(&index).unwrap();
+            let (code, _, said) = read(format!("{seed}-without-{base}"));
+            assert!(said.contains("no transaction index says so"), "seed {seed}, segment {base}: {said}");
+            doubts += usize::from(code == 0);
+            fs::write(&index, bytes).unwrap();
+        }
+    }
+    assert!(doubts > 0);
 }

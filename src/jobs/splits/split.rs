@@ -37,6 +37,9 @@ pub(crate) struct Split {
     /// The producer, the first offset and the marker of each aborted transaction. A cluster tells them itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) aborted: Vec<(i64, Offset, Offset)>,
+    /// Whether they were taken from transaction indexes, without a scan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_indexed: bool,
     /// `None` for a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) files: Option<Excerpt>,
@@ -69,6 +72,7 @@ impl Split {
             bytes: 0,
             first: plan.offsets.start,
             aborted: Vec::new(),
+            is_indexed: plan.snapshot.has_assumed_transactions(),
             files: None,
             schemas: None,
             topic_id: None,

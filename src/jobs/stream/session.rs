@@ -24,7 +24,6 @@ use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::Order;
 use crate::units::Offset;
-use crate::view::columns::Types;
 use crate::view::find::passing::Passing;
 
 /// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
@@ -55,8 +54,7 @@ pub(crate) fn run(
         None if request.is_for_program() => Reading::Program,
         None => Reading::Stream,
     };
-    let typed = types.map(Types::decoded_parts).unwrap_or_default();
-    let mut verdict = Verdict::new(Faults::new(command, request.on_fault), condition, &typed);
+    let mut verdict = Verdict::new(Faults::new(command, request.on_fault), request);
     let mut lanes = Vec::new();
     for file in 0..files.len() {
         let own =

@@ -1,14 +1,15 @@
 //! Finds the faults of each turn of a stream.
 
-use std::collections::HashMap;
-
 use super::rendering::Rendered;
+use super::request::Request;
 use crate::decode::Part;
 use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
-use crate::log::transactions::events::{TxnEvent, TxnEventKind};
+use crate::jobs::splits::{Markers, Unlisted};
+use crate::log::transactions::events::TxnEvent;
 use crate::reader::piece::{Piece, Progress, Turn};
-use crate::units::{Offset, ProducerId};
+use crate::units::TopicPartition;
+use crate::view::columns::Types;
 use crate::view::condition::Condition;
 use crate::view::find::passing::Filter;
 
@@ -17,15 +18,16 @@ pub(super) struct Verdict<'a> {
     condition: &'a Condition,
     /// The parts that are wrong without their schemas.
     decoded: Vec<Part>,
-    /// The first offsets of the transactions whose records were shown, and whose markers are still to come.
-    shown: HashMap<ProducerId, Offset>,
+    markers: Option<Markers<'a>>,
 }
 
 impl<'a> Verdict<'a> {
-    pub(super) fn new(faults: Faults<'a>, condition: &'a Condition, typed: &[Part]) -> Self {
+    pub(super) fn new(faults: Faults<'a>, request: &Request<'a>) -> Self {
+        let Request { condition, types, split, .. } = *request;
+        let typed = types.map(Types::decoded_parts).unwrap_or_default();
         let is_decoded = |part: &Part| typed.contains(part) || condition.parts().contains(part);
         let decoded = Part::BOTH.into_iter().filter(is_decoded).collect();
-        Self { faults, condition, decoded, shown: HashMap::new() }
+        Self { faults, condition, decoded, markers: split.map(Markers::new) }
     }
 
     /// Returns whether this partition has had all schemas that it needs.
@@ -40,22 +42,24 @@ impl<'a> Verdict<'a> {
         if matches!(filter, Filter::Table(rows) if rows.count(&turn.offsets) != turn.output.records) {
             self.faults.add(format!("{}: records of the table were removed while it was read", name()));
         }
-        if let Some(first) = turn.output.transactions.iter().find_map(|event| self.shown_but_aborted(event)) {
-            self.faults.add(format!(
-                "{}: the transaction from offset {first} on is aborted, but no transaction index says so; \
-                 `topicfs reindex` rebuilds indexes",
-                name()
-            ));
-        }
+        turn.output.transactions.iter().for_each(|event| self.add_event(&view.partition.name, event));
         let undecoded = self.condition.undecoded_among(&view.renderer, &self.decoded);
         undecoded.inspect(|cause| self.faults.add(format!("{}: {cause}", name()))).is_none()
     }
 
-    fn shown_but_aborted(&mut self, event: &TxnEvent) -> Option<Offset> {
-        if event.kind == TxnEventKind::Data {
-            self.shown.entry(event.producer).or_insert(event.offset);
-            return None;
+    fn add_event(&mut self, partition: &TopicPartition, event: &TxnEvent) {
+        match self.markers.as_mut().and_then(|markers| markers.add(event)) {
+            Some(Unlisted::Shown { first }) => self.faults.add(format!(
+                "{}: the transaction from offset {first} on is aborted, but no transaction index says so; \
+                 `topicfs reindex` rebuilds indexes",
+                path_of(partition)
+            )),
+            Some(Unlisted::Earlier { marker }) => tracing::warn!(
+                "{}: offset {marker} aborts a transaction, but no transaction index says so; \
+                 unless it is empty, an earlier split shows its records; `topicfs verify` checks indexes",
+                path_of(partition)
+            ),
+            None => {}
         }
-        self.shown.remove(&event.producer).filter(|_| event.kind == TxnEventKind::Abort)
     }
 }

@@ -60,6 +60,10 @@ impl Transactions {
         self.assumed.get_or_init(|| Arc::new(outcomes));
     }
 
+    pub(crate) fn is_assumed(&self) -> bool {
+        self.assumed.get().is_some()
+    }
+
     /// Returns the current transactions of `partition`. Continues where the last scan ended. The results for sealed segments are saved
     /// in the cache.
     ///

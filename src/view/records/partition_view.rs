@@ -118,6 +118,10 @@ impl PartitionView {
         self.transactions.assume(outcomes);
     }
 
+    pub(crate) fn has_assumed_transactions(&self) -> bool {
+        self.transactions.is_assumed()
+    }
+
     /// Returns the transactions that have ended. The first call scans the log.
     pub(super) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
         self.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())
