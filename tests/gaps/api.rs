@@ -8,6 +8,7 @@ use topicfs::{Cause, Error, Outcome, Selection, Topics};
 use super::readers::example;
 use super::run;
 use crate::common::fixtures::{self, Reading};
+use crate::common::mounted::has;
 use crate::common::script::made_by;
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::SimulatedCluster;
@@ -104,4 +105,22 @@ fn the_example_is_short_and_reads_a_cluster() {
     cluster.fill(1, 0..2, 0);
     let script = format!("{} {} t | cut -f 1,2", example.display(), cluster.spec());
     assert_eq!(run(tempfile::tempdir().unwrap(), 0, &script).0, "1\t0\n1\t1\n");
+}
+
+#[test]
+fn an_archive_can_be_open_twice() {
+    if !has("tar") {
+        return;
+    }
+    let directory = made_by(
+        "mkdir d; seq 3 | topicfs append --create d t; tar -cf d.tar d; tar -czf d.tgz d; topicfs backup d saved",
+    );
+    for name in ["d.tar", "d.tgz", "saved"] {
+        let both = [(); 2].map(|()| open(directory.path().join(name), directory.path()));
+        // The first one is closed before the second one is read.
+        for topics in both {
+            assert_eq!(offsets(&topics.select("t")).0, [0, 1, 2], "{name}");
+        }
+        run(&directory, 0, &format!("topicfs diff {name} {name}"));
+    }
 }

@@ -385,7 +385,15 @@ fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option
             );
             unpacking::read(&file, packing, id, &cache, &show)?
         }
-        None => tar::read(TarFile::in_place(file, StoredFile::of(&files::canonical(root)?)?)?, id, &show)?,
+        None => {
+            // A look-up by its path would find a directory, if another source has attached this file.
+            let stored = if is_bucket(root) {
+                StoredFile::of(root)?
+            } else {
+                Some(StoredFile::on_disk(&root.canonicalize()?, state))
+            };
+            tar::read(TarFile::in_place(file, stored)?, id, &show)?
+        }
     };
     let (tree, bucket) = (Arc::new(tree), attached::locate(root).and_then(|place| place.archive.bucket));
     let (real_root, tree) = (files::canonical(root)?, Box::new(move || tree.clone()));
