@@ -77,6 +77,8 @@ public class MakeFar {
 
     /** A producer warns of each partition that the broker doesn't lead yet. */
     static void awaitLeaders(String name, int partitions) throws Exception {
+        // The controller confirms a topic before the broker knows it, and listOffsets fails for an unknown one.
+        while (!admin.listTopics().names().get().contains(name)) Thread.sleep(10);
         var ends = new HashMap<TopicPartition, OffsetSpec>();
         for (int partition = 0; partition < partitions; partition++) ends.put(new TopicPartition(name, partition), OffsetSpec.latest());
         admin.listOffsets(ends).all().get();
