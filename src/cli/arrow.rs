@@ -9,7 +9,7 @@ use super::choice::report_filter;
 use super::output::{self, Stdout};
 use crate::fs::mounted::Fs;
 use crate::jobs::bookmark::Bookmark;
-use crate::jobs::stream::{self, Request, column_types};
+use crate::jobs::stream::{self, Lanes, Request, column_types};
 use crate::mount::sys;
 use crate::view::columns::{ArrowStream, Types};
 
@@ -21,16 +21,17 @@ pub(super) fn print(
     print: &PrintArgs,
     mut types: Types,
 ) -> anyhow::Result<bool> {
+    let lanes = Lanes::of(fs, request.files);
     if request.files.iter().any(|file| file.node.is_decoded()) {
         // This search also judges records that the stream leaves out, so it counts its failures apart.
         let condition = &print.choice.condition()?;
-        types = column_types::find(fs, &Request { condition, ..*request }, types)?;
+        types = column_types::find(fs, &Request { condition, ..*request }, &lanes, types)?;
     }
     let mut out = ArrowStream::new(&types, Stdout)?;
     // No row may wait for later ones, or behind a bookmark.
     let flushes = request.follows || bookmark.is_some();
     let mut sink = |_, rows: &[u8]| out.add(rows).and_then(|()| if flushes { out.flush() } else { Ok(()) });
-    let is_whole = stream::run(fs, &Request { types: Some(&types), ..*request }, bookmark, &mut sink)?;
+    let is_whole = stream::run(fs, &Request { types: Some(&types), ..*request }, lanes, bookmark, &mut sink)?;
     if report_filter(request.condition) && is_whole {
         out.finish()?;
         return Ok(true);

@@ -20,7 +20,7 @@ use crate::fs::names::grammar::ViewName;
 use crate::fs::names::walk::ExistingPath;
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
-use crate::jobs::stream::{self, Request, Start};
+use crate::jobs::stream::{self, Lanes, Request, Start};
 use crate::reader::bounds::Bounds;
 use crate::units::printable::Printable;
 use crate::view::columns::Types;
@@ -117,7 +117,7 @@ impl Stream<'_> {
             self.print_title(files, file, titled.replace(file))?;
             out.write_all(bytes)
         };
-        let is_whole = stream::run(fs, request, bookmark, &mut sink)?;
+        let is_whole = stream::run(fs, request, Lanes::of(fs, files), bookmark, &mut sink)?;
         let is_judged = report_filter(request.condition);
         if let Some(hint) =
             files.first().filter(|_| io::stdout().is_terminal()).and_then(|file| look.schema_hint(fs, file))

@@ -1,9 +1,10 @@
-//! The pieces of a live topic. kcat says which records they have together.
+//! The pieces and the Arrow streams of a live topic. kcat says which records the pieces have together.
 
 use super::READ_ALL;
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::has;
-use crate::questions::{quiet, says};
+use crate::common::sample;
+use crate::questions::{quiet, run, says};
 
 pub const TRANSACTIONS: &str = "log.retention.ms=-1\n\
     transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\ntransaction.state.log.num.partitions=1\n";
@@ -43,5 +44,33 @@ fn the_pieces_have_the_records_of_a_consumer_until_these_are_deleted() {
     kafka.run(&["create", boot, "t", "1"]);
     kafka.run(&["scatter", boot, "t", "4000", "2", "lz4", "false"]);
     assert_eq!(says(&scratch, 1, &read, "created again"), "");
+    broker.stop(&mut kafka);
+}
+
+/// The tests in Python compare the streams of directories with other libraries.
+#[test]
+#[ignore = "needs a JVM"]
+fn a_cluster_gives_the_typed_streams_of_its_directory() {
+    let Some(mut kafka) = Kafka::start() else { return };
+    let broker = Broker::with(&mut kafka, TRANSACTIONS);
+    broker.start(&mut kafka);
+    let cluster = format!("kafka://{}", broker.boot);
+    let data = sample::data();
+    for topic in ["_schemas", "sensors", "shipments", "orders"] {
+        run(&data, 0, &format!("topicfs copy --create data {topic} {cluster}"));
+    }
+    // The search for the types reads all of a topic that is this small.
+    let fill = format!("seq 20 | topicfs append --create --partitions 2 --key k {cluster} small");
+    run(&data, 0, &fill);
+    let paths = "small,small/table small,sensors,sensors/*/log,shipments/table,shipments/tail-9,\
+                 shipments/by-key/order-4711.txt,sensors/by-time/2026-11-27.txt,orders";
+    for command in ["cat", "cat --committed -o cache=off", "tail --where '.offset > 1'"] {
+        for path in paths.split(',') {
+            let read = format!("topicfs {command} --format arrow --decoded");
+            let directory = broker.data();
+            let script = format!("{read} {cluster} {path} > live; {read} {directory:?} {path} | cmp - live");
+            quiet(&data, &script);
+        }
+    }
     broker.stop(&mut kafka);
 }

@@ -210,6 +210,19 @@ fn filters_tables_and_bookmarks_of_a_thousand_partitions_share_their_requests() 
     }
 }
 
+#[test]
+fn types_and_splits_of_a_thousand_partitions_share_their_requests() {
+    let cluster = wide_cluster();
+    let directory = tempfile::tempdir().unwrap();
+    let run = |command: &str, sequel: &str| {
+        let script = format!("topicfs {command} -o cache=off {} t > out && {sequel} < out", cluster.spec());
+        run_cheaply(&cluster, directory.path(), &script).0
+    };
+    assert_eq!(run("splits --committed", "wc -l").trim(), PARTITIONS.to_string());
+    let as_text = run(r#"cat --format arrow --types '{"key": "text", "value": "text"}'"#, "cksum");
+    assert_eq!(run("cat --format arrow --decoded", "cksum"), as_text);
+}
+
 /// Each partition is larger than its first fetch would be if all were read side by side. Together they take several waves.
 #[test]
 fn a_table_and_a_filter_of_one_partition_after_the_other_share_their_requests() {

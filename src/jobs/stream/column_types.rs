@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{anyhow, bail};
+use anyhow::{anyhow, bail, ensure};
 
-use super::lanes::{self, Lane};
+use super::lanes::{Lane, Lanes};
 use super::request::Request;
 use crate::decode::{ColumnSchemas, ColumnType, Part, SchemaDecoder};
 use crate::fs::mounted::Fs;
@@ -39,13 +39,13 @@ struct Search<'a> {
 struct Found(BTreeMap<String, (SchemaDecoder, [ColumnSchemas; 2])>);
 
 /// Returns `given` with a type for each part that has none.
-pub(crate) fn find(fs: &Fs, request: &Request<'_>, mut given: Types) -> anyhow::Result<Types> {
+pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Types) -> anyhow::Result<Types> {
     let parts = &Vec::from_iter(Part::BOTH.into_iter().filter(|part| given.of(*part).is_none()));
     if parts.is_empty() {
         return Ok(given);
     }
-    let of_files = (0..request.files.len()).map(|file| lanes::of_file(fs, request, file));
-    let lanes = &Vec::from_iter(of_files.collect::<anyhow::Result<Vec<_>>>()?.into_iter().flatten());
+    let Lanes { all: lanes, failures } = lanes;
+    ensure!(failures.is_empty(), "{}", failures.join("; "));
     let search = Search { lanes, parts, condition: request.condition };
     let found = search.run(fs, plans_of(fs, request, lanes)?)?;
     for part in parts {

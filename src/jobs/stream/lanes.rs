@@ -1,8 +1,7 @@
 //! The partitions of a stream's files, and the offsets that are wanted of each.
 
-use anyhow::anyhow;
-
 use super::request::Request;
+use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
 use crate::reader::bounds::Bound;
@@ -10,6 +9,14 @@ use crate::reader::plan::{Plan, Wanted};
 use crate::units::{PartitionId, Period};
 use crate::view::find::passing::{Filter, Passing};
 use crate::view::formats::format::Format;
+
+/// The partitions of all files. They are taken before any record is read, since reading a cluster outdates the nodes of its files.
+#[derive(Default)]
+pub(crate) struct Lanes {
+    pub(super) all: Vec<Lane>,
+    /// A message for each file that can't be read.
+    pub(super) failures: Vec<String>,
+}
 
 /// One partition of one file.
 pub(super) struct Lane {
@@ -25,14 +32,27 @@ pub(super) struct Section {
     partition: Option<PartitionId>,
 }
 
-pub(super) fn of_file(fs: &Fs, request: &Request<'_>, file: usize) -> anyhow::Result<Vec<Lane>> {
-    let found = &request.files[file];
-    let prepared = fs.records_in(&found.node).and_then(|all| {
-        all.iter().try_for_each(|records| records.filter.prepare(u64::MAX).map(drop))?;
-        Ok(all)
-    });
-    let all = prepared.map_err(|error| anyhow!("{}: {error}", found.path))?;
-    Ok(all.into_iter().map(|records| Lane { file, records, format: format_of(found) }).collect())
+impl Lanes {
+    /// This scans the log of each table.
+    pub(crate) fn of(fs: &Fs, files: &[ExistingPath]) -> Self {
+        let of_files = Vec::from_iter(files.iter().map(|found| fs.records_in(&found.node)));
+        let mut lanes = Self::default();
+        for (file, (found, partitions)) in files.iter().zip(of_files).enumerate() {
+            let lane = |records| Lane { file, records, format: format_of(found) };
+            match partitions.and_then(prepared) {
+                Ok(partitions) => lanes.all.extend(partitions.into_iter().map(lane)),
+                Err(error) => lanes.failures.push(format!("{}: {error}", found.path)),
+            }
+        }
+        lanes
+    }
+}
+
+fn prepared(partitions: Vec<Passing>) -> Result<Vec<Passing>, FsError> {
+    for records in &partitions {
+        records.filter.prepare(u64::MAX)?;
+    }
+    Ok(partitions)
 }
 
 pub(super) fn format_of(file: &ExistingPath) -> Format {

@@ -19,5 +19,6 @@ mod request;
 mod session;
 mod verdict;
 
+pub(crate) use lanes::Lanes;
 pub(crate) use request::{Request, Start};
 pub(crate) use session::run;

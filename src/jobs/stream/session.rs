@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use super::lanes::{self, Lane};
+use super::lanes::{self, Lane, Lanes};
 use super::last;
 use super::merge::{Merge, Sink};
 use super::rendering::{Rendered, Rendering, Shape, turn_bytes};
@@ -45,6 +45,7 @@ struct Session<'a> {
 pub(crate) fn run(
     fs: &Fs,
     request: &Request<'_>,
+    lanes: Lanes,
     bookmark: Option<Bookmark>,
     sink: Sink<'_>,
 ) -> anyhow::Result<bool> {
@@ -55,12 +56,8 @@ pub(crate) fn run(
         None => Reading::Stream,
     };
     let mut verdict = Verdict::new(Faults::new(command, request.on_fault), request);
-    let mut lanes = Vec::new();
-    for file in 0..files.len() {
-        let own =
-            lanes::of_file(fs, request, file).inspect_err(|error| verdict.faults.add(error.to_string()));
-        lanes.extend(own.unwrap_or_default());
-    }
+    let Lanes { all: lanes, failures } = lanes;
+    failures.into_iter().for_each(|text| verdict.faults.add(text));
     // Without its partitions, a bookmark would take them for deleted.
     if bookmark.is_some() && !verdict.faults.is_empty() {
         return Ok(verdict.faults.finish());
