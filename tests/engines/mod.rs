@@ -1,6 +1,6 @@
 //! Splits, Arrow, the Python package and the source for Spark.
 
-mod brokers;
+pub mod brokers;
 mod buckets;
 mod python;
 mod splits;

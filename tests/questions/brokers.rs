@@ -1,4 +1,4 @@
-//! Tables, bookmarks and `brokers.tsv` of real brokers.
+//! Tables, tails, bookmarks and `brokers.tsv` of real brokers.
 
 use serde_json::Value;
 
@@ -6,6 +6,7 @@ use super::{quiet, run, says};
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::has;
 use crate::common::shown::offsets;
+use crate::engines::brokers::TRANSACTIONS;
 
 #[test]
 #[ignore = "needs a JVM"]
@@ -75,5 +76,28 @@ fn a_bookmark_notices_deleted_records_and_a_recreated_topic() {
     kafka.run(&["fill", boot, "t", "5", "d", "1"]);
     assert_eq!(says(&directory, 1, &cat, "created again"), "d 0\nd 1\nd 2\nd 3\nd 4\n");
     assert_eq!(quiet(&directory, &cat), "");
+    broker.stop(&mut kafka);
+}
+
+#[test]
+#[ignore = "needs a JVM"]
+fn a_committed_tail_has_the_last_records_of_a_consumer() {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
+    let broker = Broker::with(&mut kafka, TRANSACTIONS);
+    broker.start(&mut kafka);
+    let boot = &broker.boot;
+    let directory = tempfile::tempdir().unwrap();
+    kafka.run(&["create", boot, "t", "1"]);
+    kafka.run(&["scatter", boot, "t", "4000", "1", "lz4", "true"]);
+    let theirs = |isolation: &str| {
+        let kcat = format!(r"kcat -C -e -q -b {boot} -t t -X isolation.level={isolation} -f '%o\n'");
+        quiet(&directory, &format!("{kcat} | tail -n 2000"))
+    };
+    let expected = theirs("read_committed");
+    assert!(expected != theirs("read_uncommitted"));
+    for arguments in ["t/tail", "t/0/tail", "--where true t/tail", "--where true t/0/tail"] {
+        let cat = format!("topicfs cat --committed --format tsv -o tail_records=2000 kafka://{boot}");
+        assert!(quiet(&directory, &format!("{cat} {arguments} | cut -f 1")) == expected, "{arguments}");
+    }
     broker.stop(&mut kafka);
 }

@@ -43,7 +43,8 @@ pub(crate) fn resolved(
     }
     let mut found = records.clone();
     if records.starts.contains(&AT_OPENING) {
-        found.starts = last_records(call, key, &partitions, records.stamp, &ends_of(&partitions)?)?;
+        let snapshots = call.snapshots(key)?;
+        found.starts = last_records(call, key, &snapshots, records.stamp, &ends_of(&snapshots)?)?;
     }
     Ok((partitions, found))
 }
