@@ -12,11 +12,12 @@ use crate::decode::decoder::{SchemaDecoder, Way};
 use crate::decode::fault::Misfit;
 use crate::decode::ids::{Part, SchemaId};
 use crate::decode::json::push_text;
+use crate::decode::numbers::Numbers;
 use crate::decode::plain::PlainType;
 use crate::decode::reading::{Reading, frames};
 use crate::decode::schema::Schema;
 use crate::decode::stage::RecordDecoder as _;
-use crate::decode::style::{AvroJson, Numbers, Style};
+use crate::decode::style::{AvroJson, Style};
 use crate::format::record::Record;
 
 /// Names the type of each value, if a column has several.

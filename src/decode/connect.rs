@@ -8,7 +8,7 @@ use crate::decode::decimal;
 use crate::decode::fault::MAX_PAYLOAD_BYTES;
 use crate::decode::json::{close, push_text};
 use crate::decode::logical::{Logical, VARIABLE_SCALE_DECIMAL};
-use crate::decode::style::Numbers;
+use crate::decode::numbers::Numbers;
 use crate::decode::tree::Json;
 
 /// The name in `value_schema`.

@@ -2,7 +2,7 @@
 
 use num_bigint::{BigInt, Sign};
 
-use crate::decode::style::Numbers;
+use crate::decode::numbers::Numbers;
 
 /// The largest scale. PostgreSQL's `numeric` has the same limit.
 pub(super) const MAX_SCALE: u16 = 1000;

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::decode::json_string;
-use crate::decode::style::Numbers;
+use crate::decode::numbers::Numbers;
 
 #[inline]
 pub(crate) fn push_text(text: &str, out: &mut Vec<u8>) {

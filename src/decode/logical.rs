@@ -4,7 +4,8 @@ use serde_json::Value;
 
 use crate::decode::decimal::{self, Decimal};
 use crate::decode::json::{parse_uuid, push_text, uuid_text};
-use crate::decode::style::{AvroJson, Numbers, Style};
+use crate::decode::numbers::Numbers;
+use crate::decode::style::{AvroJson, Style};
 use crate::decode::time::{self, Digits};
 use crate::decode::varint;
 

@@ -19,7 +19,7 @@
 //! | `avro`, `protobuf`, `plain` | the encodings |
 //! | `connect`, `window`, `headers` | the conventions of Connect, Streams and Spring, for the option `readable` |
 //! | `columns`, `column_schemas` | the types of keys and values in a table; the schemas that count for a column |
-//! | `style` | the settings of decoding and encoding |
+//! | `style`, `numbers` | the settings of decoding and encoding; whether exact numbers are quoted |
 //! | `logical`, `decimal`, `time` | decimals, dates and times as text |
 //! | `fault`, `varint` | limits and errors; integers of variable length |
 //! | `json`, `json_string`, `tree` | writes JSON's tokens; escapes strings; reads JSON without losing digits |
@@ -48,6 +48,7 @@ mod logical;
 mod meanings;
 mod migration;
 mod notes;
+mod numbers;
 pub(crate) mod places;
 mod plain;
 mod protobuf;

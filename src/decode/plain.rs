@@ -5,8 +5,9 @@ use std::borrow::Cow;
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::jackson::java_float;
 use crate::decode::json::{as_json, parse_uuid, push_float, push_integer, push_text, uuid_text};
+use crate::decode::numbers::Numbers;
 use crate::decode::protobuf;
-use crate::decode::style::{Context, Numbers};
+use crate::decode::style::Context;
 use crate::decode::tree::Json;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::decode::numbers::Numbers;
 use crate::decode::protobuf::types::Types;
 
 /// The form of the JSON for Avro.
@@ -39,26 +40,6 @@ pub(crate) struct Style {
     pub(crate) numbers: Numbers,
     /// Whether an Avro union with several branches beside null names its branch, as the columns of a table do.
     pub(crate) tags_rivals: bool,
-}
-
-/// The JSON of decimals, of Protobuf's 64-bit integers, and of floats that are not finite.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Numbers {
-    /// Strings, since many readers of JSON would round them.
-    #[default]
-    Quoted,
-    /// Numbers, since a filter sorts each string above each number. NaN is null, which sorts as jq's NaN does.
-    Bare,
-}
-
-impl Numbers {
-    /// Appends the mark that stands before and behind such a number.
-    #[inline]
-    pub(super) fn push_quote(self, out: &mut Vec<u8>) {
-        if self == Self::Quoted {
-            out.push(b'"');
-        }
-    }
 }
 
 /// A style, and the caller's part in a decoding.

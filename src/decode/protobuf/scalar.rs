@@ -2,9 +2,9 @@
 
 use crate::decode::fault::Fault;
 use crate::decode::json::{push_base64, push_bool, push_float, push_if_plain, push_integer, push_text};
+use crate::decode::numbers::Numbers;
 use crate::decode::protobuf::types::{Kind, Types};
 use crate::decode::protobuf::wire::Wire;
-use crate::decode::style::Numbers;
 use crate::decode::varint;
 
 /// The position of a key in its map: numbers go by the first member, and strings by the second.
