@@ -37,7 +37,7 @@
 //   fill BOOT TOPIC COUNT WORD KEYS     appends the records "WORD 0", "WORD 1" .. in batches of one, with KEYS different keys
 //   scatter BOOT TOPIC COUNT SEED CODEC IN_TRANSACTIONS  appends random records to all partitions
 //   consume BOOT TOPIC [GROUP]          returns the committed records of all partitions, or those that a group has not read yet
-//   table BOOT TOPIC                    returns the offsets of the latest committed values, after scatter with transactions
+//   table BOOT TOPIC                    returns the offsets of the latest committed values
 //   acl BOOT PERMISSION OPERATION TYPE NAME  adds a rule for all users, such as ALLOW READ TOPIC orders
 //   offsets BOOT TOPIC                  returns the earliest and the latest offset, the leader, the in-sync replicas and their sizes
 //   abort BOOT TOPIC                    aborts open transactions like kafka-transactions.sh, and returns their number

@@ -11,7 +11,7 @@ import org.apache.kafka.common.serialization.*;
 
 class Topics {
     /** Sends records with random keys, headers, tombstones and old timestamps. With transactions, the second of four is aborted. */
-    static String scatter(String boot, String topic, int count, long seed, String codec, boolean inTransactions) {
+    static String scatter(String boot, String topic, int count, long seed, String codec, boolean inTransactions) throws Exception {
         var config = new HashMap<String, Object>(Map.of("bootstrap.servers", boot, "compression.type", codec));
         if (inTransactions) config.put("transactional.id", "scatter-" + topic);
         var random = new Random(seed);
@@ -30,6 +30,8 @@ class Topics {
                 else if (inTransactions) producer.commitTransaction();
             }
         }
+        // A producer's last commit returns before its markers are written.
+        while (inTransactions && hasOpenTransaction(boot, topic)) Thread.sleep(20);
         return "{}";
     }
 
@@ -45,9 +47,7 @@ class Topics {
     }
 
     /** Returns the offsets of the records that a store has after it is restored, by partition. */
-    static String table(String boot, String topic) throws Exception {
-        // A producer's last commit returns before its markers are written.
-        while (hasOpenTransaction(boot, topic)) Thread.sleep(20);
+    static String table(String boot, String topic) {
         var offsets = new ArrayList<Long>();
         for (var records : read(boot, topic, null)) {
             var store = new HashMap<java.nio.ByteBuffer, Long>();

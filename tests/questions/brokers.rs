@@ -91,12 +91,12 @@ fn a_committed_tail_has_the_last_records_of_a_consumer() {
     kafka.run(&["scatter", boot, "t", "4000", "1", "lz4", "true"]);
     let theirs = |isolation: &str| {
         let kcat = format!(r"kcat -C -e -q -b {boot} -t t -X isolation.level={isolation} -f '%o\n'");
-        quiet(&directory, &format!("{kcat} | tail -n 2000"))
+        quiet(&directory, &format!("{kcat} | tail -n 2500"))
     };
     let expected = theirs("read_committed");
     assert!(expected != theirs("read_uncommitted"));
     for arguments in ["t/tail", "t/0/tail", "--where true t/tail", "--where true t/0/tail"] {
-        let cat = format!("topicfs cat --committed --format tsv -o tail_records=2000 kafka://{boot}");
+        let cat = format!("topicfs cat --committed --format tsv -o tail_records=2500 kafka://{boot}");
         assert!(quiet(&directory, &format!("{cat} {arguments} | cut -f 1")) == expected, "{arguments}");
     }
     broker.stop(&mut kafka);
