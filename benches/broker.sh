@@ -21,7 +21,9 @@ KAFKA_LIB=${KAFKA_LIB:-${XDG_CACHE_HOME:-$HOME/.cache}/topicfs-benches/kafka-$KV
 java_kafka() {
     if [ ! -d "$KAFKA_LIB" ]; then
         echo "fetching Kafka $KV" >&2
-        mvn -B -q -f "$here/pom.xml" dependency:copy-dependencies -Dkv="$KV" -DoutputDirectory="$KAFKA_LIB.part" >&2
+        local settings=$HOME/.m2/settings.xml
+        [ -f "$settings" ] || settings=$here/../tests/brokers/maven-settings.xml
+        mvn -B -q -s "$settings" -f "$here/pom.xml" dependency:copy-dependencies -Dkv="$KV" -DoutputDirectory="$KAFKA_LIB.part" >&2
         mv "$KAFKA_LIB.part" "$KAFKA_LIB"
     fi
     exec java -Xmx"${HEAP:-1g}" -Dfile.encoding=UTF-8 "-Dlog4j2.configurationFile=$here/log4j2.xml" -cp "$KAFKA_LIB/*" "$@"
