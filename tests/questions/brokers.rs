@@ -95,9 +95,9 @@ fn a_committed_tail_has_the_last_records_of_a_consumer() {
     };
     let expected = theirs("read_committed");
     assert!(expected != theirs("read_uncommitted"));
+    let cat = r"topicfs cat --committed --format own -o 'tail_records=2500,formats=own:%o\n'";
     for arguments in ["t/tail", "t/0/tail", "--where true t/tail", "--where true t/0/tail"] {
-        let cat = format!("topicfs cat --committed --format tsv -o tail_records=2500 kafka://{boot}");
-        assert!(quiet(&directory, &format!("{cat} {arguments} | cut -f 1")) == expected, "{arguments}");
+        assert!(quiet(&directory, &format!("{cat} kafka://{boot} {arguments}")) == expected, "{arguments}");
     }
     broker.stop(&mut kafka);
 }
