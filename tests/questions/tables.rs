@@ -179,3 +179,16 @@ fn tools_read_a_table_in_a_mount() {
         assert!(!names(&mount.path(listed)).concat().contains("table"));
     }
 }
+
+/// Arrow's schema is written between the scan and the rows. This one is larger than the pipe, so the command waits there.
+#[test]
+fn a_table_fails_if_a_segment_is_removed_after_its_scan() {
+    for base in [0, 647, 2590] {
+        let script = format!(
+            r#"printf '{{"value":{{"struct":[["%0600000d","text"]]}}}}' 0 > types; set +f
+            topicfs cat --format arrow --types @types -o on_damage=skip data payments/table |
+                {{ head -c 1; rm data/payments-0/{base:020}.*; cat; }} > /dev/null"#
+        );
+        says(&sample::data(), 1, &script, "payments");
+    }
+}

@@ -107,7 +107,7 @@ impl Session<'_> {
         for ((number, lane), plan) in (first_lane..).zip(&new).zip(plans) {
             self.merge.add_lane(lane.section());
             let Ok(plan) = plan.inspect_err(|gap| self.verdict.faults.add(gap.to_string())) else { continue };
-            self.verdict.faults.add_gaps(&plan.snapshot, &plan.gaps);
+            self.verdict.add_plan(&plan, &lane.records.filter)?;
             if let Some(Err(change)) = self.request.split.map(|split| split.check(self.fs, &plan)) {
                 self.verdict.faults.add(change.to_string());
             }

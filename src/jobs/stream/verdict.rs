@@ -6,9 +6,11 @@ use crate::decode::Part;
 use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
 use crate::jobs::splits::{Markers, Unlisted};
+use crate::log::LogError;
 use crate::log::transactions::events::TxnEvent;
-use crate::reader::piece::{Piece, Progress, Turn};
-use crate::units::TopicPartition;
+use crate::reader::piece::{NO_END, Piece, Progress, Turn};
+use crate::reader::plan::Plan;
+use crate::units::{Offset, TopicPartition};
 use crate::view::columns::Types;
 use crate::view::condition::Condition;
 use crate::view::find::passing::Filter;
@@ -30,6 +32,18 @@ impl<'a> Verdict<'a> {
         Self { faults, condition, decoded, markers: split.map(Markers::new) }
     }
 
+    /// Retention or a truncation may have removed rows since a table's scan. No turn would reach their offsets.
+    pub(super) fn add_plan(&mut self, plan: &Plan, filter: &Filter) -> Result<(), LogError> {
+        let Plan { snapshot, gaps, .. } = plan;
+        self.faults.add_gaps(snapshot, gaps);
+        if let Filter::Table(rows) = filter
+            && rows.count(&(snapshot.start()?..snapshot.end()?)) != rows.count(&(Offset(0)..NO_END))
+        {
+            self.add_removed_rows(&snapshot.partition.name);
+        }
+        Ok(())
+    }
+
     /// Returns whether this partition has had all schemas that it needs.
     pub(super) fn add_turn(&mut self, piece: &Piece, filter: &Filter, turn: &Turn<Rendered>) -> bool {
         let view = piece.snapshot.view();
@@ -40,11 +54,16 @@ impl<'a> Verdict<'a> {
         fatal.iter().for_each(|gap| self.faults.add(gap.to_string()));
         let name = || path_of(&view.partition.name);
         if matches!(filter, Filter::Table(rows) if rows.count(&turn.offsets) != turn.output.records) {
-            self.faults.add(format!("{}: records of the table were removed while it was read", name()));
+            self.add_removed_rows(&view.partition.name);
         }
         turn.output.transactions.iter().for_each(|event| self.add_event(&view.partition.name, event));
         let undecoded = self.condition.undecoded_among(&view.renderer, &self.decoded);
         undecoded.inspect(|cause| self.faults.add(format!("{}: {cause}", name()))).is_none()
+    }
+
+    fn add_removed_rows(&mut self, partition: &TopicPartition) {
+        self.faults
+            .add(format!("{}: records of the table were removed while it was read", path_of(partition)));
     }
 
     fn add_event(&mut self, partition: &TopicPartition, event: &TxnEvent) {
