@@ -176,6 +176,13 @@ class Columns(unittest.TestCase):
                 message = serializers.new(pool, line["message"]).FromString(base64.b64decode(line["value"])[line["framing"] :])
                 self.assertTrue(is_same(column[0].as_py(), proto_row(message, column.type)), (topic, column[0], message))
 
+    def test_a_schema_that_is_no_record_is_decoded_too(self):
+        fixed = {"type": "fixed", "name": "F", "size": 2}
+        for schema, value in [(fixed, b"ab"), (["null", "bytes"], b"\xff"), ("string", "a"), ("long", 5)]:
+            self.assertEqual(values(with_avro([schema], [(0, value), None])).to_pylist(), [value, None], schema)
+        stored = values(with_avro([fixed], [(0, b"ab")]), schema=pa.binary())
+        self.assertEqual(stored.to_pylist(), [b"\0\0\0\0\1ab"])
+
     def test_all_versions_are_merged(self):
         first = record(id="int", total=decimal_of(9, 2), old="string", inner=record("Inner", a="float"))
         second = record(id="long", total=decimal_of(12, 4), inner=["null", record("Inner", a="double", b="bytes")], late="string")

@@ -81,8 +81,13 @@ impl Types {
         Part::BOTH.into_iter().filter(|part| self.is_decoded(*part)).collect()
     }
 
-    const fn is_decoded(&self, part: Part) -> bool {
-        !matches!(self.of(part), None | Some(ColumnType::Binary))
+    pub(super) fn is_complete(&self, part: Part) -> bool {
+        self.complete.iter().any(|name| name == part.name())
+    }
+
+    /// Binary stands for the stored bytes if the user has chosen it. From a schema, it stands for the bytes without their framing.
+    fn is_decoded(&self, part: Part) -> bool {
+        self.of(part).is_some_and(|of| !matches!(of, ColumnType::Binary) || self.is_complete(part))
     }
 }
 

@@ -55,7 +55,7 @@ impl<W: Write> ArrowStream<W> {
         Ok(Self {
             out,
             columns,
-            is_complete: Part::BOTH.map(|part| types.complete.iter().any(|name| name == part.name())),
+            is_complete: Part::BOTH.map(|part| types.is_complete(part)),
             row_bytes,
             bytes: 0,
             has_rounded: false,
