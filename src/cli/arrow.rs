@@ -13,7 +13,7 @@ use crate::jobs::stream::{self, Lanes, Request, column_types};
 use crate::mount::sys;
 use crate::view::columns::{ArrowStream, Types};
 
-/// Returns whether the stream has all records. Otherwise its end makes a reader fail.
+/// Returns whether the stream has all records. Otherwise its end makes a reader fail, unless there is a bookmark.
 pub(super) fn print(
     fs: &Fs,
     request: &Request<'_>,
@@ -28,16 +28,19 @@ pub(super) fn print(
         types = column_types::find(fs, &Request { condition, ..*request }, &lanes, types)?;
     }
     let mut out = ArrowStream::new(&types, Stdout)?;
+    let has_bookmark = bookmark.is_some();
     // No row may wait for later ones, or behind a bookmark.
-    let flushes = request.follows || bookmark.is_some();
+    let flushes = request.follows || has_bookmark;
     let mut sink = |_, rows: &[u8]| out.add(rows).and_then(|()| if flushes { out.flush() } else { Ok(()) });
     let is_whole = stream::run(fs, &Request { types: Some(&types), ..*request }, lanes, bookmark, &mut sink)?;
-    if report_filter(request.condition) && is_whole {
+    let is_whole = report_filter(request.condition) && is_whole;
+    // The bookmark has moved past these rows, so a reader that refused them would never get them.
+    if is_whole || has_bookmark {
         out.finish()?;
-        return Ok(true);
+    } else {
+        out.flush()?;
     }
-    out.flush()?;
-    Ok(false)
+    Ok(is_whole)
 }
 
 /// Call this before the source is opened.

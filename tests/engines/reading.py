@@ -158,5 +158,14 @@ class Reading(unittest.TestCase):
         ]:
             self.assertEqual(pa.ipc.open_stream(run(script).stdout).read_all().num_rows, rows, script)
 
+    def test_rows_that_a_bookmark_has_passed_can_be_read_after_a_fault(self):
+        shutil.copytree("data", "holed", ignore=shutil.ignore_patterns("*00647.*"))
+        for arguments in ["--where '.value.total > 1' data orders", "-o on_damage=skip holed payments"]:
+            cat = f"rm -f moved; topicfs cat --bookmark moved {arguments}"
+            lines = run(f"{cat} --format jsonl").stdout.splitlines()
+            ended = run(f"{cat} --format arrow")
+            self.assertGreater(len(lines), 100)
+            self.assertEqual((ended.returncode, pa.ipc.open_stream(ended.stdout).read_all().num_rows), (1, len(lines)))
+
 
 unittest.main()

@@ -279,7 +279,7 @@ impl Receiver<Rendered> for Session<'_> {
 
     /// A script learns of a fault only by the exit status.
     fn is_done(&self) -> bool {
-        let stops = self.has_caught_up && self.bookmark.is_some() || self.request.is_for_program();
+        let stops = if self.bookmark.is_some() { self.has_caught_up } else { self.request.is_for_program() };
         stops && !self.verdict.faults.is_empty()
     }
 }
