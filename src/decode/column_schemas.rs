@@ -88,7 +88,7 @@ impl ColumnSchemas {
     /// Returns all versions that the topic's subject or its options name. Of Protobuf, the messages count that these records have.
     pub(crate) fn versions(&self, decoder: &SchemaDecoder, part: Part) -> Self {
         let mut versions = Self::default();
-        // The subject is a leftover.
+        // No record has a schema, so the subject belongs to earlier records.
         if self.is_empty() && self.has_others && !decoder.schemas.has_rule(part) {
             return versions;
         }

@@ -126,9 +126,9 @@ impl Wanted {
     fn doubt_about_offsets(&self, snapshot: &Snapshot) -> Result<Option<Gap>, LogError> {
         let mut bounds = self.from.into_iter().chain(self.to);
         let Some(offset) = bounds.find_map(Bound::offset_like_time) else { return Ok(None) };
-        let is_far_behind = (1..offset.0 / 2).contains(&snapshot.end()?.0);
-        let text = format!("the offset {offset} lies far behind the log's end; as a time, write @{offset}");
-        Ok(is_far_behind.then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
+        let is_far_beyond = (1..offset.0 / 2).contains(&snapshot.end()?.0);
+        let text = format!("the offset {offset} lies far beyond the log's end; as a time, write @{offset}");
+        Ok(is_far_beyond.then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
     }
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.

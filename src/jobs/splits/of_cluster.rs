@@ -16,7 +16,7 @@ use crate::units::Offset;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
-/// The size of a topic's records is estimated from so many. A broker tells sizes only to administrators, and without its tiered store.
+/// The size of a topic's records is estimated from this many offsets. A broker tells sizes only to administrators, and without its tiered store.
 const SAMPLED_OFFSETS: i64 = 4096;
 /// The guess if the sample has no records.
 const USUAL_OFFSET_BYTES: f64 = 1024.0;

@@ -37,7 +37,7 @@ pub(crate) struct Split {
     /// The producer, the first offset and the marker of each aborted transaction. A cluster tells them itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) aborted: Vec<(i64, Offset, Offset)>,
-    /// Whether they were taken from transaction indexes, without a scan.
+    /// Whether `aborted` was taken from transaction indexes, without a scan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_indexed: bool,
     /// `None` for a cluster.
@@ -47,7 +47,7 @@ pub(crate) struct Split {
     pub(super) schemas: Option<SchemaFiles>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) topic_id: Option<String>,
-    /// That of the last planned batch of the partition.
+    /// The leader epoch of the partition's last planned batch. A reader asks the broker where it ends, to notice a truncation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) leader_epoch: Option<i32>,
 }

@@ -21,9 +21,9 @@ use crate::view::condition::Condition;
 use crate::view::records::visible::BatchDamage;
 use crate::view::scope::Isolation;
 
-/// So many offsets on a disk are read in any case. That also finds the schemas that a subject lacks.
+/// Local logs with at most this many offsets are read whole, which also finds the schemas that their subject lacks.
 const CHEAP_OFFSETS: u64 = 10_000_000;
-/// Otherwise both ends of a few partitions tell whether the records use their subject.
+/// In larger or remote logs, both ends of a few partitions tell whether the records use their subject.
 const PROBED_PARTITIONS: usize = 8;
 const PROBED_OFFSETS: i64 = 256;
 

@@ -59,7 +59,7 @@ impl TransactionOutcomes {
         Self { scanned_to: Offset(i64::MAX), ..Self::default() }
     }
 
-    /// Replaces the aborted transactions. Those of one producer must come in order.
+    /// Replaces the aborted transactions. Each producer's transactions must be sorted by offset.
     pub(crate) fn with_aborted(mut self, all: impl Iterator<Item = Aborted>) -> Self {
         self.aborted.clear();
         for Aborted { producer, first, last } in all {

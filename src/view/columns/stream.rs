@@ -95,7 +95,7 @@ impl<W: Write> ArrowStream<W> {
         self.out.flush()
     }
 
-    /// In a type that the user has written, such a field is usually a typing error.
+    /// In a type that the user has written, a field that no record has is usually a typing error.
     fn warn_of_absent_fields(&self) {
         for part in Part::BOTH.into_iter().filter(|part| !part.choose(self.is_complete)) {
             for path in self.columns[part as usize].absent_fields() {
