@@ -8,11 +8,9 @@ import shutil
 import subprocess
 import warnings
 import weakref
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import IO
-
-import pyarrow as pa
 
 
 class TopicfsError(Exception):
@@ -49,66 +47,35 @@ class Process:
         owned.enter_context(self._process)
         owned.callback(self._process.kill)
         assert isinstance(self._process.stdout, io.BufferedReader)
-        self._output = self._process.stdout
+        self.output = self._process.stdout
 
     def lines(self) -> list[str]:
         """Returns the whole output."""
-        output = self._output.read()
-        self._finish()
+        output = self.output.read()
+        self.finish()
         return [line.decode() for line in output.splitlines()]
 
-    def batches(self) -> pa.RecordBatchReader:
-        """Waits for the schema of an Arrow stream. The reader keeps the command running."""
-        try:
-            stream = pa.ipc.open_stream(pa.PythonFile(_IntoBuffers(self._output), "r"))
-        except (pa.ArrowException, OSError) as error:
-            raise self._failure(error) from None
-        return pa.RecordBatchReader.from_batches(stream.schema, self._checked(stream))
-
-    def _checked(self, stream: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
-        try:
-            yield from stream
-        except (pa.ArrowException, OSError) as error:
-            raise self._failure(error) from None
-        # pyarrow takes the output of a killed command for a whole stream.
-        self._finish()
-
-    def _finish(self) -> None:
+    def finish(self) -> None:
+        """Waits for the end of a command whose output was read."""
         if self._process.wait() != 0:
-            raise self._failure(None)
+            raise self.failure()
         for line in self._take_messages().splitlines():
             warnings.warn(line, TopicfsWarning, stacklevel=2)
 
-    def _failure(self, cause: Exception | None) -> TopicfsError:
-        # A command that still writes ends at the closed pipe.
-        self._output.close()
+    def failure(self) -> TopicfsError:
+        """Returns the error for a command whose output has ended too early."""
         status = self._process.wait()
         messages = self._take_messages()
         if status > 0 and messages:
             return TopicfsError(messages)
         ending = f"by signal {-status}" if status < 0 else f"with status {status}"
-        texts = [messages, f"topicfs has ended {ending}", str(cause or "")]
-        return TopicfsError("\n".join(text for text in texts if text))
+        return TopicfsError(f"{messages}\ntopicfs has ended {ending}".lstrip())
 
     def _take_messages(self) -> str:
         self._messages.seek(0)
         messages = self._messages.read().decode(errors="replace").strip()
         self.end()
         return messages
-
-
-class _IntoBuffers(io.IOBase):
-    """Reads into Arrow's own memory, which is aligned and has huge pages. `bytes` take twice the time."""
-
-    def __init__(self, pipe: io.BufferedReader) -> None:
-        self._pipe = pipe
-
-    def readable(self) -> bool:
-        return True
-
-    def read(self, size: int) -> pa.Buffer:
-        buffer = pa.allocate_buffer(size)
-        return buffer.slice(0, self._pipe.readinto(buffer))
 
 
 def _close_in_parent(owned: ExitStack, parent: int) -> None:

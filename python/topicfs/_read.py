@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 import pyarrow as pa
 
 from topicfs._process import Process, TopicfsWarning
+from topicfs._reader import Reader
 from topicfs._types import to_json
 
 Bound = int | str | datetime.date
@@ -44,7 +45,7 @@ def read(
         options: The options of `-o`, such as `{"key": "long"}`.
 
     Raises:
-        TopicfsError: If the source can't be opened. Reading raises it if records are missing.
+        TopicfsError: If the source can't be opened. Reading raises it if records are missing, and for a second reading.
     """
     if "timezone" not in (options or {}):
         _warn_unless_utc(start)
@@ -57,7 +58,7 @@ def read(
     words += ["--", os.fspath(source), *topics]
     given = {"key": key_schema, "value": schema}
     types = {name: to_json(of) for name, of in given.items() if of is not None}
-    return Process("cat", words, {"--types": json.dumps(types)}).batches()
+    return Reader(Process("cat", words, {"--types": json.dumps(types)}))
 
 
 def flags(values: Mapping[str, str | bool | None]) -> list[str]:

@@ -15,6 +15,7 @@ from pyspark.sql.types import StructType
 
 from topicfs._process import Process
 from topicfs._read import flags
+from topicfs._reader import Reader
 from topicfs._types import to_json
 
 _STORED_COLUMNS = (
@@ -62,9 +63,8 @@ class TopicfsSource(DataSource):
         if not self._is_set("decode"):
             return _STORED_COLUMNS
         words = ["--format=arrow", "--decoded", *self._range, *self._filter]
-        process = Process("cat", [*words, *self._selection()], {})
-        schema = process.batches().schema
-        process.end()
+        with Reader(Process("cat", [*words, *self._selection()], {})) as reader:
+            schema = reader.schema
         self._types = (schema.metadata or {})[b"topicfs.types"].decode()
         columns = pa.schema(_field_for_spark(field) for field in schema)
         return from_arrow_schema(columns, prefer_timestamp_ntz=True)
@@ -108,7 +108,7 @@ class _Reader(DataSourceReader):
         if partition is None or partition.value is None:
             return
         long_flags = {"--split": partition.value, "--types": self._types}
-        for batch in Process("cat", self._reading, long_flags).batches():
+        for batch in Reader(Process("cat", self._reading, long_flags)):
             yield batch.select(self._columns.names).cast(self._columns)
 
 

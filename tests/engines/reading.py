@@ -2,6 +2,7 @@
 
 import base64
 import datetime
+import itertools
 import json
 import os
 import shutil
@@ -15,10 +16,12 @@ import duckdb
 import polars
 import pyarrow as pa
 import topicfs
+from pyarrow import dataset
 
 TIMESTAMP_TYPES = {"NoTimestampType": -1, "CreateTime": 0, "LogAppendTime": 1}
 ENGINES = {
     "pyarrow": lambda reader: reader.read_all().num_rows,
+    "loop": lambda reader: sum(batch.num_rows for batch in reader),
     "pandas": lambda reader: len(reader.read_pandas()),
     "polars": lambda reader: polars.DataFrame(reader).height,
     "duckdb": lambda reader: len(duckdb.from_arrow(reader).select("value").fetchall()),
@@ -136,10 +139,44 @@ class Reading(unittest.TestCase):
             with self.assertRaisesRegex(topicfs.TopicfsError, message):
                 topicfs.read(source, topic, **arguments).read_all()
 
-    def test_a_killed_command_is_an_error(self):
+    def test_a_killed_command_is_an_error_at_each_reading(self):
+        # The scanner reads the stream without a method of the reader.
+        for name, count in (ENGINES | {"scanner": lambda reader: dataset.Scanner.from_batches(reader).count_rows()}).items():
+            reader = topicfs.read("data", "orders/follow")
+            os.kill(*commands(), signal.SIGKILL)
+            with self.subTest(name):
+                self.assertRaisesRegex(Exception, "by signal 9", count, reader)
+                self.assertRaisesRegex(topicfs.TopicfsError, "by signal 9", reader.read_all)
+
+    def test_a_second_reading_is_an_error(self):
+        for first, second in itertools.product(ENGINES, repeat=2):
+            with self.subTest(first=first, second=second):
+                reader = topicfs.read("data", "sensors")
+                self.assertEqual(ENGINES[first](reader), 6048)
+                self.assertRaisesRegex(Exception, "was read before|already been consumed", ENGINES[second], reader)
+
+    def test_only_pyarrow_goes_on_with_a_reader_that_is_begun(self):
+        whole = topicfs.read("data", ["app-logs"] * 9).read_all().num_rows
+        reader = topicfs.read("data", ["app-logs"] * 9)
+        first = reader.read_next_batch().num_rows
+        for name in ["polars", "duckdb"]:
+            self.assertRaisesRegex(Exception, "was read before", ENGINES[name], reader)
+        self.assertTrue(first < whole == first + reader.read_all().num_rows)
+
+    def test_an_interrupted_reader_stays_failed(self):
         reader = topicfs.read("data", "orders/follow")
-        os.kill(*commands(), signal.SIGKILL)
-        self.assertRaisesRegex(topicfs.TopicfsError, "by signal 9", reader.read_all)
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        with self.assertRaises(KeyboardInterrupt):
+            signal.setitimer(signal.ITIMER_REAL, 0.5)
+            reader.read_all()
+        self.assertEqual(commands(), [])
+        self.assertRaisesRegex(topicfs.TopicfsError, "interrupted", reader.read_all)
+
+    def test_a_closed_reader_ends_its_command(self):
+        with topicfs.read("data", "orders/follow") as reader:
+            self.assertIsInstance(reader, pa.RecordBatchReader)
+        self.assertEqual(commands(), [])
+        self.assertRaisesRegex(topicfs.TopicfsError, "closed", reader.read_next_batch)
 
     def test_a_dropped_reader_ends_its_command(self):
         for topic, is_begun in [("orders/follow", False), (["app-logs"] * 9, False), (["app-logs"] * 9, True)]:
