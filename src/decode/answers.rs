@@ -239,10 +239,10 @@ impl TopicSchemas {
     }
 
     /// Returns the usable versions of the topic's subject, or the schemas that its rule names. The oldest comes first.
-    pub(super) fn versions(&self, part: Part) -> Vec<Arc<Schema>> {
+    pub(super) fn versions(&self, part: Part) -> Result<Vec<Arc<Schema>>, Miss> {
         let subject = match self.rule(part) {
             Some(Rule { target: Target::Subject(subject), .. }) => subject.clone(),
-            Some(rule) => return Vec::from_iter(self.find_rule(part, rule)),
+            Some(rule) => return self.find_rule(part, rule).map(|schema| vec![schema]),
             None => subject(&self.topic, part),
         };
         let id = SchemaId { part, kind: IdKind::Registry, number: 0 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use prost_reflect::MessageDescriptor;
 
@@ -29,6 +29,13 @@ pub(crate) struct ColumnSchemas {
     roots: Vec<Root>,
     /// Whether a record was seen that fits no schema.
     has_others: bool,
+}
+
+/// The subject of a topic's keys or values. Its versions are requested once, and only if they are needed.
+pub(crate) struct Subject {
+    decoder: SchemaDecoder,
+    part: Part,
+    versions: OnceLock<Vec<Arc<Schema>>>,
 }
 
 /// The type of a whole key or value.
@@ -86,15 +93,15 @@ impl ColumnSchemas {
     }
 
     /// Returns all versions that the topic's subject or its options name. Of Protobuf, the messages count that these records have.
-    pub(crate) fn versions(&self, decoder: &SchemaDecoder, part: Part) -> Self {
+    pub(crate) fn versions(&self, subject: &Subject) -> Self {
         let mut versions = Self::default();
         // No record has a schema, so the subject belongs to earlier records.
-        if self.is_empty() && self.has_others && !decoder.schemas.has_rule(part) {
+        if self.is_empty() && self.has_others && !subject.decoder.schemas.has_rule(subject.part) {
             return versions;
         }
         let messages = self.roots.iter().filter_map(|root| root.message.as_ref());
         let names = BTreeSet::from_iter(messages.map(MessageDescriptor::full_name));
-        for schema in decoder.schemas.versions(part) {
+        for schema in subject.versions() {
             for message in schema.messages_named(&names) {
                 versions.add(Root { id: None, schema: schema.clone(), message });
             }
@@ -127,6 +134,39 @@ impl ColumnSchemas {
     }
 }
 
+impl Subject {
+    pub(crate) const fn new(decoder: SchemaDecoder, part: Part) -> Self {
+        Self { decoder, part, versions: OnceLock::new() }
+    }
+
+    /// Returns the type that an option such as `key=long` gives.
+    pub(crate) const fn plain_column(&self) -> Option<ColumnType> {
+        let Way::As(plain) = self.part.choose(self.decoder.ways) else { return None };
+        Some(match plain {
+            PlainType::Int => ColumnType::Int32,
+            PlainType::Long => ColumnType::Int64,
+            PlainType::Double => ColumnType::Float64,
+            PlainType::Uuid | PlainType::BinaryUuid | PlainType::Text => ColumnType::Text,
+            PlainType::ProtobufRaw => ColumnType::Json,
+        })
+    }
+
+    /// A failure is only a warning. The schemas of the records are found by their ids then, so no value is lost.
+    fn versions(&self) -> &[Arc<Schema>] {
+        self.versions.get_or_init(|| {
+            let schemas = &self.decoder.schemas;
+            schemas.versions(self.part).unwrap_or_else(|miss| {
+                tracing::warn!(
+                    "{}: the schemas of its {}s can't be listed, so the columns lack the fields of versions that no record uses: {miss}",
+                    schemas.topic,
+                    self.part.name()
+                );
+                Vec::new()
+            })
+        })
+    }
+}
+
 impl Root {
     fn name(&self) -> Option<String> {
         self.message
@@ -147,18 +187,6 @@ impl SchemaDecoder {
         };
         let ways = self.ways.map(|way| if way == Way::IfPossible { Way::WithSchema } else { way });
         Self { style, ways, ..self.clone() }
-    }
-
-    /// Returns the type that an option such as `key=long` gives.
-    pub(crate) const fn plain_column(&self, part: Part) -> Option<ColumnType> {
-        let Way::As(plain) = part.choose(self.ways) else { return None };
-        Some(match plain {
-            PlainType::Int => ColumnType::Int32,
-            PlainType::Long => ColumnType::Int64,
-            PlainType::Double => ColumnType::Float64,
-            PlainType::Uuid | PlainType::BinaryUuid | PlainType::Text => ColumnType::Text,
-            PlainType::ProtobufRaw => ColumnType::Json,
-        })
     }
 
     /// Like `decode`, with [`TYPE_MEMBER`] in an object. Returns whether the record was decoded.

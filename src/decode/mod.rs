@@ -75,7 +75,7 @@ pub use stage::{Decoded, RecordDecoder, Schemas};
 pub use style::AvroJson;
 
 pub(crate) use answers::{KeyTexts, TopicSchemas};
-pub(crate) use column_schemas::{ColumnSchemas, TYPE_MEMBER};
+pub(crate) use column_schemas::{ColumnSchemas, Subject, TYPE_MEMBER};
 pub(crate) use columns::{ColumnType, Fit};
 pub(crate) use decoder::{SchemaDecoder, Way, may_have_convention};
 pub(crate) use encoder::{Compared, Described, Encoder, Line};

@@ -3,12 +3,14 @@
 import base64
 import datetime
 import decimal
+import http.server
 import io
 import json
 import os
 import re
 import subprocess
 import tempfile
+import threading
 import unittest
 import uuid
 import warnings
@@ -239,6 +241,54 @@ class Columns(unittest.TestCase):
         for field, of in [("id", pa.int32()), ("total", pa.int64()), ("at", pa.date32()), ("tags", pa.list_(pa.int8()))]:
             self.assertRaisesRegex(topicfs.TopicfsError, f"by-offset/0: value.{field}: expected", values, data, schema=pa.schema({field: of}))
         self.assertWarnsRegex(topicfs.TopicfsWarning, "rounded", values, data, schema=pa.schema({"id": pa.float64()}))
+
+    def test_a_number_in_another_unit_than_its_column_is_refused(self):
+        data = tempfile.mkdtemp(dir=".")
+        seconds = 1_795_391_861
+        numbers = {"s": seconds, "ms": seconds * 10**3, "us": seconds * 10**6, "ns": seconds * 10**9}
+        append(data, "t", [{"value": json.dumps({"at": at})} for number in numbers.values() for at in (0, -1, number)])
+        instant = datetime.datetime.fromtimestamp(seconds, datetime.UTC)
+        for index, written in enumerate(numbers):
+            own = {"start": 3 * index, "end": 3 * index + 3}
+            for of in [pa.timestamp(unit, zone) for unit in ("ms", "us", "ns") for zone in ("UTC", None)]:
+                with self.subTest(written=written, of=of), warnings.catch_warnings(action="error"):
+                    if of.unit == written:
+                        self.assertEqual(values(data, schema=pa.schema({"at": of}), **own)[2]["at"].as_py().replace(tzinfo=datetime.UTC), instant)
+                    else:
+                        message = f"by-offset/{3 * index + 2}: value.at: {numbers[written]} is an unlikely"
+                        self.assertRaisesRegex(topicfs.TopicfsError, message, values, data, schema=pa.schema({"at": of}), **own)
+        self.assertRaisesRegex(topicfs.TopicfsError, "unlikely date", values, data, schema=pa.schema({"at": pa.date32()}))
+        # Among likely times, a number may be a real date.
+        with self.assertWarnsRegex(topicfs.TopicfsWarning, "by-offset/8: .* some values may have another unit"):
+            self.assertEqual(len(values(data, schema=pa.schema({"at": pa.timestamp("ms")}), start=3)), 9)
+
+    def test_versions_that_a_registry_fails_to_list_get_a_warning(self):
+        schemas = [record(a="int"), record(unused="int")]
+        data = with_avro(schemas, [(0, {"a": 1})])
+        answers = {"/subjects/t-value/versions": [1, 2], "/schemas/ids/1": {"schema": json.dumps(schemas[0])}}
+        answers |= {f"/subjects/t-value/versions/{id}": {"id": id, "schema": json.dumps(one)} for id, one in enumerate(schemas, 1)}
+        requests = []
+
+        class Registry(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                path = self.path.split("?")[0]
+                requests.append(path)
+                body = json.dumps(answers.get(path)).encode()
+                self.send_response(401 if body == b"null" and path in answers else 200 if path in answers else 404)
+                self.send_header("Content-Length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body)
+
+        with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Registry) as server:
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            options = {"schema_registry": f"http://127.0.0.1:{server.server_port}", "schemas_topic": "none", "cache": "off"}
+            with warnings.catch_warnings(action="error"):
+                self.assertEqual(values(data, options=options).to_pylist(), [{"a": 1, "unused": None}])
+            self.assertEqual(requests.count("/subjects/t-value/versions"), 1)
+            answers["/subjects/t-value/versions/2"] = None
+            with self.assertWarnsRegex(topicfs.TopicfsWarning, "t: the schemas of its values can't be listed.*401"):
+                self.assertEqual(values(data, options=options).to_pylist(), [{"a": 1}])
+            server.shutdown()
 
     def test_a_field_of_the_users_schema_that_no_record_has_is_named(self):
         data = tempfile.mkdtemp(dir=".")

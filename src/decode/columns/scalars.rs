@@ -1,5 +1,7 @@
 //! Turns the text of a number, a time or bytes into the form that Arrow stores.
 
+use std::ops::Range;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -7,6 +9,11 @@ use crate::decode::columns::types::ColumnType;
 use crate::decode::decimal::Decimal;
 use crate::decode::logical::Logical;
 use crate::decode::time::{self, Digits};
+
+/// Smaller numbers such as 0 and -1 often stand for no time at all.
+const LEAST_JUDGED_NUMBER: u64 = 1_000_000;
+/// Today's time in too large a unit lies within weeks of 1970. In too small a unit, it lies beyond the year 9999.
+const LIKELY_SECONDS: Range<u64> = 10_000_000..253_402_300_800;
 
 /// Says whether a column has all digits of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +70,19 @@ impl ColumnType {
             Self::Null | Self::Boolean | Self::List(_) | Self::Map(..) | Self::Struct(_) => return None,
         }
         Some(Fit::Exact)
+    }
+
+    /// Whether a bare number gives a likely date in the unit of this type. `None` if the value doesn't tell.
+    pub(crate) fn is_likely_time(&self, text: &str) -> Option<bool> {
+        let number = || Some(text.parse::<i64>().ok()?.unsigned_abs()).filter(|n| *n >= LEAST_JUDGED_NUMBER);
+        let seconds = match self {
+            Self::Date => number()?.saturating_mul(time::DAY_S.unsigned_abs()),
+            Self::Timestamp(digits) | Self::LocalTimestamp(digits) => {
+                number()? / digits.per_second().unsigned_abs()
+            }
+            _ => return None,
+        };
+        Some(LIKELY_SECONDS.contains(&seconds))
     }
 
     /// Drops the digits behind the point that the unit has no room for.

@@ -152,14 +152,22 @@ impl Places {
         })
     }
 
-    /// Returns the usable versions of the question's subject, from the first place that has any. A place that fails has none.
-    pub(super) fn versions(&self, question: Question<'_>) -> Vec<Arc<Schema>> {
-        let in_backup = || Some(self.saved.as_ref()?.load().ok()?.definitions_of(question.subject));
-        let in_registry = || self.registry.as_ref()?.definitions_of(question).ok();
-        let in_topic = || self.topic.definitions_of(question).ok();
-        let places: [&dyn Fn() -> Option<Vec<Definition>>; 3] = [&in_backup, &in_registry, &in_topic];
-        let found = places.iter().filter_map(|place| place()).find(|all| !all.is_empty());
-        found.iter().flatten().filter_map(|definition| Schema::new(definition).ok()).collect()
+    /// Returns the usable versions of the question's subject, from the first place that has any.
+    pub(super) fn versions(&self, question: Question<'_>) -> Result<Vec<Arc<Schema>>, Miss> {
+        let unless_empty = |found: Result<Vec<Definition>, Miss>| match found {
+            Ok(all) if all.is_empty() => Err(Miss::Unknown(String::new())),
+            other => other,
+        };
+        let in_backup = || {
+            Some(unless_empty(self.saved.as_ref()?.load().map(|all| all.definitions_of(question.subject))))
+        };
+        let in_registry = || Some(unless_empty(self.registry.as_ref()?.definitions_of(question)));
+        let in_topic = || Some(unless_empty(self.topic.definitions_of(question)));
+        match first_answer(&[&in_backup, &in_registry, &in_topic], "") {
+            Ok(all) => Ok(all.iter().filter_map(|definition| Schema::new(definition).ok()).collect()),
+            Err(Miss::Unknown(_)) => Ok(Vec::new()),
+            Err(failed) => Err(failed),
+        }
     }
 
     pub(super) fn find_in_folder(

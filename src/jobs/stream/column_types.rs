@@ -8,7 +8,7 @@ use anyhow::{anyhow, bail, ensure};
 
 use super::lanes::{Lane, Lanes};
 use super::request::Request;
-use crate::decode::{ColumnSchemas, ColumnType, Part, SchemaDecoder};
+use crate::decode::{ColumnSchemas, ColumnType, Part, Subject};
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::path_of;
 use crate::log::LogError;
@@ -32,11 +32,11 @@ struct Search<'a> {
     lanes: &'a [Lane],
     parts: &'a [Part],
     condition: &'a Condition,
+    subjects: &'a BTreeMap<&'a str, [Subject; 2]>,
 }
 
-/// The schemas of keys and of values, by topic.
-#[derive(Default)]
-struct Found(BTreeMap<String, (SchemaDecoder, [ColumnSchemas; 2])>);
+/// The subjects of keys and of values, and the schemas that records use, by topic.
+struct Found<'a>(BTreeMap<&'a str, (&'a [Subject; 2], [ColumnSchemas; 2])>);
 
 /// Returns `given` with a type for each part that has none.
 pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Types) -> anyhow::Result<Types> {
@@ -46,14 +46,14 @@ pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Typ
     }
     let Lanes { all: lanes, failures } = lanes;
     ensure!(failures.is_empty(), "{}", failures.join("; "));
-    let search = Search { lanes, parts, condition: request.condition };
+    let search = Search { lanes, parts, condition: request.condition, subjects: &subjects_of(lanes) };
     let found = search.run(fs, plans_of(fs, request, lanes)?)?;
     for part in parts {
         let merged = found.merged(*part).map_err(|misfit| {
             anyhow!("{misfit}; choose records of versions that agree, or a type, as docs/tables.md says")
         })?;
         given.complete.extend(merged.is_some().then(|| part.name().to_owned()));
-        let plain = || found.0.values().find_map(|(decoder, _)| decoder.plain_column(*part));
+        let plain = || found.0.values().find_map(|(subjects, _)| subjects[*part as usize].plain_column());
         let column = if *part == Part::Key { &mut given.key } else { &mut given.value };
         *column = Some(merged.or_else(plain).unwrap_or(ColumnType::Text));
     }
@@ -66,6 +66,17 @@ pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Typ
     Ok(given)
 }
 
+fn subjects_of(lanes: &[Lane]) -> BTreeMap<&str, [Subject; 2]> {
+    let mut subjects = BTreeMap::new();
+    for renderer in lanes.iter().map(|lane| &lane.records.view.renderer) {
+        if let Some(decoder) = renderer.column_decoder() {
+            let both = || Part::BOTH.map(|part| Subject::new(decoder.clone(), part));
+            subjects.entry(renderer.name.topic.as_str()).or_insert_with(both);
+        }
+    }
+    subjects
+}
+
 /// Aborted records count too, since the search for them may download a whole log.
 fn plans_of(fs: &Fs, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Vec<Plan>> {
     let wanted =
@@ -76,14 +87,13 @@ fn plans_of(fs: &Fs, request: &Request<'_>, lanes: &[Lane]) -> anyhow::Result<Ve
     Ok(plans)
 }
 
-impl Search<'_> {
-    fn run(&self, fs: &Fs, plans: Vec<Plan>) -> anyhow::Result<Found> {
+impl<'a> Search<'a> {
+    fn run(&self, fs: &Fs, plans: Vec<Plan>) -> anyhow::Result<Found<'a>> {
         let offsets = plans.iter().map(|plan| plan::count(&plan.offsets)).fold(0, u64::saturating_add);
         let is_far =
             fs.source.has_far_files() || plans.iter().any(|plan| plan.snapshot.partition.makes_segments());
         if is_far || offsets > CHEAP_OFFSETS {
-            let probed =
-                Search { condition: &Condition::default(), ..*self }.read(fs, self.probes(&plans))?;
+            let probed = self.read(fs, &Condition::default(), self.probes(&plans))?;
             if self.parts.iter().all(|part| probed.is_enough(*part)) {
                 return Ok(probed);
             }
@@ -95,6 +105,7 @@ impl Search<'_> {
         }
         self.read(
             fs,
+            self.condition,
             plans.into_iter().enumerate().filter_map(|(lane, plan)| plan.into_piece(lane)).collect(),
         )
     }
@@ -115,14 +126,10 @@ impl Search<'_> {
         probes
     }
 
-    fn read(&self, fs: &Fs, pieces: Vec<Piece>) -> anyhow::Result<Found> {
-        let mut found = Found::default();
-        for renderer in self.lanes.iter().map(|lane| &lane.records.view.renderer) {
-            if let Some(decoder) = renderer.column_decoder() {
-                found.0.entry(renderer.name.topic.clone()).or_insert_with(|| (decoder, Default::default()));
-            }
-        }
-        rounds::read(fs, self, pieces, &mut found)?;
+    fn read(&self, fs: &Fs, condition: &Condition, pieces: Vec<Piece>) -> anyhow::Result<Found<'a>> {
+        let topics = self.subjects.iter().map(|(topic, subjects)| (*topic, (subjects, Default::default())));
+        let mut found = Found(topics.collect());
+        rounds::read(fs, &Search { condition, ..*self }, pieces, &mut found)?;
         Ok(found)
     }
 }
@@ -164,7 +171,7 @@ impl Work for Search<'_> {
     }
 }
 
-impl Receiver<[ColumnSchemas; 2]> for Found {
+impl Receiver<[ColumnSchemas; 2]> for Found<'_> {
     type Error = anyhow::Error;
 
     /// The gaps that reading can pass are reported when the records are written.
@@ -172,7 +179,7 @@ impl Receiver<[ColumnSchemas; 2]> for Found {
         if piece.progress == Progress::Failed {
             bail!("{}", Vec::from_iter(turn.gaps.iter().map(ToString::to_string)).join("; "));
         }
-        if let Some((_, known)) = self.0.get_mut(&piece.snapshot.partition.name.topic) {
+        if let Some((_, known)) = self.0.get_mut(piece.snapshot.partition.name.topic.as_str()) {
             known.iter_mut().zip(turn.output).for_each(|(known, new)| known.extend(new));
         }
         Ok(())
@@ -183,11 +190,11 @@ impl Receiver<[ColumnSchemas; 2]> for Found {
     }
 }
 
-impl Found {
+impl Found<'_> {
     /// Whether the subjects have all schemas that were found, and one type takes all their versions.
     fn is_enough(&self, part: Part) -> bool {
-        let has_versions = |(decoder, used): &(SchemaDecoder, [ColumnSchemas; 2])| {
-            used[part as usize].is_among(&used[part as usize].versions(decoder, part))
+        let has_versions = |(subjects, used): &(&[Subject; 2], [ColumnSchemas; 2])| {
+            used[part as usize].is_among(&used[part as usize].versions(&subjects[part as usize]))
         };
         self.0.values().all(has_versions) && self.with_versions(part).merged().is_ok()
     }
@@ -211,7 +218,9 @@ impl Found {
 
     fn with_versions(&self, part: Part) -> ColumnSchemas {
         let mut all = self.used(part);
-        self.0.values().for_each(|(decoder, used)| all.extend(used[part as usize].versions(decoder, part)));
+        for (subjects, used) in self.0.values() {
+            all.extend(used[part as usize].versions(&subjects[part as usize]));
+        }
         all
     }
 }

@@ -16,6 +16,8 @@ pub(super) struct Column {
     pub(super) len: usize,
     pub(super) nulls: usize,
     pub(super) presence: Presence,
+    /// Whether a bare number in the stream has given a likely time.
+    pub(super) has_likely_time: bool,
     layout: Layout,
     /// Empty until the first null.
     validity: Vec<u8>,
@@ -62,6 +64,7 @@ impl Column {
             len: 0,
             nulls: 0,
             presence: Presence::Unknown,
+            has_likely_time: false,
             layout,
             validity: Vec::new(),
             ends: 0_i32.to_le_bytes().into(),

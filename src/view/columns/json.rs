@@ -12,10 +12,17 @@ use crate::decode::{ColumnType, Fit, Misfit};
 
 /// The state of filling one value. Its errors are kept here, since those of `serde` can't collect a path.
 pub(super) struct Filling {
-    /// Whether a member without a column is an error. Otherwise the user has left it out.
-    needs_all_members: bool,
+    /// Whether the type comes from schemas. In the user's own, members may be left out, and a time may have the wrong unit.
+    is_from_schemas: bool,
     misfit: Option<Misfit>,
-    rounded: Option<Misfit>,
+    doubt: Option<(Doubt, Misfit)>,
+}
+
+/// A reason to warn of a value that its column has taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Doubt {
+    Rounded,
+    UnlikelyTime,
 }
 
 /// The column that takes the next value.
@@ -29,15 +36,15 @@ struct Target<'a> {
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
 impl Filling {
-    pub(super) const fn new(needs_all_members: bool) -> Self {
-        Self { needs_all_members, misfit: None, rounded: None }
+    pub(super) const fn new(is_from_schemas: bool) -> Self {
+        Self { is_from_schemas, misfit: None, doubt: None }
     }
 
-    /// Appends one value. Returns a place at which digits were dropped. After an error, the column is of no more use.
-    pub(super) fn push(mut self, column: &mut Column, json: &str) -> Result<Option<Misfit>, Misfit> {
+    /// Appends one value. Returns a doubt about it. After an error, the column is of no more use.
+    pub(super) fn push(mut self, column: &mut Column, json: &str) -> Result<Option<(Doubt, Misfit)>, Misfit> {
         let mut reader = serde_json::Deserializer::from_str(json.trim_start_matches('\u{feff}'));
         match (Target { column, filling: &mut self }).deserialize(&mut reader).and_then(|()| reader.end()) {
-            Ok(()) => Ok(self.rounded),
+            Ok(()) => Ok(self.doubt),
             Err(error) => Err(self.misfit.unwrap_or_else(|| Misfit::new(error))),
         }
     }
@@ -58,9 +65,35 @@ impl Target<'_> {
     fn push_text<E: Error>(self, text: &str) -> Result<(), E> {
         let Self { column, filling } = self;
         if column.push_text(text).map_err(|misfit| filling.fail(misfit))? == Fit::Rounded {
-            filling.rounded.get_or_insert_with(|| {
-                Misfit::new(format!("{} has {text:.60}, which {} can't hold exactly", column.name, column.of))
+            filling.doubt.get_or_insert_with(|| {
+                let Column { name, of, .. } = column;
+                let text = format!(
+                    "{name} has {text:.60}, which {of} can't hold exactly, so such values are rounded"
+                );
+                (Doubt::Rounded, Misfit::new(text))
             });
+        }
+        if filling.is_from_schemas { Ok(()) } else { Self { column, filling }.check_unit(text) }
+    }
+
+    /// Real dates lie in 1970 too, such as birthdays. So an unlikely time is refused only while the column has no likely one.
+    fn check_unit<E: Error>(self, text: &str) -> Result<(), E> {
+        let Self { column: Column { name, of, has_likely_time, .. }, filling } = self;
+        match of.is_likely_time(text) {
+            None => {}
+            Some(true) => *has_likely_time = true,
+            Some(false) if *has_likely_time => {
+                let text = format!(
+                    "{name} has {text}, which is an unlikely {of}, so some values may have another unit"
+                );
+                filling.doubt = Some((Doubt::UnlikelyTime, Misfit::new(text)));
+            }
+            Some(false) => {
+                let text = format!(
+                    "{text} is an unlikely {of}; choose the unit of the numbers, or read them as int64"
+                );
+                return Err(filling.fail(Misfit::new(text)));
+            }
         }
         Ok(())
     }
@@ -83,7 +116,7 @@ impl Target<'_> {
                     next = place + 1;
                     members.next_value_seed(Target { column: &mut column.children[place], filling })
                 }
-                None if filling.needs_all_members => Err(Error::custom("the table has no such field")),
+                None if filling.is_from_schemas => Err(Error::custom("the table has no such field")),
                 None => members.next_value().map(|IgnoredAny| ()),
             };
             pushed.map_err(|error| filling.within(&error, |misfit| misfit.in_member(&name)))?;

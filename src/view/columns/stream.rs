@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, Write};
 
 use super::column::Column;
 use super::ipc;
-use super::json::Filling;
+use super::json::{Doubt, Filling};
 use super::rows::{Form, Row, Types};
 use crate::decode::{ColumnType, Digits, Misfit, Part};
 use crate::format::record::Headers;
@@ -25,8 +25,9 @@ pub(crate) struct ArrowStream<W: Write> {
     /// The least bytes of a row, and the bytes of those that wait.
     row_bytes: usize,
     bytes: usize,
-    /// Whether the user was told of dropped digits, and of a timestamp that is left out.
-    has_rounded: bool,
+    /// The kinds of doubts that the user was told of.
+    reported: Vec<Doubt>,
+    /// Whether the user was told of a timestamp that is left out.
     has_dropped_time: bool,
     is_finished: bool,
 }
@@ -58,7 +59,7 @@ impl<W: Write> ArrowStream<W> {
             is_complete: Part::BOTH.map(|part| types.is_complete(part)),
             row_bytes,
             bytes: 0,
-            has_rounded: false,
+            reported: Vec::new(),
             has_dropped_time: false,
             is_finished: false,
         })
@@ -106,17 +107,18 @@ impl<W: Write> ArrowStream<W> {
 
     fn add_row(&mut self, row: &Row<'_>) -> Result<(), String> {
         for part in Part::BOTH {
-            let rounded = self.add_part(row, part).map_err(|misfit| {
+            let doubt = self.add_part(row, part).map_err(|misfit| {
                 format!("{}; docs/tables.md says how to choose another type", misfit.below(part.name()))
             })?;
-            if let Some(place) = rounded.filter(|_| !std::mem::replace(&mut self.has_rounded, true)) {
-                tracing::warn!("{}: {}, so such values are rounded", path_of(row), place.below(part.name()));
+            if let Some((kind, cause)) = doubt.filter(|(kind, _)| !self.reported.contains(kind)) {
+                self.reported.push(kind);
+                tracing::warn!("{}: {}", path_of(row), cause.below(part.name()));
             }
         }
         self.add_metadata(row).map_err(|misfit| misfit.below("headers"))
     }
 
-    fn add_part(&mut self, row: &Row<'_>, part: Part) -> Result<Option<Misfit>, Misfit> {
+    fn add_part(&mut self, row: &Row<'_>, part: Part) -> Result<Option<(Doubt, Misfit)>, Misfit> {
         let column = &mut self.columns[part as usize];
         let (form, bytes) = part.choose(row.parts);
         if form == Form::Null || form == Form::Stored && column.of == ColumnType::Binary {

@@ -41,7 +41,7 @@ impl RegistryPlace {
         Ok(Export { is_apicurio, id_in_prefix: asking.registry.id_in_prefix, versions })
     }
 
-    /// Returns all versions of the question's subject, also the deleted ones.
+    /// Returns the versions of the question's subject that can be resolved, also the deleted ones.
     pub(in crate::decode::places) fn definitions_of(
         &self,
         question: Question<'_>,
@@ -51,7 +51,8 @@ impl RegistryPlace {
             let id = version.id;
             asking.resolve(version, id)
         };
-        asking.versions_of(question.subject)?.into_iter().map(resolve).collect()
+        let all = asking.versions_of(question.subject)?.into_iter().map(resolve);
+        all.filter(|found| !matches!(found, Err(Miss::Unknown(_) | Miss::Unusable(_)))).collect()
     }
 
     /// Registers a schema, unless the subject has it. Returns its id and its version.
