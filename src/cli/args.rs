@@ -24,7 +24,7 @@ use super::logging::Level;
 
 pub use backup::{BackupArgs, RestoreArgs};
 pub use cache::CacheArgs;
-pub(crate) use choice::{ChoiceArgs, PrintArgs};
+pub(crate) use choice::{ChoiceArgs, PrintArgs, RangeArgs};
 use examples::{
     CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, MANIFEST_EXAMPLES,
     RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,

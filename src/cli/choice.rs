@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 
-use super::args::{ChoiceArgs, OptionArgs, PrintArgs};
+use super::args::{ChoiceArgs, OptionArgs, PrintArgs, RangeArgs};
 use super::{local_time, output};
 use crate::config::Config;
 use crate::fs::mounted::Fs;
@@ -34,9 +34,16 @@ impl ChoiceArgs {
         let condition = Condition::new(self.key.clone(), filter.as_deref(), missing_schemas);
         condition.map(Arc::new).with_context(|| format!("--where '{:.200}'", filter.unwrap_or_default()))
     }
+}
 
+impl RangeArgs {
+    /// Parses `--from` and `--to`. `path` is the first of those that the user has named.
     pub(super) fn bounds(&self, options: &Options, path: &str) -> anyhow::Result<Bounds> {
-        bounds_of(&[self.from.clone(), self.to.clone()], options, path)
+        let texts = [self.from.clone(), self.to.clone()];
+        let bounds = Bounds::parse(texts.clone(), options)?;
+        let topic = ViewName::parse(path.split('/').next().unwrap_or_default()).label;
+        local_time::note_bounds(options, topic, texts.iter().flatten());
+        Ok(bounds)
     }
 
     pub(super) fn set_isolation(&self, options: &mut Options) {
@@ -50,7 +57,7 @@ impl PrintArgs {
     /// Like [`OptionArgs::load_for`], with the options that the flags stand for.
     pub(super) fn load(&self, options: &OptionArgs, source: &str) -> anyhow::Result<(String, Config)> {
         let (source, mut config) = options.load_for(source)?;
-        self.choice.set_isolation(&mut config.options);
+        self.choice.range.set_isolation(&mut config.options);
         if self.pretty {
             config.options.topic.readable.get_or_insert(true);
         }
@@ -60,7 +67,7 @@ impl PrintArgs {
 
     /// Whether the flags leave out records of a file.
     pub(super) const fn narrows(&self) -> bool {
-        let ChoiceArgs { from, to, key, filters, .. } = &self.choice;
+        let ChoiceArgs { range: RangeArgs { from, to, .. }, key, filters, .. } = &self.choice;
         from.is_some() || to.is_some() || key.is_some() || !filters.is_empty() || self.bookmark.is_some()
     }
 
@@ -94,23 +101,11 @@ impl PrintArgs {
     ) -> anyhow::Result<Option<Bookmark>> {
         let Some(path) = &self.bookmark else { return Ok(None) };
         purpose.selection.extend(condition.words());
-        let from = self.choice.from.as_ref().map(|from| format!("--from={from}"));
+        let from = self.choice.range.from.as_ref().map(|from| format!("--from={from}"));
         purpose.start = from.into_iter().chain(purpose.start).reduce(|from, other| format!("{from} {other}"));
         let bookmark = Bookmark::open(path, fs, purpose, output::settle);
         bookmark.map(Some).with_context(|| format!("--bookmark {}", path.display()))
     }
-}
-
-/// Parses `--from` and `--to`. `path` is the first of those that the user has named.
-pub(super) fn bounds_of(
-    texts: &[Option<String>; 2],
-    options: &Options,
-    path: &str,
-) -> anyhow::Result<Bounds> {
-    let bounds = Bounds::parse(texts.clone(), options)?;
-    let topic = ViewName::parse(path.split('/').next().unwrap_or_default()).label;
-    local_time::note_bounds(options, topic, texts.iter().flatten());
-    Ok(bounds)
 }
 
 /// `--committed` wins over the rules for single topics.

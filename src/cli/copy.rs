@@ -24,7 +24,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let begun = Instant::now();
     let [(source_spec, mut source_config), (spec, config)] =
         load_sides(&args.options, &args.source, &args.destination)?;
-    args.choice.set_isolation(&mut source_config.options);
+    args.choice.range.set_isolation(&mut source_config.options);
     let source = open_source(&source_spec, &source_config, args)?;
     let topic = args.new_topic.as_deref().unwrap_or(&source.topic);
     check_topic(topic)?;
@@ -35,7 +35,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     }
     let CopyArgs { create, append, resume, layout, .. } = *args;
     let request = Request {
-        from: args.choice.from.clone(),
+        from: args.choice.range.from.clone(),
         create,
         partitions: layout.partitions,
         replicas: layout.replicas,
@@ -58,7 +58,7 @@ fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<S
     let (topic, partition) =
         name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
     let condition = args.choice.condition()?;
-    let bounds = args.choice.bounds(&config.options, &topic)?;
+    let bounds = args.choice.range.bounds(&config.options, &topic)?;
     let whole = Source::new(mount::open(spec, config)?, &topic, config.options.chosen_for(&topic).isolation);
     let bounds = bounds.with_groups(&whole.fs)?.in_topic(&config.options, &topic)?;
     if args.follow {

@@ -36,7 +36,7 @@ pub(super) fn file_to_print(
 ) -> Option<ExistingPath> {
     let has_flags = print.narrows() || print.format.is_some() || print.decoded || print.pretty;
     let log = match found.node {
-        Node::Partition(_) | Node::All(_) if has_flags || print.choice.committed => {
+        Node::Partition(_) | Node::All(_) if has_flags || print.choice.range.committed => {
             fs.log_of(found).map(Some)
         }
         _ => fs.log_in(found),
@@ -64,10 +64,10 @@ fn as_flags_say(fs: &Fs, node: &Node, print: &PrintArgs) -> anyhow::Result<Node>
         Some(node) if print.bookmark.is_some() && !node.is_log() => {
             bail!("--bookmark needs a topic, a partition or their log")
         }
-        Some(node) if print.choice.to.is_some() && node.follow_start().is_some() => {
+        Some(node) if print.choice.range.to.is_some() && node.follow_start().is_some() => {
             bail!("--to needs a file that ends")
         }
-        Some(node) if print.choice.to.is_some() && node.is_table() => {
+        Some(node) if print.choice.range.to.is_some() && node.is_table() => {
             bail!(
                 "--to would leave out the keys that have changed since; by-time/..TIME/table is the table at a time"
             )

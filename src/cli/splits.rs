@@ -4,7 +4,7 @@ use std::io::{BufWriter, Write as _};
 use std::process::ExitCode;
 
 use super::args::SplitsArgs;
-use super::choice::{bounds_of, fail_at_gaps, read_committed};
+use super::choice::fail_at_gaps;
 use super::mount;
 use super::output::Stdout;
 use super::status::FOUND_WRONG;
@@ -13,11 +13,8 @@ use crate::jobs::splits::{self, Request, Split};
 pub(super) fn run(args: &SplitsArgs) -> anyhow::Result<ExitCode> {
     let (source, mut config) = args.options.load_for(&args.source)?;
     fail_at_gaps(&mut config.options);
-    if args.committed {
-        read_committed(&mut config.options);
-    }
-    let texts = [args.from.clone(), args.to.clone()];
-    let bounds = bounds_of(&texts, &config.options, args.topics.first().map_or("", |name| name))?;
+    args.range.set_isolation(&mut config.options);
+    let bounds = args.range.bounds(&config.options, args.topics.first().map_or("", |name| name))?;
     let fs = mount::open(&source, &config)?;
     let request = Request {
         names: &args.topics,

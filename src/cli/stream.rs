@@ -95,8 +95,11 @@ impl Stream<'_> {
 
     fn open(&self, mut config: Config, split: Option<&Split>) -> anyhow::Result<(Arc<Fs>, Bounds)> {
         let Some(split) = split else {
-            let bounds =
-                self.print.choice.bounds(&config.options, self.paths.first().map_or("", |path| path))?;
+            let bounds = self
+                .print
+                .choice
+                .range
+                .bounds(&config.options, self.paths.first().map_or("", |path| path))?;
             let fs = mount::open(self.source, &config)?;
             return Ok((fs.clone(), bounds.with_groups(&fs)?));
         };

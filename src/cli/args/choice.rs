@@ -7,24 +7,31 @@ use clap::Args;
 const CHOOSING: &str = "Which records";
 const SHOWING: &str = "How they are shown";
 
-/// The flags that choose records.
+/// The flags that choose records without looking into them. `splits` has these too.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct ChoiceArgs {
+pub(crate) struct RangeArgs {
     /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest, or group-NAME for the commits of a group
     #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) from: Option<String>,
     /// End before this offset, time or group-NAME
     #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) to: Option<String>,
+    /// No records of aborted or open transactions
+    #[arg(long, help_heading = CHOOSING)]
+    pub(crate) committed: bool,
+}
+
+/// The flags that choose records.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ChoiceArgs {
+    #[command(flatten)]
+    pub(crate) range: RangeArgs,
     /// Only records with this key, as it is stored or shown
     #[arg(long, short = 'k', allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) key: Option<String>,
     /// Only records that pass this filter of jq, such as '.value.total > 100'. It sees topic, partition, offset, timestamp, key, value and headers; may be repeated
     #[arg(long = "where", value_name = "FILTER", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) filters: Vec<String>,
-    /// No records of aborted or open transactions
-    #[arg(long, help_heading = CHOOSING)]
-    pub(crate) committed: bool,
     /// For binary data: keys and values that seem to name an unknown schema are no error
     #[arg(long, help_heading = CHOOSING)]
     pub(crate) ignore_missing_schemas: bool,

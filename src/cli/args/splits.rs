@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use super::choice::RangeArgs;
 use super::examples::SPLITS_EXAMPLES;
 use super::shared::OptionArgs;
 use crate::config::parse_size;
@@ -20,15 +21,8 @@ pub struct SplitsArgs {
     /// About so many stored bytes make a piece
     #[arg(long, default_value = "512M", value_parser = size)]
     pub(crate) size: u64,
-    /// Begin at this offset or time, as for `cat`
-    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
-    pub(crate) from: Option<String>,
-    /// End before this offset or time
-    #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true)]
-    pub(crate) to: Option<String>,
-    /// No records of aborted or open transactions
-    #[arg(long)]
-    pub(crate) committed: bool,
+    #[command(flatten)]
+    pub(crate) range: RangeArgs,
     #[command(flatten)]
     pub(crate) options: OptionArgs,
 }

@@ -54,7 +54,8 @@ impl<'a> Request<'a> {
         }
         let search = search(args, &patterns, &config.options.formats)?;
         let names = Vec::from_iter(words);
-        let bounds = args.print.choice.bounds(&config.options, names.first().map_or("", |name| name))?;
+        let bounds =
+            args.print.choice.range.bounds(&config.options, names.first().map_or("", |name| name))?;
         Ok(Self {
             args,
             source,
