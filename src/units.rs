@@ -108,7 +108,7 @@ impl Period {
 pub struct LeaderEpoch(pub i32);
 
 /// The id that a broker assigned to an idempotent or transactional producer (KIP-98).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct ProducerId(pub i64);
 
 /// A partition's number in its topic, counted from 0.

@@ -185,6 +185,13 @@ impl Header {
         !self.has_delete_horizon && self.record_count.is_some_and(is_full)
     }
 
+    /// Whether offsets are missing in the batch, or between the start of `wanted` and the batch. A message set doesn't tell.
+    pub(crate) fn lacks_offsets(&self, wanted: std::ops::Range<Offset>) -> bool {
+        let Some((first, count)) = self.base_offset.zip(self.record_count) else { return false };
+        let is_thinned = first.plus(count.into()) <= self.last_offset;
+        first.min(wanted.end) > wanted.start || first < wanted.end && is_thinned
+    }
+
     /// The first offset if the header has it. For a compressed message set this is the last offset: the first
     /// one is inside the compressed data.
     pub const fn first_known(&self) -> Offset {

@@ -102,7 +102,7 @@ impl Fs {
         Self {
             cluster: Arc::new(Cluster::of(&source, options.of_source())),
             coordinators: Coordinators::of(&source),
-            views: Views::new(shared, options.schema_places(&source)),
+            views: Views::new(shared, options.schema_places(&source), source.archives.transactions.clone()),
             source,
             config_text,
             started: SystemTime::now(),

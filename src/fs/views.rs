@@ -13,6 +13,7 @@ use crate::fs::options::topic_options::TopicOptions;
 use crate::fs::options::{ByTime, From, OnDamage, Options, UpTo};
 use crate::fs::remarks::Remarks;
 use crate::fs::sampling::LastSample;
+use crate::log::archive::SavedTransactions;
 use crate::log::catalog::Tree;
 use crate::log::partition::Partition;
 use crate::view::caches::shared::Shared;
@@ -35,16 +36,18 @@ pub(crate) struct Views {
     pub(super) shared: Arc<Shared>,
     pub(super) schema_places: Arc<Places>,
     pub(super) remarks: Remarks,
+    transactions: SavedTransactions,
 }
 
 impl Views {
-    pub(super) fn new(shared: Arc<Shared>, schema_places: Places) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, schema_places: Places, transactions: SavedTransactions) -> Self {
         Self {
             topics: Mutex::default(),
             partitions: Mutex::default(),
             shared,
             schema_places: Arc::new(schema_places),
             remarks: Remarks::default(),
+            transactions,
         }
     }
 
@@ -120,6 +123,9 @@ impl Views {
         let (scope, rendering) = (of_topic.scope(), of_topic.rendering());
         let mut view = PartitionView::new(partition.clone(), scope, rendering, self.shared.clone());
         view.renderer = view.renderer.with_schemas(of_topic.schemas.clone());
+        if let Some(outcomes) = self.transactions.of(partition.origin.path()) {
+            view.assume_transactions(outcomes);
+        }
         Arc::new(view)
     }
 }

@@ -125,7 +125,7 @@ impl<'a> Digests<'a> {
     ) -> (Self, Vec<Piece>) {
         let mut all = Vec::new();
         let mut pieces = Vec::new();
-        let wanted: Vec<_> = views.map(|view| committed(view).simplified(fs)).collect();
+        let wanted: Vec<_> = views.map(committed).collect();
         for (lane, planned) in plan::plan(fs, &wanted).into_iter().enumerate() {
             match planned {
                 Ok(planned) => {

@@ -63,6 +63,8 @@ pub(crate) struct Turn<T> {
     pub(crate) offsets: Range<Offset>,
     pub(crate) read_bytes: u64,
     pub(crate) last_batch: Option<LastBatch>,
+    /// Whether the log has no record or marker for some of the offsets, as after compaction.
+    pub(crate) lacks_offsets: bool,
     /// Another turn may report the same gap again. If the piece has failed, the last one says why.
     pub(crate) gaps: Vec<Gap>,
 }
@@ -154,6 +156,7 @@ impl Piece {
             offsets: from..from,
             read_bytes: 0,
             last_batch: None,
+            lacks_offsets: false,
             gaps: Vec::new(),
         };
         let _horizon = self.snapshot.partition.read_ahead_until(self.limit);
@@ -186,11 +189,14 @@ impl Piece {
         let last_wanted = if self.is_fetched() || end == self.limit { end.plus(-1) } else { end };
         let is_full = |turn: &Turn<_>| work.is_full(&turn.output) || turn.read_bytes >= 2 * PIECE_BYTES;
         loop {
+            let mut expected = self.cursor.next;
             let stop = self.cursor.read_segment(
                 &self.snapshot.listed_anew(),
                 W::SCHEMAS,
                 &mut |reader, batch, position| {
                     turn.read_bytes += batch.bytes.len() as u64;
+                    turn.lacks_offsets |= batch.header.lacks_offsets(expected..end);
+                    expected = batch.header.last_offset.next();
                     let damage = match batch.header.base_offset {
                         Some(first) if first >= end => None,
                         _ => {
@@ -206,6 +212,7 @@ impl Piece {
             );
             turn.gaps.append(&mut self.cursor.gaps);
             let stop = stop?;
+            turn.lacks_offsets |= expected < self.cursor.next.min(end);
             if let Some(rest) = work.unfinished(&turn.output) {
                 self.cursor.go_back_to(rest);
                 return Ok(());

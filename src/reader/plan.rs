@@ -72,18 +72,6 @@ impl Wanted {
         Self { view, isolation, passes_open_transactions: false, from: None, to: None }
     }
 
-    /// Spares the search for transactions where a backup knows that there are none. It would read the whole log once more.
-    pub(crate) fn simplified(self, fs: &Fs) -> Self {
-        let name = &self.view.partition.name;
-        let saved =
-            fs.source.backup().and_then(|run| run.topics.current.get(&name.topic)?.logs.get(&name.partition));
-        if saved.is_some_and(|log| !log.has_transactions) {
-            Self { isolation: Isolation::ReadUncommitted, ..self }
-        } else {
-            self
-        }
-    }
-
     pub(crate) fn snapshot(&self) -> Result<Snapshot, LogError> {
         let snapshot = self.view.snapshot(self.isolation)?;
         Ok(if self.passes_open_transactions { snapshot.past_open_transactions() } else { snapshot })

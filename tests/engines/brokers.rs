@@ -44,6 +44,9 @@ fn the_pieces_have_the_records_of_a_consumer_until_these_are_deleted() {
     kafka.run(&["create", boot, "t", "1"]);
     kafka.run(&["scatter", boot, "t", "4000", "2", "lz4", "false"]);
     assert_eq!(says(&scratch, 1, &read, "created again"), "");
+    kafka.run(&["create", boot, "c", "1", "cleanup.policy=compact"]);
+    let plan = format!("echo a | topicfs append --key k kafka://{boot} c; topicfs splits kafka://{boot} c");
+    says(&scratch, 0, &plan, "c is compacted, so a split may have fewer records");
     broker.stop(&mut kafka);
 }
 

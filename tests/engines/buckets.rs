@@ -3,15 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use kafka_protocol::records::Compression;
 use serde_json::Value;
 
-use super::READ_ALL;
-use crate::common::batches::{Plan, encode, plain_batch};
-use crate::common::fixtures;
-use crate::common::model::{Directory, Isolation, Model, Numbers, Segment};
+use crate::common::batches::plain_batch;
+use crate::common::model::{Directory, Numbers};
 use crate::common::process::Run;
-use crate::common::shown::{self, ShownRecord};
+use crate::common::shown::ShownRecord;
 use crate::common::store::{Store, has_secret};
 
 const SEGMENTS: i64 = 12;
@@ -71,95 +68,4 @@ fn a_piece_lists_nothing_fetches_only_itself_and_notices_changes() {
         let (code, _, said) = sh(&script).outcome();
         assert!(code == 1 && said.contains(&format!("{BATCHES:020}.log")), "{change}: {code} {said}");
     }
-}
-
-#[test]
-#[ignore = "needs an S3 server"]
-fn committed_pieces_are_planned_from_the_transaction_indexes() {
-    let Some(store) = Store::start() else { return };
-    let case = fixtures::case("4.4.0", "txn");
-    store.upload(&case.data(), "txn");
-    let scratch = tempfile::tempdir().unwrap();
-    let sh = |script: &str| store.sh(scratch.path(), script);
-    let mut partitions = case.partitions();
-    partitions.retain(|partition| partition.committed_differ().is_some());
-    let mut refusals = 0;
-    for partition in &partitions {
-        let plan = format!(
-            "topicfs splits --committed --size 1K s3://logs/txn {}/{} > lines",
-            partition.topic, partition.number
-        );
-        let read = format!("{READ_ALL} --format jsonl s3://logs/txn");
-        let expected = Vec::from_iter(partition.committed().iter().map(ShownRecord::from));
-        store.front.take_requests();
-        sh(&plan).succeed();
-        let mut logs = Vec::from_iter(store.front.take_requests().into_iter().map(|(request, _)| request));
-        logs.retain(|request| request.contains(".log "));
-        logs.sort();
-        logs.dedup();
-        // The last two segments tell where the log ends, and which transactions are open.
-        assert!(logs.len() <= 2, "{logs:?}");
-        assert!(shown::records(sh(&read).succeed().as_bytes()) == expected, "{plan}");
-
-        let lose = format!(
-            "rclone delete --include '*.txnindex' store:logs/txn/{}-{}",
-            partition.topic, partition.number
-        );
-        let (code, output, said) = sh(&format!("{lose}; {} && {read}", plan.replace("1K", "1M"))).outcome();
-        refusals += usize::from(said.contains("no transaction index says so"));
-        assert!(code != 0 || shown::records(output.as_bytes()) == expected, "{plan}");
-    }
-    assert!(refusals > 0);
-}
-
-/// Returns a log whose transactions cross its segments, and have all ended.
-fn with_transactions(numbers: &mut Numbers) -> Model {
-    let mut segments = Vec::new();
-    let mut is_open = [false; 2];
-    for base in (0..18).step_by(3) {
-        let batch = |offset: i64| {
-            let producer = if offset < 16 { numbers.below(2) } else { offset as usize % 2 };
-            let was_open = is_open[producer];
-            is_open[producer] = !was_open && offset < 16;
-            if !is_open[producer] {
-                return encode(&Plan::marker(offset, producer as i64, !was_open || numbers.below(3) == 0));
-            }
-            let plain = Plan::of(vec![ShownRecord::new(offset, 1_800_000_000_000, "a")], Compression::None);
-            encode(&Plan { producer: producer as i64, is_transactional: true, ..plain })
-        };
-        segments.push(Segment { base, entries: (base..base + 3).flat_map(batch).collect() });
-    }
-    Model { segments, ..Model::default() }
-}
-
-#[test]
-#[ignore = "needs an S3 server"]
-fn the_loss_of_any_transaction_index_is_named_by_some_piece() {
-    let Some(store) = Store::start() else { return };
-    let mut doubts = 0;
-    for seed in 0..3 {
-        let model = with_transactions(&mut Numbers::new(seed));
-        let data = Directory::of(&model);
-        let scratch = tempfile::tempdir().unwrap();
-        store.sh(scratch.path(), &format!("topicfs reindex {}", data.spec())).succeed();
-        let read = |prefix: String| {
-            store.upload(data.path(), &prefix);
-            let source = format!("s3://logs/{prefix}");
-            let plan = format!("topicfs splits --committed --size 1 {source} t > lines");
-            store.sh(scratch.path(), &format!("{plan} && {READ_ALL} --format jsonl {source}")).outcome()
-        };
-        let (code, output, said) = read(format!("{seed}-whole"));
-        assert_eq!((code, said.as_str()), (0, ""));
-        assert!(shown::records(output.as_bytes()) == model.records(Isolation::Committed));
-        for Segment { base, .. } in &model.segments {
-            let index = data.file(*base, "txnindex");
-            let Ok(bytes) = fs::read(&index) else { continue };
-            fs::remove_file(&index).unwrap();
-            let (code, _, said) = read(format!("{seed}-without-{base}"));
-            assert!(said.contains("no transaction index says so"), "seed {seed}, segment {base}: {said}");
-            doubts += usize::from(code == 0);
-            fs::write(&index, bytes).unwrap();
-        }
-    }
-    assert!(doubts > 0);
 }

@@ -14,6 +14,7 @@ use crate::common::mounted::has;
 use crate::common::process::Run;
 use crate::common::script::sh;
 use crate::common::shown::{self, ShownRecord};
+use crate::common::simulated::SimulatedCluster;
 use crate::common::size::scaled;
 use crate::common::{logs, sample};
 use crate::questions::{quiet, run, says};
@@ -146,6 +147,29 @@ fn a_piece_fails_if_its_records_are_gone_or_changed() {
                 1
             );
             assert_eq!(says(&data.path(), 1, &script, &format!("{base:020}.log")), "", "{script}");
+        }
+    }
+}
+
+/// The simulated user may not read configurations.
+#[test]
+fn compaction_of_a_live_topic_is_named_by_its_plan_or_by_its_piece() {
+    let warning = "t is compacted, so a split may have fewer records";
+    let scratch = tempfile::tempdir().unwrap();
+    for removed in [0..1, 0..3, 3..6, 4..5, 6..9, 8..9] {
+        let cluster = SimulatedCluster::start(1, 0);
+        [0..3, 3..6, 6..9, 9..10].into_iter().for_each(|offsets| drop(cluster.fill(0, offsets, 0)));
+        // The cache would keep the records from before the compaction for a minute.
+        let plan = format!("topicfs splits -o cache=off --to 9 {} > lines", cluster.spec());
+        let read = format!("{READ_ALL} {}", cluster.spec());
+        assert_eq!(quiet(&scratch, &format!("{plan}; {read}")).lines().count(), 9);
+        cluster.with(|state| state.logs[0].compact(|record| removed.contains(&record.offset)));
+        assert_eq!(says(&scratch, 0, &read, warning).lines().count(), 9 - removed.clone().count());
+        let (_, said) = run(&scratch, 0, &format!("{plan}; {read}"));
+        assert_eq!(said.matches(warning).count(), 1, "{said}");
+        // The plan looks only at the first answer.
+        if removed.start == 0 {
+            says(&scratch, 0, &plan, warning);
         }
     }
 }

@@ -5,6 +5,7 @@ use crate::format::recut;
 use crate::log::LogError;
 use crate::log::backup::names::SegmentName;
 use crate::log::backup::topics::LastBatch;
+use crate::log::transactions::events::TxnEvent;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::units::Offset;
 use crate::view::records::visible::BatchDamage;
@@ -26,6 +27,7 @@ pub(super) struct BatchFacts {
     pub(super) name: SegmentName,
     /// Whether compaction has removed some of its records.
     pub(super) is_thinned: bool,
+    pub(super) event: Option<TxnEvent>,
 }
 
 impl Batches {
@@ -40,7 +42,11 @@ impl Batches {
             &mut shorter,
         )?;
         let batch = Batch::peek(&shorter).ok()?;
-        let old = std::mem::replace(first, BatchFacts::new(&batch, start, batch.header.record_count?.into()));
+        let event = first.event.map(|event| TxnEvent { offset: start, ..event });
+        let old = std::mem::replace(
+            first,
+            BatchFacts::new(&batch, start, batch.header.record_count?.into(), event),
+        );
         self.bytes.splice(..old.len, shorter);
         Some(())
     }
@@ -53,7 +59,7 @@ impl Batches {
 }
 
 impl BatchFacts {
-    fn new(batch: &Batch<'_>, first: Offset, records: i64) -> Self {
+    fn new(batch: &Batch<'_>, first: Offset, records: i64, event: Option<TxnEvent>) -> Self {
         let header = &batch.header;
         let last = LastBatch::of(header);
         let name = SegmentName {
@@ -64,7 +70,7 @@ impl BatchFacts {
             has_transactions: header.is_transactional,
             ..SegmentName::empty(first)
         };
-        Self { len: batch.bytes.len(), name, is_thinned: first.plus(records) < name.end }
+        Self { len: batch.bytes.len(), name, is_thinned: first.plus(records) < name.end, event }
     }
 }
 
@@ -98,8 +104,9 @@ impl Work for Collecting {
                 })
             })?,
         };
-        batches.facts.push(BatchFacts::new(batch, first, records));
         batches.limits = reader.segment.limits();
+        let event = TxnEvent::of(batch, &mut workspace.decoder, &batches.limits);
+        batches.facts.push(BatchFacts::new(batch, first, records, event));
         batches.bytes.extend_from_slice(batch.bytes);
         Ok(None)
     }

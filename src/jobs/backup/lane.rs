@@ -147,7 +147,7 @@ impl Lane {
         }
         // Batches are written together, up to the end of a segment.
         let mut unwritten = 0..0;
-        for BatchFacts { len, name, is_thinned } in &batches.facts {
+        for BatchFacts { len, name, is_thinned, event } in &batches.facts {
             let expected = self.attempt.end();
             let is_lost = self.attempt.close_losses(expected..name.base);
             let is_compacted = *is_thinned || name.base > expected && !is_lost;
@@ -169,10 +169,12 @@ impl Lane {
             } else {
                 expected.min(name.base)
             };
-            match &mut self.attempt.open {
-                Some(open) => open.note(name),
-                none => none.insert(publisher.begin(base)?).note(name),
-            }
+            let open = match &mut self.attempt.open {
+                Some(open) => open,
+                none => none.insert(publisher.begin(base)?),
+            };
+            open.note(name);
+            event.inspect(|event| open.events.add(*event));
             unwritten.end += len;
         }
         self.attempt.open.as_mut().map_or(Ok(()), |open| open.draft.write(&batches.bytes[unwritten]))?;
@@ -188,10 +190,10 @@ impl Lane {
     }
 
     pub(super) fn end_segment(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {
-        let Some(open) = self.attempt.open.take() else { return Ok(()) };
+        let Some(mut open) = self.attempt.open.take() else { return Ok(()) };
+        let events = std::mem::take(&mut open.events);
         let segment = publisher.finish(open, &self.id(), self.attempt.log.link)?;
-        self.attempt.log.add(&segment.name, segment.bytes);
-        self.attempt.segments.push(segment);
+        self.attempt.segments.push(self.attempt.log.add(&segment, &events));
         Ok(())
     }
 
@@ -258,6 +260,8 @@ impl Attempt {
         }
         if start == self.log.end && self.open.is_none() {
             self.log.last_batch = None;
+            // No saved record is left, and the markers of their transactions may be among the deleted offsets.
+            self.log.open_transactions = self.log.has_transactions.then(Vec::new);
         }
         self.log.start = start;
         self.log.losses.retain(|loss| loss.offsets.end >= start);

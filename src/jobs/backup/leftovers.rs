@@ -3,34 +3,59 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
+use crate::format::batch::{Batch, Decoder, Limits};
+use crate::jobs::observer::Observer;
 use crate::log::LogError;
 use crate::log::backup::inventory::SavedSegment;
+use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Log;
+use crate::log::side_by_side::Crew;
+use crate::log::transactions::events::{TxnEvent, TxnEvents};
+use crate::reader::plan::count;
 use crate::units::{Offset, TopicPartition};
+
+/// Each thread has one segment in memory.
+const CREW: Crew = Crew::of(8);
 
 #[derive(Debug, Default)]
 pub(super) struct Leftovers {
     /// By the name of their partition's directory, in the order of their offsets.
-    segments: HashMap<String, Vec<SavedSegment>>,
+    segments: HashMap<String, Vec<(SavedSegment, TxnEvents)>>,
     drafts: Vec<String>,
 }
 
 impl Leftovers {
-    pub(super) fn find(store: &Store, run: RunNumber) -> Result<Self, LogError> {
+    /// Reads the segments that have transactions, since their names don't tell the outcomes.
+    pub(super) fn find(store: &Store, run: RunNumber, observer: Observer<'_>) -> Result<Self, LogError> {
         let mut found = Self::default();
+        let mut listed = Vec::new();
         store.list(&names::directory(run), &mut |key, bytes| {
             match key.split('/').collect::<Vec<_>>()[..] {
                 [_, _, name] if name.starts_with(names::DRAFT) => found.drafts.push(key.to_owned()),
                 [_, _, partition, name] => {
-                    let segment =
-                        SegmentName::try_from(name.to_owned()).map(|name| SavedSegment { run, name, bytes });
-                    found.segments.entry(partition.to_owned()).or_default().extend(segment);
+                    if let Ok(name) = SegmentName::try_from(name.to_owned()) {
+                        let file = Document { path: key.to_owned(), bytes, crc32c: name.crc32c };
+                        listed.push((partition.to_owned(), name, file));
+                    }
                 }
                 _ => {}
             }
             ControlFlow::Continue(())
+        })?;
+        let to_read =
+            |name: &SegmentName| if name.has_transactions { count(&(name.base..name.end)) } else { 0 };
+        observer.begin("taking over", listed.iter().map(|(_, name, _)| to_read(name)).sum());
+        let read = |(partition, name, file): &(String, SegmentName, Document)| {
+            let events =
+                if name.has_transactions { events_in(store, file)? } else { Some(TxnEvents::default()) };
+            observer.advance(to_read(name));
+            let segment = SavedSegment { run, name: *name, bytes: file.bytes, aborted: Vec::new() };
+            Ok((partition.clone(), events.map(|events| (segment, events))))
+        };
+        CREW.each(&listed, read, |result| {
+            result.map(|(partition, sound)| found.segments.entry(partition).or_default().extend(sound))
         })?;
         Ok(found)
     }
@@ -38,14 +63,13 @@ impl Leftovers {
     /// Adds the segments that go on from a log without a gap, up to the offset `end`. Returns them.
     pub(super) fn extend(&self, partition: &TopicPartition, log: &mut Log, end: Offset) -> Vec<SavedSegment> {
         let mut added = Vec::new();
-        for segment @ SavedSegment { name, bytes, .. } in
+        for (segment @ SavedSegment { name, bytes, .. }, events) in
             self.segments.get(&partition.to_string()).into_iter().flatten()
         {
             // A first segment may begin before the log's start, which retention moves.
             let is_next = name.base == log.end || log.last_batch.is_none() && name.base < log.end;
             if is_next && name.end <= end && name.linked(log.link, *bytes) == *name {
-                log.add(name, *bytes);
-                added.push(*segment);
+                added.push(log.add(segment, events));
             }
         }
         added
@@ -57,4 +81,20 @@ impl Leftovers {
             tracing::warn!("{error}");
         }
     }
+}
+
+/// `None` if the file is gone or damaged. Its records are fetched again then.
+fn events_in(store: &Store, file: &Document) -> Result<Option<TxnEvents>, LogError> {
+    let bytes = match store.get_checked(file) {
+        Err(LogError::NotASource { .. }) => return Ok(None),
+        other => other?,
+    };
+    let mut events = TxnEvents::default();
+    let mut decoder = Decoder::default();
+    let mut rest = &bytes[..];
+    while let Ok(batch) = Batch::peek(rest) {
+        TxnEvent::of(&batch, &mut decoder, &Limits::default()).inspect(|event| events.add(*event));
+        rest = &rest[batch.bytes.len()..];
+    }
+    Ok(rest.is_empty().then_some(events))
 }

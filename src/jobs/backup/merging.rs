@@ -40,7 +40,11 @@ impl DraftRun<'_> {
                 let mut merged = publisher.begin(first.name.base)?;
                 match join(self.store, &id, parts, &mut merged) {
                     // No later run must take it for the next segment, so it is linked to none.
-                    Ok(()) => self.new_segments.add(&id, publisher.finish(merged, &id, 0)?),
+                    Ok(()) => {
+                        let aborted = parts.iter().flat_map(|part| &part.aborted).copied().collect();
+                        self.new_segments
+                            .add(&id, SavedSegment { aborted, ..publisher.finish(merged, &id, 0)? });
+                    }
                     Err(error) => self.faults.push(format!("{error}; --anew saves a topic again")),
                 }
             }

@@ -57,7 +57,7 @@ pub(crate) fn take(
         new_segments: Inventory::default(),
         faults: Vec::new(),
     };
-    let leftovers = Leftovers::find(store, number)?;
+    let leftovers = Leftovers::find(store, number, observer)?;
     let explain = |error| if store.has_reached(number) { store.overtaken(number).into() } else { error };
     let (contents, summary) = draft.write(&leftovers).map_err(explain)?;
     let first_run = previous.map_or(1, |previous| previous.first_run);

@@ -8,6 +8,7 @@ use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::{Draft, Store};
+use crate::log::transactions::events::TxnEvents;
 use crate::units::Offset;
 
 /// Each syncs or uploads one segment at a time.
@@ -18,6 +19,7 @@ pub(super) struct OpenSegment {
     pub(super) draft: Draft,
     /// Its checksum and its link are set at the end.
     pub(super) name: SegmentName,
+    pub(super) events: TxnEvents,
 }
 
 /// Takes the finished segments of a run.
@@ -73,13 +75,17 @@ impl Publisher<'_> {
     }
 
     pub(super) fn begin(&self, base: Offset) -> Result<OpenSegment, LogError> {
-        Ok(OpenSegment { draft: self.store.draft(self.run)?, name: SegmentName::empty(base) })
+        Ok(OpenSegment {
+            draft: self.store.draft(self.run)?,
+            name: SegmentName::empty(base),
+            events: TxnEvents::default(),
+        })
     }
 
     /// Queues a segment. `link` is that of the segment before it. An error may be that of an earlier segment, and ends the run.
     pub(super) fn finish(
         &self,
-        OpenSegment { draft, name }: OpenSegment,
+        OpenSegment { draft, name, .. }: OpenSegment,
         log: &LogId,
         link: u32,
     ) -> anyhow::Result<SavedSegment> {
@@ -87,8 +93,12 @@ impl Publisher<'_> {
             return Err(error.into());
         }
         let name = SegmentName { crc32c: draft.crc32c(), random: names::random() as u32, ..name };
-        let segment =
-            SavedSegment { run: self.run, name: name.linked(link, draft.bytes), bytes: draft.bytes };
+        let segment = SavedSegment {
+            run: self.run,
+            name: name.linked(link, draft.bytes),
+            bytes: draft.bytes,
+            aborted: Vec::new(),
+        };
         self.queue.send((draft, log.file(&segment).path))?;
         Ok(segment)
     }

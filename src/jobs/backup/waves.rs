@@ -87,7 +87,7 @@ impl DraftRun<'_> {
             }
             self.faults.extend(lane.conclude());
             let id = lane.id();
-            lane.attempt.segments.iter().for_each(|segment| self.new_segments.add(&id, *segment));
+            lane.attempt.segments.drain(..).for_each(|segment| self.new_segments.add(&id, segment));
             let topic = self.topics.current.entry(lane.name().topic.clone()).or_default();
             topic.logs.insert(lane.name().partition, lane.attempt.log);
         }

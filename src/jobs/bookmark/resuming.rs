@@ -1,6 +1,5 @@
 //! Finds out whether the partitions still go on from their marks.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use super::file::Mark;
@@ -9,7 +8,6 @@ use crate::jobs::continuity::{Evidence, batch_before, is_replaced, topic_id};
 use crate::log::LogError;
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::{Cause, Gap};
-use crate::log::side_by_side::Crew;
 use crate::reader::stretch;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::partition_view::PartitionView;
@@ -27,23 +25,11 @@ pub(super) fn at_marks<T: Send>(
     marks: &[(&Arc<PartitionView>, &Mark)],
     work: impl Fn(&Snapshot, &Mark) -> T + Sync,
 ) -> Vec<T> {
-    let snapshots = Vec::from_iter(marks.iter().map(|(view, _)| Snapshot::new(Arc::clone(view))));
-    let wanted = snapshots.iter().zip(marks).map(|(snapshot, (_, mark))| {
+    let before_mark = |mark: &&Mark| {
         let last = mark.last_batch.map_or(mark.next.plus(-1), |last| Offset(last.offset));
-        (snapshot, last..last.next())
-    });
-    // The work meets the error of a partition again, and reports it.
-    let _ = stretch::prepare(wanted.filter(|(snapshot, _)| snapshot.start().is_ok()));
-    let mut results = Vec::new();
-    let Ok(()) = Crew::FOR_REQUESTS.each(
-        marks,
-        |(view, mark)| work(&Snapshot::new(Arc::clone(view)), mark),
-        |result| {
-            results.push(result);
-            Ok::<(), Infallible>(())
-        },
-    );
-    results
+        last..last.next()
+    };
+    stretch::at_each(marks, before_mark, |snapshot, mark| work(snapshot, mark))
 }
 
 pub(super) fn find_break(fs: &Fs, snapshot: &Snapshot, mark: &Mark) -> Result<Option<Break>, LogError> {

@@ -81,7 +81,7 @@ impl Source {
         let Self { isolation, passes_open_transactions, .. } = *self;
         let [_, typed_end] = self.bounds.of(&view.partition.name);
         let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(typed_end);
-        Wanted { view, isolation, passes_open_transactions, from, to }.simplified(&self.fs)
+        Wanted { view, isolation, passes_open_transactions, from, to }
     }
 
     /// Returns the partitions to copy, in order.

@@ -3,16 +3,16 @@
 //! | module | content |
 //! |---|---|
 //! | `split` | the line of a split; opens its source, and finds out whether its records are still the same |
-//! | `markers` | notices aborted transactions that a line lacks |
+//! | `watch` | notices unlisted aborts and compaction while a split is read |
 //! | `planning` | plans the partitions, and reports their gaps |
 //! | `of_files`, `of_cluster` | divide a partition by its segments, or by its offsets |
 
-mod markers;
 mod of_cluster;
 mod of_files;
 mod planning;
 mod split;
+mod watch;
 
-pub(super) use markers::{Markers, Unlisted};
 pub(crate) use planning::{Request, plan};
 pub(crate) use split::Split;
+pub(super) use watch::Watch;

@@ -1,14 +1,16 @@
 //! Divides a partition in files. Small segments are joined, and a large one is cut if its index finds the parts.
 
-use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::split::Split;
+use crate::log::LogError;
 use crate::log::segment::Segment;
 use crate::log::source::excerpt::{Excerpt, StoredSegment};
-use crate::log::transactions::Aborted;
+use crate::log::transactions::{Aborted, Finding, Unlisted, open_before_each};
 use crate::reader::plan::{self, Plan};
 use crate::units::Offset;
+use crate::view::records::snapshot::Snapshot;
 
 /// Linux takes 128 KiB in one argument. A line stays below that with these limits.
 const MAX_SEGMENT_TEXT: usize = 48 << 10;
@@ -25,13 +27,15 @@ struct Described {
     text_len: usize,
 }
 
+#[derive(Default)]
+pub(super) struct Divided {
+    pub(super) splits: Vec<Split>,
+    /// Concerns a transaction that the splits show, and whose marker lies behind them.
+    pub(super) finding: Option<Finding>,
+}
+
 /// `whole` has all offsets of the plan.
-pub(super) fn divide(
-    plan: &Plan,
-    whole: &Split,
-    size: u64,
-    sink: &mut dyn FnMut(&Split) -> io::Result<()>,
-) -> anyhow::Result<()> {
+pub(super) fn divide(plan: &Plan, whole: &Split, size: u64) -> anyhow::Result<Divided> {
     let snapshot = plan.snapshot.listed_anew();
     let partition = &snapshot.partition;
     let listed = snapshot.segments()?;
@@ -40,18 +44,19 @@ pub(super) fn divide(
     }
     let log_end = partition.log_end_of(listed)?;
     let filled = Vec::from_iter(
-        listed.iter().filter(|one| one.len_now() > 0 && one.next_segment_offset() > whole.from),
+        listed.iter().filter(|one| one.len_now() > 0 && one.next_segment_offset() > whole.from).cloned(),
     );
     let count = filled.partition_point(|segment| segment.min_offset() < whole.to);
     // The segment behind the last one tells where that ends.
     let described = filled.iter().take(count + 1).map(|segment| Described::of(segment, log_end));
     let segments = described.collect::<anyhow::Result<Vec<_>>>()?;
-    let Some(first) = segments[..count].first() else { return Ok(()) };
+    let Some(first) = segments[..count].first() else { return Ok(Divided::default()) };
     let offsets = whole.from.max(first.offsets.start)..whole.to;
     let aborted = snapshot.transactions().map(|all| all.aborted_between(offsets.start, offsets.end.plus(-1)));
     let aborted = aborted.unwrap_or_default();
     let ranges = ranges_between(with_cuts_among(&aborted, cuts(&segments[..count], size)), &offsets);
     let frame = Excerpt::of(partition);
+    let mut splits = Vec::new();
     for (range, aborted) in ranges.iter().zip(aborted_in_each(&ranges, &aborted)) {
         let start = segments.partition_point(|one| one.offsets.start <= range.start).saturating_sub(1);
         let end = segments.partition_point(|one| one.offsets.start < range.end);
@@ -60,16 +65,50 @@ pub(super) fn divide(
         split.from = range.start;
         split.to = range.end;
         split.bytes = segments[start..end].iter().map(|segment| segment.bytes_in(range)).sum();
-        split.aborted = aborted.iter().map(|txn| (txn.producer.0, txn.first, txn.last)).collect();
+        split.aborted = aborted;
         split.files = Some(Excerpt {
             segments: segments[start..end].iter().map(|segment| segment.stored.clone()).collect(),
             next: next.map(|next| next.stored.clone()),
             end: Some(next.map_or(log_end, |next| next.base)),
             ..frame.clone()
         });
-        sink(&split)?;
+        splits.push(split);
     }
-    Ok(())
+    let finding = if whole.is_indexed { hand_over(&snapshot, &filled, &mut splits)? } else { None };
+    Ok(Divided { splits, finding })
+}
+
+/// Makes sure that somebody reads the marker of each transaction that the indexes don't list.
+///
+/// A split follows its transactions to the end of its last segment. Those that are open there go to the split in which the next
+/// segment begins. Behind the last split they are followed here.
+fn hand_over(
+    snapshot: &Snapshot,
+    segments: &[Arc<Segment>],
+    splits: &mut [Split],
+) -> Result<Option<Finding>, LogError> {
+    let Some((outcomes, last)) = snapshot.transactions().zip(splits.last()) else { return Ok(None) };
+    let next_segment = |offset| segments.partition_point(|segment| segment.min_offset() < offset);
+    let mut places = Vec::from_iter(splits.iter().map(|split| split.from).chain([last.to]).map(next_segment));
+    places.dedup();
+    // The cleaner removes the records of an aborted transaction, and later its entry in the index, but not in the snapshots.
+    let cleaned = snapshot.partition.cleaned_below();
+    places.retain(|place| segments.get(*place).is_some_and(|segment| Some(segment.min_offset()) > cleaned));
+    let end = last.to;
+    for (place, open) in places.iter().zip(open_before_each(segments, &places)?) {
+        let base = segments[*place].min_offset();
+        let heir = splits.partition_point(|split| split.to <= base);
+        let from = splits.get(heir).map_or(end, |split| split.from);
+        let unlisted = open.iter().filter(|txn| txn.first < from && !outcomes.is_aborted(txn.producer, base));
+        let unlisted = unlisted.map(|txn| (txn.producer, txn.first));
+        match splits.get_mut(heir) {
+            Some(split) => split.open = unlisted.collect(),
+            None => {
+                return Unlisted::from_iter(unlisted).read_on(&snapshot.partition, &segments[*place..], base);
+            }
+        }
+    }
+    Ok(None)
 }
 
 impl Described {

@@ -1,9 +1,12 @@
 //! Plans all selected partitions, and reports the gaps that no split would meet.
 
+use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 
+use super::of_files::Divided;
 use super::split::Split;
+use super::watch::report;
 use super::{of_cluster, of_files};
 use crate::fs::mounted::Fs;
 use crate::jobs::continuity::source_identity;
@@ -32,7 +35,7 @@ pub(crate) struct Request<'a> {
 pub(crate) fn plan(
     fs: &Fs,
     request: &Request<'_>,
-    sink: &mut dyn FnMut(&Split) -> io::Result<()>,
+    sink: &mut (dyn FnMut(&Split) -> io::Result<()> + Send),
 ) -> anyhow::Result<bool> {
     fs.source.begin_scan();
     let mut names = Names::new(fs, request.names)?;
@@ -43,8 +46,17 @@ pub(crate) fn plan(
         None => names.gaps(fs).iter().for_each(|gap| faults.add(gap.to_string())),
     }
     let mut all = Vec::new();
-    let of_view = |view: &Arc<PartitionView>| wanted(fs, request.bounds, view.clone());
-    rounds::crew(fs, views.len()).each(&views, of_view, |one| one.map(|one| all.push(one)))?;
+    let mut indexed = HashSet::new();
+    let of_view = |view: &Arc<PartitionView>| {
+        let wanted = wanted(fs, request.bounds, view.clone())?;
+        anyhow::Ok((trust_indexes(&wanted)?, wanted))
+    };
+    rounds::crew(fs, views.len()).each(&views, of_view, |result| {
+        let (is_indexed, wanted) = result?;
+        indexed.extend(is_indexed.then(|| wanted.view.partition.name.clone()));
+        all.push(wanted);
+        anyhow::Ok(())
+    })?;
     let mut plans = Vec::new();
     for plan in plan::plan(fs, &all) {
         let Ok(plan) = plan.inspect_err(|gap| faults.add(gap.to_string())) else { continue };
@@ -55,15 +67,16 @@ pub(crate) fn plan(
         }
     }
     let source = source_identity(fs);
-    let wholes = plans.iter().map(|plan| Split::of(fs, source.clone(), plan));
+    let whole_of = |plan: &Plan| {
+        let mut whole = Split::of(fs, source.clone(), plan);
+        whole.is_indexed = indexed.contains(&plan.snapshot.partition.name);
+        whole
+    };
+    let wholes = Vec::from_iter(plans.iter().map(whole_of));
     if fs.source.on_demand().is_some() {
-        of_cluster::divide(fs, &plans, wholes.collect(), request.size, sink)?;
+        of_cluster::divide(fs, &plans, wholes, request.size, sink)?;
     } else {
-        let schemas = fs.source.schema_files(&fs.options.schemas_topic)?;
-        for (plan, mut whole) in plans.iter().zip(wholes) {
-            whole.schemas.clone_from(&schemas);
-            of_files::divide(plan, &whole, request.size, sink)?;
-        }
+        divide_files(fs, plans, wholes, request.size, &mut faults, sink)?;
     }
     Ok(faults.finish())
 }
@@ -72,17 +85,43 @@ fn wanted(fs: &Fs, bounds: &Bounds, view: Arc<PartitionView>) -> anyhow::Result<
     let name = &view.partition.name;
     let [from, to] = bounds.in_topic(&fs.options, &name.topic)?.of(name);
     let isolation = fs.of_topic(&name.topic).options.isolation;
-    let wanted = Wanted { from, to, ..Wanted::all(view, isolation) }.simplified(fs);
-    let view = &wanted.view;
-    // A backup keeps no transaction indexes.
-    if wanted.isolation == Isolation::ReadCommitted
-        && view.partition.has_far_files()
-        && fs.source.backup().is_none()
-        && let Some(outcomes) = transactions::indexed(&view.partition)?
+    Ok(Wanted { from, to, ..Wanted::all(view, isolation) })
+}
+
+/// Takes the transactions of a log in a bucket from its indexes, if they are needed. Returns whether it has done so.
+fn trust_indexes(Wanted { view, isolation, .. }: &Wanted) -> Result<bool, LogError> {
+    if *isolation == Isolation::ReadUncommitted
+        || !view.partition.has_far_files()
+        || view.knows_transactions()
     {
-        view.assume_transactions(outcomes);
+        return Ok(false);
     }
-    Ok(wanted)
+    let outcomes = transactions::indexed(&view.partition)?;
+    Ok(outcomes.map(|outcomes| view.assume_transactions(Arc::new(outcomes))).is_some())
+}
+
+/// `wholes` has a split for each plan. The partitions are divided side by side, since each may wait for producer snapshots.
+fn divide_files(
+    fs: &Fs,
+    plans: Vec<Plan>,
+    wholes: Vec<Split>,
+    size: u64,
+    faults: &mut Faults<'_>,
+    sink: &mut (dyn FnMut(&Split) -> io::Result<()> + Send),
+) -> anyhow::Result<()> {
+    let schemas = fs.source.schema_files(&fs.options.schemas_topic)?;
+    let crew = rounds::crew(fs, plans.len());
+    let mut partitions = plans.into_iter().zip(wholes);
+    let divide = |(): &mut (), (plan, mut whole): (Plan, Split)| {
+        whole.schemas.clone_from(&schemas);
+        (plan.snapshot.view().clone(), of_files::divide(&plan, &whole, size))
+    };
+    let pass_on = |(view, divided): (Arc<PartitionView>, anyhow::Result<Divided>)| {
+        let Divided { splits, finding } = divided?;
+        finding.into_iter().for_each(|finding| report(finding, &view, faults));
+        Ok(splits.iter().try_for_each(&mut *sink)?)
+    };
+    crew.in_order(|| (), |()| partitions.next(), divide, pass_on)
 }
 
 /// Returns the gaps at the log's end, and the holes that only a listing proves.

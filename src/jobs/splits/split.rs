@@ -34,12 +34,18 @@ pub(crate) struct Split {
     pub(crate) committed: bool,
     /// The offset at which the first split of the partition begins.
     pub(in crate::jobs) first: Offset,
-    /// The producer, the first offset and the marker of each aborted transaction. A cluster tells them itself.
+    /// A cluster tells these itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) aborted: Vec<(i64, Offset, Offset)>,
-    /// Whether `aborted` was taken from transaction indexes, without a scan.
+    pub(super) aborted: Vec<Aborted>,
+    /// Whether `aborted` was taken from transaction indexes, so that the reader has to check it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_indexed: bool,
+    pub(in crate::jobs) is_indexed: bool,
+    /// The unlisted transactions that earlier splits leave to this one, each with its first offset.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) open: Vec<(ProducerId, Offset)>,
+    /// Whether the user was told that a live topic is compacted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_compacted: bool,
     /// `None` for a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) files: Option<Excerpt>,
@@ -72,7 +78,9 @@ impl Split {
             bytes: 0,
             first: plan.offsets.start,
             aborted: Vec::new(),
-            is_indexed: plan.snapshot.has_assumed_transactions(),
+            is_indexed: false,
+            open: Vec::new(),
+            is_compacted: false,
             files: None,
             schemas: None,
             topic_id: None,
@@ -112,21 +120,12 @@ impl Split {
             self.committed || fs.of_topic(&self.topic).options.isolation == Isolation::ReadUncommitted,
             "the split was planned without --committed, so it doesn't know the transactions"
         );
-        if self.has_own_transactions() {
-            let aborted = |(producer, first, last): &(i64, Offset, Offset)| Aborted {
-                producer: ProducerId(*producer),
-                first: *first,
-                last: *last,
-            };
-            let outcomes = TransactionOutcomes::all_ended().with_aborted(self.aborted.iter().map(aborted));
+        if self.committed && self.files.is_some() {
+            let outcomes =
+                Arc::new(TransactionOutcomes::all_ended().with_aborted(self.aborted.iter().copied()));
             fs.views_of(&self.topic)?.iter().for_each(|view| view.assume_transactions(outcomes.clone()));
         }
         Ok(fs)
-    }
-
-    /// Whether the line says which records are committed.
-    pub(in crate::jobs) const fn has_own_transactions(&self) -> bool {
-        self.committed && self.files.is_some()
     }
 
     /// Fails unless a plan has the split's records. Files report their changes when they are opened.

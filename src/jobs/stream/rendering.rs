@@ -49,7 +49,7 @@ pub(super) struct Rendered {
     pub(super) records: u64,
     pub(super) newest: Timestamp,
     pub(super) first_time: Option<Timestamp>,
-    /// The markers, and the transactional batches that were not hidden. Only a split with its own transactions has them.
+    /// The markers, and the transactional batches that were not hidden. Only a split that trusts transaction indexes has them.
     pub(super) transactions: Vec<TxnEvent>,
     unfinished: Option<Offset>,
     turn_bytes: usize,
@@ -111,7 +111,7 @@ impl Work for Rendering<'_> {
         let damage = InBatch { reader, workspace, ..input }
             .visit(|records| result = Some(self.add_records(lane, format, rows.as_ref(), records, out)))?;
         let is_shown = result.transpose().map_err(|error| reader.error(error))?.is_some();
-        if self.split.is_some_and(Split::has_own_transactions) && (is_shown || batch.header.is_control) {
+        if self.split.is_some_and(|split| split.is_indexed) && (is_shown || batch.header.is_control) {
             out.transactions.extend(TxnEvent::of(batch, &mut workspace.decoder, &reader.segment.limits()));
         }
         // A range of batches keeps its markers.

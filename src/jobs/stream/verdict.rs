@@ -5,9 +5,8 @@ use super::request::Request;
 use crate::decode::Part;
 use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
-use crate::jobs::splits::{Markers, Unlisted};
+use crate::jobs::splits::Watch;
 use crate::log::LogError;
-use crate::log::transactions::events::TxnEvent;
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::Plan;
 use crate::units::{Offset, TopicPartition};
@@ -20,7 +19,7 @@ pub(super) struct Verdict<'a> {
     condition: &'a Condition,
     /// The parts that are wrong without their schemas.
     decoded: Vec<Part>,
-    markers: Option<Markers<'a>>,
+    split: Option<Watch<'a>>,
 }
 
 impl<'a> Verdict<'a> {
@@ -29,7 +28,7 @@ impl<'a> Verdict<'a> {
         let typed = types.map(Types::decoded_parts).unwrap_or_default();
         let is_decoded = |part: &Part| typed.contains(part) || condition.parts().contains(part);
         let decoded = Part::BOTH.into_iter().filter(is_decoded).collect();
-        Self { faults, condition, decoded, markers: split.map(Markers::new) }
+        Self { faults, condition, decoded, split: split.map(Watch::new) }
     }
 
     /// Retention or a truncation may have removed rows since a table's scan. No turn would reach their offsets.
@@ -56,7 +55,9 @@ impl<'a> Verdict<'a> {
         if matches!(filter, Filter::Table(rows) if rows.count(&turn.offsets) != turn.output.records) {
             self.add_removed_rows(&view.partition.name);
         }
-        turn.output.transactions.iter().for_each(|event| self.add_event(&view.partition.name, event));
+        if let Some(split) = &mut self.split {
+            split.add_turn(piece, turn, &turn.output.transactions, &mut self.faults);
+        }
         let undecoded = self.condition.undecoded_among(&view.renderer, &self.decoded);
         undecoded.inspect(|cause| self.faults.add(format!("{}: {cause}", name()))).is_none()
     }
@@ -64,21 +65,5 @@ impl<'a> Verdict<'a> {
     fn add_removed_rows(&mut self, partition: &TopicPartition) {
         self.faults
             .add(format!("{}: records of the table were removed while it was read", path_of(partition)));
-    }
-
-    fn add_event(&mut self, partition: &TopicPartition, event: &TxnEvent) {
-        match self.markers.as_mut().and_then(|markers| markers.add(event)) {
-            Some(Unlisted::Shown { first }) => self.faults.add(format!(
-                "{}: the transaction from offset {first} on is aborted, but no transaction index says so; \
-                 `topicfs reindex` rebuilds indexes",
-                path_of(partition)
-            )),
-            Some(Unlisted::Earlier { marker }) => tracing::warn!(
-                "{}: offset {marker} aborts a transaction, but no transaction index says so; \
-                 unless it is empty, an earlier split shows its records; `topicfs verify` checks indexes",
-                path_of(partition)
-            ),
-            None => {}
-        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The segments are the backup's files. Checkpoints, topic ids, time indexes and notes are made from the run's documents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -23,8 +23,13 @@ use crate::log::files::attached::tree::{Content, File, Member, Tree, hash};
 use crate::log::files::attached::{self, Archive};
 use crate::log::files::{self, ReadAt};
 use crate::log::notes::{Loss, Notes, TopicNote};
+use crate::log::transactions::outcomes::TransactionOutcomes;
 use crate::net::s3::ListedObject;
 use crate::units::{Offset, Timestamp, TopicPartition};
+
+/// The transactions that backups have saved, by the real path of the partition's directory.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SavedTransactions(HashMap<PathBuf, Arc<TransactionOutcomes>>);
 
 /// The data directory while it is made.
 struct Directory<'a> {
@@ -47,7 +52,12 @@ struct SegmentContent {
     lost_from: OnceLock<u64>,
 }
 
-pub(super) fn open(run: &Arc<OpenRun>, remote: Option<&Arc<Remote>>) -> Result<Archive, LogError> {
+/// Adds the run's transactions to `transactions`.
+pub(super) fn open(
+    run: &Arc<OpenRun>,
+    remote: Option<&Arc<Remote>>,
+    transactions: &mut SavedTransactions,
+) -> Result<Archive, LogError> {
     let store = &run.runs.store;
     let topics = &run.topics.current;
     if let Some(name) = topics.keys().find(|name| !names::is_valid_topic(name)) {
@@ -64,6 +74,7 @@ pub(super) fn open(run: &Arc<OpenRun>, remote: Option<&Arc<Remote>>) -> Result<A
     }
     directory.add_top().map_err(|error| store.fault("", error.to_string()))?;
     let name = shown_run(run.stamp.number);
+    transactions.add(&real.join(&name), topics, &inventory);
     let tree = Arc::new(directory.tree);
     Ok(Archive {
         root: store.root.join(&name),
@@ -73,6 +84,23 @@ pub(super) fn open(run: &Arc<OpenRun>, remote: Option<&Arc<Remote>>) -> Result<A
         is_backup: true,
         tree: Box::new(move || tree.clone()),
     })
+}
+
+impl SavedTransactions {
+    /// `None` if the directory is not in a backup, or if only a scan can tell.
+    pub(crate) fn of(&self, directory: &Path) -> Option<Arc<TransactionOutcomes>> {
+        if self.0.is_empty() { None } else { self.0.get(&files::real(directory)).cloned() }
+    }
+
+    fn add(&mut self, root: &Path, topics: &BTreeMap<String, Topic>, inventory: &Inventory) {
+        for (name, topic) in topics {
+            for (partition, log) in &topic.logs {
+                if let Some(outcomes) = log.outcomes(inventory.of(&LogId::new(name, *partition, log))) {
+                    self.0.insert(root.join(format!("{name}-{partition}")), Arc::new(outcomes));
+                }
+            }
+        }
+    }
 }
 
 impl Directory<'_> {

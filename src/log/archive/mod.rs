@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use crate::format::names::{BACKUP_MARK, Packing};
 use crate::log::LogError;
+pub(crate) use crate::log::archive::backup::SavedTransactions;
 use crate::log::archive::object::Remote;
 use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
@@ -83,6 +84,7 @@ pub(crate) struct Archives {
     buckets: Vec<(Arc<Archive>, Arc<Remote>)>,
     /// Each is in one of the lists above, too.
     pub(crate) backups: Vec<Arc<OpenRun>>,
+    pub(crate) transactions: SavedTransactions,
     /// The schemas of the first backup.
     pub(crate) saved_schemas: Option<(Arc<Store>, Document)>,
 }
@@ -181,7 +183,7 @@ impl Archives {
             .as_ref()
             .map(|remote| Arc::new(Remote::new(remote.bucket.clone(), cache_in(&access.room))));
         let run = Arc::new(Runs::open_existing(&Arc::new(store))?.choose(wanted)?);
-        let archive = backup::open(&run, remote.as_ref())?.attach();
+        let archive = backup::open(&run, remote.as_ref(), &mut self.transactions)?.attach();
         problems_of(&archive).iter().for_each(|problem| tracing::warn!("{}", problem.cause));
         match remote {
             Some(remote) => self.buckets.push((archive, remote)),

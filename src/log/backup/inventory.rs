@@ -13,12 +13,14 @@ use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::{Log, Topic};
 use crate::log::side_by_side::Crew;
+use crate::log::transactions::outcomes::Aborted;
 use crate::units::{Offset, PartitionId};
 
 /// A list of this size takes in no others. This bounds the memory of a run.
 const FULL_BYTES: u64 = 4 << 20;
-/// The usual size of an entry in JSON.
+/// The usual size of an entry in JSON, and of each of its aborted transactions.
 const ENTRY_BYTES: u64 = 128;
+const ABORTED_BYTES: u64 = 32;
 
 /// Segments in the order of their offsets, by their log.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -28,12 +30,15 @@ pub(crate) struct Inventory(BTreeMap<LogId, Vec<SavedSegment>>);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct LogId(String);
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct SavedSegment {
     /// The run in whose directory it lies.
     pub(crate) run: RunNumber,
     pub(crate) name: SegmentName,
     pub(crate) bytes: u64,
+    /// The transactions whose abort markers it has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) aborted: Vec<Aborted>,
 }
 
 /// The logs whose segments are needed, each with its start.
@@ -98,7 +103,11 @@ impl Inventory {
     }
 
     fn estimated_bytes(&self) -> u64 {
-        self.0.values().map(|segments| segments.len() as u64 * ENTRY_BYTES).sum()
+        self.0
+            .values()
+            .flatten()
+            .map(|segment| ENTRY_BYTES + segment.aborted.len() as u64 * ABORTED_BYTES)
+            .sum()
     }
 
     /// Writes the new segments of a run. `lists` are those of the run before, and the result has those of this one.
@@ -167,7 +176,12 @@ mod tests {
                 for base in (first..first + if run % 10 == 0 { 20 } else { 1 }).map(Offset) {
                     new.add(
                         log,
-                        SavedSegment { run, name: SegmentName { base, end: base.next(), ..name }, bytes: 1 },
+                        SavedSegment {
+                            run,
+                            name: SegmentName { base, end: base.next(), ..name },
+                            bytes: 1,
+                            aborted: Vec::new(),
+                        },
                     );
                 }
                 needed.insert(log.clone(), Offset(first - 100 * (KEPT_RUNS - 1)));

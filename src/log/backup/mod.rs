@@ -10,6 +10,7 @@
 //! | `store` | reads and writes files in a directory or a bucket |
 //! | `runs` | finds, reads and commits manifests |
 //! | `inventory` | the lists of segments that runs share |
+//! | `transactions` | the aborted and the open transactions of a log |
 //! | `check` | compares all files with their checksums |
 
 pub(crate) mod check;
@@ -19,3 +20,4 @@ pub(crate) mod names;
 pub(crate) mod runs;
 pub(crate) mod store;
 pub(crate) mod topics;
+mod transactions;

@@ -10,7 +10,7 @@ use crate::format::record::Record;
 use crate::format::recut;
 use crate::log::backup::names::{RunNumber, SegmentName};
 use crate::log::notes::{Description, Loss};
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
 
 /// A segment below this size costs a reader more in requests than in bytes.
 pub(crate) const SMALL_SEGMENT_BYTES: u64 = 256 << 10;
@@ -69,6 +69,9 @@ pub(crate) struct Log {
     /// The epoch of the leader before the partition was last read.
     pub(crate) leader_epoch: Option<i32>,
     pub(crate) has_transactions: bool,
+    /// The producer and the first offset of each transaction without a marker. `None` if no writer has noted a transaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) open_transactions: Option<Vec<(ProducerId, Offset)>>,
     /// The number of small segments at the end that were not merged yet.
     pub(crate) small_segments: usize,
     /// Records below `end` that the source couldn't give.
@@ -114,8 +117,7 @@ impl Topics {
 }
 
 impl Log {
-    /// Moves the end behind a segment.
-    pub(crate) fn add(&mut self, name: &SegmentName, bytes: u64) {
+    pub(super) fn move_end(&mut self, name: &SegmentName, bytes: u64) {
         self.end = name.end;
         self.link = name.link;
         self.last_batch = Some(LastBatch {

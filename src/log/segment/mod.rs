@@ -403,6 +403,11 @@ impl Segment {
         self.is_tiered
     }
 
+    /// See [`Source::upload_end`](crate::log::source::Source::upload_end).
+    pub(in crate::log) fn upload_end(&self) -> Option<Offset> {
+        self.shared.source.upload_end(&self.info)
+    }
+
     /// Whether [`Self::end`] was found before.
     pub(crate) fn has_known_end(&self) -> bool {
         self.end.lock().is_some()

@@ -77,12 +77,6 @@ impl Excerpt {
         let place = partition.origin.path().to_owned();
         Self { place, segments: Vec::new(), next: None, end: None, cleaned_below: partition.cleaned_below() }
     }
-
-    /// Returns the index of the segment that has an offset.
-    pub(crate) fn segment_with(&self, offset: Offset) -> Option<usize> {
-        let index = self.segments.partition_point(|segment| segment.base <= offset).checked_sub(1);
-        index.filter(|_| self.end.is_none_or(|end| offset < end))
-    }
 }
 
 impl StoredSegment {

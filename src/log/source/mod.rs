@@ -105,6 +105,12 @@ pub trait Source: Debug + Send + Sync {
         Ok(false)
     }
 
+    /// Returns the offset behind the last batch of an upload that was examined. It may lie within the next segment.
+    #[doc(hidden)]
+    fn upload_end(&self, _upload: &SegmentInfo) -> Option<Offset> {
+        None
+    }
+
     /// Returns an offset below which all transactions have ended. `None` if only a scan of the log can find it.
     ///
     /// # Errors

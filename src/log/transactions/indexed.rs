@@ -12,7 +12,9 @@ use crate::log::segment::Segment;
 use crate::log::segment::beside::MAX_INDEX_BYTES;
 use crate::log::side_by_side::Crew;
 use crate::log::transactions::carried::{self, open_at_end};
-use crate::log::transactions::outcomes::{Aborted, TransactionOutcomes};
+use crate::log::transactions::outcomes::{Aborted, OpenTxn, TransactionOutcomes};
+use crate::log::transactions::scanned;
+use crate::units::Offset;
 
 /// Returns `None` if only a scan can tell: the indexes or the producer snapshots were not kept, or are malformed.
 pub(crate) fn indexed(partition: &Partition) -> Result<Option<TransactionOutcomes>, LogError> {
@@ -32,6 +34,49 @@ pub(crate) fn indexed(partition: &Partition) -> Result<Option<TransactionOutcome
     Ok(lists.map(|lists| open.with_aborted(lists.into_iter().flatten())))
 }
 
+/// Returns the transactions that are open where some segments begin. `wanted` has their places in `segments`, in ascending order.
+///
+/// Without a producer snapshot, the segments since the last wanted one are scanned. That scan misses transactions that have no
+/// records in `segments`.
+pub(crate) fn open_before_each(
+    segments: &[Arc<Segment>],
+    wanted: &[usize],
+) -> Result<Vec<Vec<OpenTxn>>, LogError> {
+    let mut all = Vec::new();
+    let mut outcomes = TransactionOutcomes::default();
+    let mut reached = 0;
+    let read = |place: &usize| (*place, saved_before(&segments[..*place], &segments[*place]));
+    Crew::FOR_REQUESTS.each(wanted, read, |(place, saved)| {
+        if let Some(open) = saved? {
+            outcomes = TransactionOutcomes::with(open.into_iter(), Offset(0));
+            reached = place;
+        }
+        for segment in &segments[reached..place] {
+            scanned::whole(segment, None)?.apply_to(&mut outcomes);
+        }
+        reached = place;
+        all.push(outcomes.open());
+        Ok::<(), LogError>(())
+    })?;
+    Ok(all)
+}
+
+/// A broker names a producer snapshot after the segment that follows it. A tiered store keeps it with the one before.
+fn saved_before(earlier: &[Arc<Segment>], segment: &Segment) -> Result<Option<Vec<OpenTxn>>, LogError> {
+    let Some(previous) = earlier.last() else { return Ok(Some(Vec::new())) };
+    if previous.upload_end() == Some(segment.min_offset()) {
+        return open_in_snapshot(previous);
+    }
+    if segment.is_tiered() || segment.is_renamed() { Ok(None) } else { open_in_snapshot(segment) }
+}
+
+/// `None` if the snapshot beside the segment is missing or malformed.
+fn open_in_snapshot(segment: &Segment) -> Result<Option<Vec<OpenTxn>>, LogError> {
+    let bytes = segment.try_read_beside(FileType::Snapshot, MAX_SMALL_BYTES)?;
+    let entries = bytes.and_then(|bytes| snapshot::parse(&bytes).ok());
+    Ok(entries.map(|entries| entries.iter().filter_map(carried::open).collect()))
+}
+
 /// A tiered store has the producer snapshot of each segment's end.
 fn open_transactions(
     partition: &Partition,
@@ -41,10 +86,8 @@ fn open_transactions(
     if !last.is_tiered() {
         return open_at_end(partition, u64::MAX);
     }
-    let bytes = last.try_read_beside(FileType::Snapshot, MAX_SMALL_BYTES)?;
-    let Some(entries) = bytes.and_then(|bytes| snapshot::parse(&bytes).ok()) else { return Ok(None) };
-    let mut outcomes =
-        TransactionOutcomes::with(entries.iter().filter_map(carried::open), first.min_offset());
+    let Some(open) = open_in_snapshot(last)? else { return Ok(None) };
+    let mut outcomes = TransactionOutcomes::with(open.into_iter(), first.min_offset());
     outcomes.scanned_to = partition.log_end()?;
     Ok(Some(outcomes))
 }

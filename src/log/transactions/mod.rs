@@ -8,6 +8,7 @@
 //! | `scanned` | scans a segment for transactions, and saves the result in the cache |
 //! | [`nearby`] | the transactions of single segments, for sources that know the last stable offset |
 //! | `indexed` | the transactions of a log in a bucket by its indexes, for splits |
+//! | `unlisted` | follows the transactions that the indexes don't list to their markers |
 //! | `carried` | transactions that began before the log's first segment |
 
 mod carried;
@@ -16,14 +17,16 @@ mod indexed;
 pub mod nearby;
 pub mod outcomes;
 mod scanned;
+mod unlisted;
 
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 pub use carried::open_at_end;
-pub(crate) use indexed::indexed;
+pub(crate) use indexed::{indexed, open_before_each};
 pub use outcomes::{Aborted, OpenTxn, TransactionOutcomes};
+pub(crate) use unlisted::{Finding, Unlisted};
 
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
@@ -52,16 +55,12 @@ struct ScanState {
 impl Transactions {
     /// Whether the log was scanned before, so that the next scan is short.
     pub fn is_known(&self) -> bool {
-        self.state.lock().at.is_some()
+        self.assumed.get().is_some() || self.state.lock().at.is_some()
     }
 
     /// Takes outcomes that are known in another way. The log is never scanned then.
-    pub(crate) fn assume(&self, outcomes: TransactionOutcomes) {
-        self.assumed.get_or_init(|| Arc::new(outcomes));
-    }
-
-    pub(crate) fn is_assumed(&self) -> bool {
-        self.assumed.get().is_some()
+    pub(crate) fn assume(&self, outcomes: Arc<TransactionOutcomes>) {
+        self.assumed.get_or_init(|| outcomes);
     }
 
     /// Returns the current transactions of `partition`. Continues where the last scan ended. The results for sealed segments are saved

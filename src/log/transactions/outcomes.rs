@@ -3,14 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
+
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, ProducerId, Timestamp};
 
 #[doc(hidden)]
 pub use TransactionOutcomes as Decided;
 
-/// An aborted transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+/// An aborted transaction. Backups and splits have many, so its JSON is an array of the three numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "(ProducerId, Offset, Offset)", into = "(ProducerId, Offset, Offset)")]
 pub struct Aborted {
     /// The producer of the transaction.
     pub producer: ProducerId,
@@ -18,6 +21,18 @@ pub struct Aborted {
     pub first: Offset,
     /// The offset of its ABORT marker.
     pub last: Offset,
+}
+
+impl From<(ProducerId, Offset, Offset)> for Aborted {
+    fn from((producer, first, last): (ProducerId, Offset, Offset)) -> Self {
+        Self { producer, first, last }
+    }
+}
+
+impl From<Aborted> for (ProducerId, Offset, Offset) {
+    fn from(txn: Aborted) -> Self {
+        (txn.producer, txn.first, txn.last)
+    }
 }
 
 /// A transaction without a marker.
@@ -50,7 +65,7 @@ pub struct TransactionOutcomes {
 
 impl TransactionOutcomes {
     /// Creates a state with only these open transactions, for a log that begins at `floor`.
-    pub(super) fn with(open: impl Iterator<Item = OpenTxn>, floor: Offset) -> Self {
+    pub(in crate::log) fn with(open: impl Iterator<Item = OpenTxn>, floor: Offset) -> Self {
         Self { open: open.map(|txn| (txn.producer, txn)).collect(), floor, ..Self::default() }
     }
 

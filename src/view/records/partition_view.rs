@@ -114,12 +114,8 @@ impl PartitionView {
     }
 
     /// See [`Transactions::assume`].
-    pub(crate) fn assume_transactions(&self, outcomes: TransactionOutcomes) {
+    pub(crate) fn assume_transactions(&self, outcomes: Arc<TransactionOutcomes>) {
         self.transactions.assume(outcomes);
-    }
-
-    pub(crate) fn has_assumed_transactions(&self) -> bool {
-        self.transactions.is_assumed()
     }
 
     /// Returns the transactions that have ended. The first call scans the log.

@@ -223,6 +223,10 @@ impl Source for LocalSource {
         self.directory.root.checkpoints().filter(|_| partition.has_bounds)
     }
 
+    fn upload_end(&self, upload: &SegmentInfo) -> Option<Offset> {
+        self.uploads.end_of(upload).map(|end| end.last_offset.next())
+    }
+
     fn examine_uploads(&self, partition: &PartitionInfo, wanted: &[&SegmentInfo]) -> Result<bool, LogError> {
         if wanted.iter().all(|upload| self.uploads.is_compared(upload)) {
             return Ok(false);

@@ -120,7 +120,7 @@ impl Uploads {
         Ok(())
     }
 
-    fn end_of(&self, upload: &SegmentInfo) -> Option<UploadEnd> {
+    pub(super) fn end_of(&self, upload: &SegmentInfo) -> Option<UploadEnd> {
         *self.ends.lock().get(&(upload.id, upload.len))?
     }
 }
