@@ -1,7 +1,8 @@
 """Reads the Arrow stream of a command. The stream is whole, or reading it fails."""
 
 import io
-from collections.abc import Iterator
+import weakref
+from collections.abc import Callable, Iterator
 
 import pyarrow as pa
 
@@ -20,33 +21,49 @@ class Reader(pa.ipc.RecordBatchStreamReader):
     def __init__(self, process: Process) -> None:
         self._output = _Output(process)
         super().__init__(pa.PythonFile(self._output, "r"))
-        self._schema_bytes = self._output.position
+        # The cast changes nothing. It is the way to keep this stream when `_refuse_others` has replaced it.
+        self._stream = self.cast(self.schema)
+        self._output.on_first_read = weakref.WeakMethod(self._refuse_others)
 
     def __iter__(self) -> Iterator[pa.RecordBatch]:  # type: ignore[override]
-        """The iterator is another object, so that it may be asked again at its end."""
         self._output.check()
-        return iter(self.read_next_batch, None)
+        return iter(self._stream)
+
+    def read_next_batch(self) -> pa.RecordBatch:
+        return self._stream.read_next_batch()
 
     def read_all(self) -> pa.Table:
         self._output.check()
-        return super().read_all()
-
-    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        """Other engines take the stream for the whole table, so none of it may be gone."""
-        self._output.check()
-        if self._output.position > self._schema_bytes:
-            raise TopicfsError(_READ_BEFORE)
-        return super().__arrow_c_stream__(requested_schema)
+        return self._stream.read_all()
 
     def close(self) -> None:
         self._output.end("this reader is closed")
 
+    def _refuse_others(self) -> None:
+        """DuckDB 1 and `pyarrow.dataset` take the stream without calling a method. So later ones have to find a stream that fails."""
+        super().__init__(pa.PythonFile(_Refusal(self.schema), "r"))
+
+
+class _Refusal(io.IOBase):
+    """A stream that fails behind its schema."""
+
+    def __init__(self, schema: pa.Schema) -> None:
+        self._schema = io.BytesIO(schema.serialize().to_pybytes())
+
+    def readable(self) -> bool:
+        return True
+
+    def read(self, size: int) -> bytes:
+        if data := self._schema.read(size):
+            return data
+        raise TopicfsError(_READ_BEFORE)
+
 
 class _Output(io.IOBase):
-    """The command's output. All checks are here, since some of pyarrow reads a stream without calling its methods."""
+    """The command's output. It checks the command's end itself, since all ways to read the stream come by here."""
 
     def __init__(self, process: Process) -> None:
-        self.position = 0
+        self.on_first_read: weakref.WeakMethod[Callable[[], None]] | None = None
         self._process = process
         self._end_reason: str | None = None
 
@@ -55,6 +72,9 @@ class _Output(io.IOBase):
 
     def read(self, size: int) -> pa.Buffer:
         self.check()
+        if self.on_first_read and (notify := self.on_first_read()):
+            self.on_first_read = None
+            notify()
         try:
             return self._read(size)
         except BaseException as error:
@@ -76,7 +96,6 @@ class _Output(io.IOBase):
         # pyarrow would take the output of a killed command for a whole stream.
         if self._process.output.readinto(buffer) < size:
             raise self._process.failure()
-        self.position += size
         # Only the two words before a message have four bytes, and the length 0 ends the stream.
         if size == len(_END_MARK) and buffer.to_pybytes() == _END_MARK:
             self._process.finish()

@@ -23,6 +23,8 @@ ENGINES = {
     "pyarrow": lambda reader: reader.read_all().num_rows,
     "loop": lambda reader: sum(batch.num_rows for batch in reader),
     "pandas": lambda reader: len(reader.read_pandas()),
+    # DuckDB 1 reads in this way, which calls no method of the reader.
+    "scanner": lambda reader: dataset.Scanner.from_batches(reader).to_table().num_rows,
     "polars": lambda reader: polars.DataFrame(reader).height,
     "duckdb": lambda reader: len(duckdb.from_arrow(reader).select("value").fetchall()),
 }
@@ -140,8 +142,7 @@ class Reading(unittest.TestCase):
                 topicfs.read(source, topic, **arguments).read_all()
 
     def test_a_killed_command_is_an_error_at_each_reading(self):
-        # The scanner reads the stream without a method of the reader.
-        for name, count in (ENGINES | {"scanner": lambda reader: dataset.Scanner.from_batches(reader).count_rows()}).items():
+        for name, count in ENGINES.items():
             reader = topicfs.read("data", "orders/follow")
             os.kill(*commands(), signal.SIGKILL)
             with self.subTest(name):
@@ -159,7 +160,7 @@ class Reading(unittest.TestCase):
         whole = topicfs.read("data", ["app-logs"] * 9).read_all().num_rows
         reader = topicfs.read("data", ["app-logs"] * 9)
         first = reader.read_next_batch().num_rows
-        for name in ["polars", "duckdb"]:
+        for name in ["scanner", "polars", "duckdb"]:
             self.assertRaisesRegex(Exception, "was read before", ENGINES[name], reader)
         self.assertTrue(first < whole == first + reader.read_all().num_rows)
 
