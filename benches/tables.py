@@ -3,7 +3,7 @@
 
   benches/tables.py DIR [ROUNDS [JOB...]]
 
-The jobs are arrow, avro, spark, split and planning. The first run creates two topics of 1 GB, and their backup in a MinIO. The programs take turns.
+The jobs are arrow, avro, spark, split, planning and committed. The first run creates two topics of 1 GB, and their backup in a MinIO. The programs take turns.
 Run it with a Python that has tests/common/requirements.txt, and with `topicfs`, `minio` and `rclone` in PATH. The ports are those of far.py and archives.py.
 """
 
@@ -39,6 +39,9 @@ from pyspark.sql import DataFrame, SparkSession
 RECORDS = 5_000_000
 JSON_TOPIC = "lz4-24"
 AVRO_TOPIC = "avro"
+TRANSACTIONS_TOPIC = "transactions"
+# The version, the checksum and the number of producers.
+EMPTY_SNAPSHOT = bytes.fromhex("0001 48674bc7 00000000")
 BACKUP = "s3://bench/tables"
 # A tiered store has an id in the name of each partition and segment.
 TIERED_ID = "-cvoAGWZORPu0OBAxRN_ePg"
@@ -206,15 +209,15 @@ def split(directory: Path, proxy: CountingDelay) -> None:
     cost(f"a split of {json.loads(line)['bytes'] / 1e6:.0f} MB as Arrow", proxy, "cat", "--format=arrow", "--split", line, f"{BACKUP}-one")
 
 
-def fill_with_segments(path: Path, count: int, ending: str) -> None:
-    """Writes 100 partitions whose segments have one record and an index. MinIO unpacks the tar file into objects."""
+def fill_with_segments(path: Path, count: int, ending: str, beside: dict[str, bytes]) -> None:
+    """Writes 100 partitions whose segments have one record, an index and the files `beside`. MinIO unpacks the tar file into objects."""
     if path.exists():
         return
     batch = command("cat", SOURCE, "_schemas/0/log.log")
     with tarfile.open(path, "w") as archive:
         for number in range(count):
             offset = number // 100
-            for suffix, content in (("log", offset.to_bytes(8) + batch[8:]), ("index", b"")):
+            for suffix, content in (("log", offset.to_bytes(8) + batch[8:]), ("index", b""), *beside.items()):
                 member = tarfile.TarInfo(f"{path.stem}/t-{number % 100}{ending}/{offset:020}{ending}.{suffix}")
                 member.size = len(content)
                 archive.addfile(member, io.BytesIO(content))
@@ -224,10 +227,28 @@ def fill_with_segments(path: Path, count: int, ending: str) -> None:
 
 def planning(directory: Path, proxy: CountingDelay) -> None:
     for kind, count, ending in (("segments", 10_000, ""), ("segments", 100_000, ""), ("uploads", 50_000, TIERED_ID)):
-        fill_with_segments(directory / f"{kind}-{count}.tar", count, ending)
+        fill_with_segments(directory / f"{kind}-{count}.tar", count, ending, {})
         lines = cost(f"planning {count} {kind}", proxy, "splits", "--size=1", f"s3://bench/{kind}-{count}")
         if len(lines.splitlines()) != count:
             sys.exit("the splits are not the segments")
+
+
+def committed(directory: Path, proxy: CountingDelay) -> None:
+    """Plans a data directory with producer snapshots, and a backup of 1 GB in which each tenth transaction is aborted."""
+    fill_with_segments(directory / "snapshots.tar", 10_000, "", {"snapshot": EMPTY_SNAPSHOT})
+    cost("planning 10000 segments with --committed", proxy, "splits", "--size=1", "--committed", "s3://bench/snapshots")
+    if TRANSACTIONS_TOPIC not in command("ls", SOURCE).decode().split():
+        command("append", "--create", "--partitions=24", SOURCE, TRANSACTIONS_TOPIC)
+        producer = confluent_kafka.Producer({"bootstrap.servers": BOOT, "transactional.id": "tables"})
+        producer.init_transactions()
+        for number in range(1000):
+            producer.begin_transaction()
+            for index in range(1000):
+                producer.produce(TRANSACTIONS_TOPIC, bytes(1000), str(index))
+            producer.flush()
+            (producer.commit_transaction if number % 10 else producer.abort_transaction)()
+        command("backup", SOURCE, f"{BACKUP}-transactions", TRANSACTIONS_TOPIC)
+    cost("planning a backup with --committed", proxy, "splits", "--committed", f"{BACKUP}-transactions")
 
 
 def main(path: str, rounds: str = "3", *jobs: str) -> None:
@@ -241,7 +262,7 @@ def main(path: str, rounds: str = "3", *jobs: str) -> None:
             if not jobs or comparison.__name__ in jobs:
                 comparison(directory, int(rounds))
         proxy = CountingDelay(FAR, NEAR, 0.04)
-        for measurement in (split, planning):
+        for measurement in (split, planning, committed):
             if not jobs or measurement.__name__ in jobs:
                 measurement(directory, proxy)
 
