@@ -1,5 +1,6 @@
 """Reads the Arrow stream of a command. The stream is whole, or reading it fails."""
 
+import contextlib
 import io
 import weakref
 from collections.abc import Callable, Iterator
@@ -21,26 +22,37 @@ class Reader(pa.ipc.RecordBatchStreamReader):
     def __init__(self, process: Process) -> None:
         self._output = _Output(process)
         super().__init__(pa.PythonFile(self._output, "r"))
-        # The cast changes nothing. It is the way to keep this stream when `_refuse_others` has replaced it.
+        # The cast converts nothing. It keeps this stream alive after `_refuse_others` has replaced it.
         self._stream = self.cast(self.schema)
+        self._is_read_by_methods = False
         self._output.on_first_read = weakref.WeakMethod(self._refuse_others)
 
     def __iter__(self) -> Iterator[pa.RecordBatch]:  # type: ignore[override]
         self._output.check()
-        return iter(self._stream)
+        return iter(self.read_next_batch, None)
 
     def read_next_batch(self) -> pa.RecordBatch:
-        return self._stream.read_next_batch()
+        self._claim()
+        with self._output.ending_on_error():
+            return self._stream.read_next_batch()
 
     def read_all(self) -> pa.Table:
         self._output.check()
-        return self._stream.read_all()
+        self._claim()
+        with self._output.ending_on_error():
+            return self._stream.read_all()
 
     def close(self) -> None:
         self._output.end("this reader is closed")
 
+    def _claim(self) -> None:
+        """Fails if another engine has taken the first rows."""
+        if self._output.on_first_read is None and not self._is_read_by_methods:
+            raise TopicfsError(_READ_BEFORE)
+        self._is_read_by_methods = True
+
     def _refuse_others(self) -> None:
-        """DuckDB 1 and `pyarrow.dataset` take the stream without calling a method. So later ones have to find a stream that fails."""
+        """Gives later engines a stream that fails. DuckDB 1 and `pyarrow.dataset` call no method that could refuse them."""
         super().__init__(pa.PythonFile(_Refusal(self.schema), "r"))
 
 
@@ -60,7 +72,7 @@ class _Refusal(io.IOBase):
 
 
 class _Output(io.IOBase):
-    """The command's output. It checks the command's end itself, since all ways to read the stream come by here."""
+    """The command's output. The exit status is checked here, since every engine reads through this file."""
 
     def __init__(self, process: Process) -> None:
         self.on_first_read: weakref.WeakMethod[Callable[[], None]] | None = None
@@ -75,10 +87,15 @@ class _Output(io.IOBase):
         if self.on_first_read and (notify := self.on_first_read()):
             self.on_first_read = None
             notify()
-        try:
+        with self.ending_on_error():
             return self._read(size)
+
+    @contextlib.contextmanager
+    def ending_on_error(self) -> Iterator[None]:
+        """Makes an error final. After Ctrl-C, the next read would lack the rows that pyarrow had collected."""
+        try:
+            yield
         except BaseException as error:
-            # After an interrupt, the next read would begin within a message.
             self.end(str(error) or "reading was interrupted")
             raise
 

@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import unittest
 import zoneinfo
 from pathlib import Path
@@ -164,14 +165,27 @@ class Reading(unittest.TestCase):
             self.assertRaisesRegex(Exception, "was read before", ENGINES[name], reader)
         self.assertTrue(first < whole == first + reader.read_all().num_rows)
 
+    def test_pyarrow_does_not_go_on_where_another_engine_has_stopped(self):
+        for name in ["pyarrow", "loop", "pandas"]:
+            with self.subTest(name):
+                reader = topicfs.read("data", ["app-logs"] * 9)
+                pa.RecordBatchReader.from_stream(reader).read_next_batch()
+                self.assertRaisesRegex(topicfs.TopicfsError, "was read before", ENGINES[name], reader)
+
     def test_an_interrupted_reader_stays_failed(self):
-        reader = topicfs.read("data", "orders/follow")
-        signal.signal(signal.SIGALRM, signal.default_int_handler)
-        with self.assertRaises(KeyboardInterrupt):
-            signal.setitimer(signal.ITIMER_REAL, 0.5)
-            reader.read_all()
-        self.assertEqual(commands(), [])
-        self.assertRaisesRegex(topicfs.TopicfsError, "interrupted", reader.read_all)
+        def interrupt(frame, event, _):
+            """Acts as Ctrl-C does, when `function` is called for the second batch."""
+            if event == "call" and frame.f_code.co_name == function and next(calls) == 5:
+                raise KeyboardInterrupt
+
+        for function, name in itertools.product(["read", "_read"], ["pyarrow", "loop"]):
+            with self.subTest(function=function, name=name):
+                reader = topicfs.read("data", ["app-logs"] * 9)
+                calls = itertools.count(1)
+                sys.setprofile(interrupt)
+                self.assertRaises(KeyboardInterrupt, ENGINES[name], reader)
+                self.assertEqual(commands(), [])
+                self.assertRaisesRegex(topicfs.TopicfsError, "interrupted", reader.read_all)
 
     def test_a_closed_reader_ends_its_command(self):
         with topicfs.read("data", "orders/follow") as reader:
