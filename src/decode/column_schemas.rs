@@ -35,7 +35,7 @@ pub(crate) struct ColumnSchemas {
 pub(crate) struct Subject {
     decoder: SchemaDecoder,
     part: Part,
-    versions: OnceLock<Vec<Arc<Schema>>>,
+    versions: OnceLock<Result<Vec<Arc<Schema>>, String>>,
 }
 
 /// The type of a whole key or value.
@@ -151,19 +151,22 @@ impl Subject {
         })
     }
 
-    /// A failure is only a warning. The schemas of the records are found by their ids then, so no value is lost.
+    /// Warns if the versions could not be listed. No value is lost by that, since each record's schema is then found by its id.
+    pub(crate) fn warn_of_failure(&self, used: &ColumnSchemas) {
+        // Most keys have no schema, and some registries answer 403 for a subject that doesn't exist.
+        let matters = self.part == Part::Value || !used.is_empty();
+        if let Some(Err(cause)) = self.versions.get().filter(|_| matters) {
+            tracing::warn!(
+                "{}: the schemas of its {}s can't be listed, so the columns lack the fields of versions that no record uses: {cause}",
+                self.decoder.schemas.topic,
+                self.part.name()
+            );
+        }
+    }
+
     fn versions(&self) -> &[Arc<Schema>] {
-        self.versions.get_or_init(|| {
-            let schemas = &self.decoder.schemas;
-            schemas.versions(self.part).unwrap_or_else(|miss| {
-                tracing::warn!(
-                    "{}: the schemas of its {}s can't be listed, so the columns lack the fields of versions that no record uses: {miss}",
-                    schemas.topic,
-                    self.part.name()
-                );
-                Vec::new()
-            })
-        })
+        let list = || self.decoder.schemas.versions(self.part).map_err(|miss| miss.to_string());
+        self.versions.get_or_init(list).as_deref().unwrap_or_default()
     }
 }
 

@@ -267,6 +267,7 @@ class Columns(unittest.TestCase):
         data = with_avro(schemas, [(0, {"a": 1})])
         answers = {"/subjects/t-value/versions": [1, 2], "/schemas/ids/1": {"schema": json.dumps(schemas[0])}}
         answers |= {f"/subjects/t-value/versions/{id}": {"id": id, "schema": json.dumps(one)} for id, one in enumerate(schemas, 1)}
+        refusals = {"/subjects/t-key/versions": 403}
         requests = []
 
         class Registry(http.server.BaseHTTPRequestHandler):
@@ -274,7 +275,7 @@ class Columns(unittest.TestCase):
                 path = self.path.split("?")[0]
                 requests.append(path)
                 body = json.dumps(answers.get(path)).encode()
-                self.send_response(401 if body == b"null" and path in answers else 200 if path in answers else 404)
+                self.send_response(refusals.get(path, 200 if path in answers else 404))
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)
@@ -285,9 +286,14 @@ class Columns(unittest.TestCase):
             with warnings.catch_warnings(action="error"):
                 self.assertEqual(values(data, options=options).to_pylist(), [{"a": 1, "unused": None}])
             self.assertEqual(requests.count("/subjects/t-value/versions"), 1)
-            answers["/subjects/t-value/versions/2"] = None
+            refusals["/subjects/t-value/versions/2"] = 401
             with self.assertWarnsRegex(topicfs.TopicfsWarning, "t: the schemas of its values can't be listed.*401"):
                 self.assertEqual(values(data, options=options).to_pylist(), [{"a": 1}])
+            # Some registries answer 403 for a subject that doesn't exist. That matters only once a key has a schema.
+            keyed = tempfile.mkdtemp(dir=".")
+            append(keyed, "t", [{"key": {"base64": "AAAAAAEC"}, "value": "a"}])
+            with self.assertWarnsRegex(topicfs.TopicfsWarning, "t: the schemas of its keys can't be listed.*403"):
+                values(keyed, options=options)
             server.shutdown()
 
     def test_a_field_of_the_users_schema_that_no_record_has_is_named(self):

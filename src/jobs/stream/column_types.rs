@@ -52,6 +52,9 @@ pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Typ
         let merged = found.merged(*part).map_err(|misfit| {
             anyhow!("{misfit}; choose records of versions that agree, or a type, as docs/tables.md says")
         })?;
+        for (subjects, used) in found.0.values() {
+            subjects[*part as usize].warn_of_failure(&used[*part as usize]);
+        }
         given.complete.extend(merged.is_some().then(|| part.name().to_owned()));
         let plain = || found.0.values().find_map(|(subjects, _)| subjects[*part as usize].plain_column());
         let column = if *part == Part::Key { &mut given.key } else { &mut given.value };

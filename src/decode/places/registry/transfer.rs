@@ -46,7 +46,8 @@ impl RegistryPlace {
         &self,
         question: Question<'_>,
     ) -> Result<Vec<Definition>, Miss> {
-        let asking = self.asking(question)?;
+        // For the id of a key, the status 403 would count as "no such schema".
+        let asking = self.asking(Question { id: ABOUT_ALL.id, ..question })?;
         let resolve = |version: Version| {
             let id = version.id;
             asking.resolve(version, id)
