@@ -153,10 +153,9 @@ fn no_loss_of_transaction_indexes_lets_aborted_records_pass() {
         let segments = random_segments(LEN, layout, &mut numbers);
         let from = numbers.below(LEN / 2) as i64;
         let offsets = from..from + 1 + numbers.below(LEN / 2) as i64;
-        // The pieces would notice the loss of an index within their offsets first.
-        let behind = segments.iter().filter(|one| one.start as i64 > offsets.end).count();
         let indexes = segments.iter().filter(|one| !history.transaction_index((*one).clone()).is_empty());
-        let lost = numbers.below(indexes.count() + 1 + behind / 2);
+        // The indexes count from 1, so some cases lose none.
+        let lost = numbers.below(indexes.count() + 2);
         let lacks_snapshots = numbers.below(3) == 0;
         let mut count = 0;
         history.write(&all.path().join(seed.to_string()), layout, &segments, |suffix| {
@@ -179,6 +178,36 @@ fn no_loss_of_transaction_indexes_lets_aborted_records_pass() {
     assert!(scaled(10) < 10 || codes.contains(&1) && codes.contains(&123), "{codes:?}");
 }
 
+#[test]
+#[ignore = "needs an S3 server"]
+fn the_loss_of_any_transaction_index_is_named_by_some_piece() {
+    let Some(store) = Store::start() else { return };
+    let mut losses = 0;
+    for seed in 0..3 {
+        let mut history = History::random(15, 1, &mut Numbers::new(seed));
+        history.0.extend((0..3).flat_map(|producer| encode(&Plan::marker(15 + producer, producer, false))));
+        let segments = Vec::from_iter((0..18).step_by(3).map(|base| history.segment(base..base + 3)));
+        let model = Model { segments, ..Model::default() };
+        let data = Directory::of(&model);
+        run(&data.path(), 0, "topicfs reindex .");
+        let read = |prefix: String| {
+            store.upload(data.path(), &prefix);
+            read_pieces(&store, &format!("s3://logs/{prefix}"), "--size 1")
+        };
+        assert!(read(format!("{seed}-whole")) == (0, model.records(Isolation::Committed), String::new()));
+        for Segment { base, .. } in &model.segments {
+            let index = data.file(*base, "txnindex");
+            let Ok(bytes) = fs::read(&index) else { continue };
+            fs::remove_file(&index).unwrap();
+            let (code, _, said) = read(format!("{seed}-without-{base}"));
+            assert!(code != 0 && said.contains(UNLISTED), "seed {seed}, segment {base}: {said}");
+            losses += 1;
+            fs::write(&index, bytes).unwrap();
+        }
+    }
+    assert!(losses > 0);
+}
+
 /// Offset 7 aborts the record at offset 1. The other records are committed.
 fn one_abort() -> History {
     let batch = |offset: i64| match offset {
@@ -196,9 +225,16 @@ fn one_abort() -> History {
 #[ignore = "needs an S3 server"]
 fn a_lost_segment_behind_the_pieces_is_named_if_it_may_have_their_marker() {
     let Some(store) = Store::start() else { return };
-    for (name, segments) in [("next", vec![0..6, 9..10]), ("later", vec![0..3, 3..6, 9..10])] {
+    for (name, segments) in [
+        ("next", vec![0..6, 9..10]),
+        ("later", vec![0..3, 3..6, 9..10]),
+        ("emptied", vec![0..3, 3..6, 6..6, 9..10]),
+    ] {
         let data = tempfile::tempdir().unwrap();
-        one_abort().write(data.path(), Layout::Tiered, &segments, |_| true);
+        let layout = if name == "emptied" { Layout::DataDirectory } else { Layout::Tiered };
+        one_abort().write(data.path(), layout, &segments, |_| true);
+        // Without the cleaner's checkpoint, compaction might explain the missing offsets.
+        fs::write(data.path().join("cleaner-offset-checkpoint"), "0\n0\n").unwrap();
         store.upload(data.path(), name);
         for to in 2..=6 {
             let (code, _, said) = read_pieces(&store, &format!("s3://logs/{name}"), &format!("--to {to}"));
@@ -260,8 +296,7 @@ fn the_pieces_of_real_transactions_are_planned_without_a_scan() {
     let sh = |script: &str| store.sh(scratch.path(), script);
     sh(&format!("topicfs backup -o segment.bytes=1000 {:?} s3://logs/backup", case.data())).succeed();
     let mut partitions = case.partitions();
-    partitions
-        .retain(|partition| partition.committed_differ().is_some() && !partition.topic.starts_with("__"));
+    partitions.retain(|partition| partition.committed_differ().is_some());
     let mut refusals = 0;
     for partition in &partitions {
         let name = format!("{}/{}", partition.topic, partition.number);
@@ -269,7 +304,10 @@ fn the_pieces_of_real_transactions_are_planned_without_a_scan() {
         let plan = |source| format!("topicfs splits --committed --size 1K {source} {name} > lines");
         let read = |source| format!("{READ_ALL} --format jsonl {source}");
         // The last two segments of a data directory tell where the log ends, and which transactions are open.
-        for (source, most_logs) in [("s3://logs/txn", 2), ("s3://logs/backup", 0)] {
+        let mut sources = vec![("s3://logs/txn", 2)];
+        // A backup has no internal topics.
+        sources.extend((!name.starts_with("__")).then_some(("s3://logs/backup", 0)));
+        for (source, most_logs) in sources {
             store.front.take_requests();
             sh(&plan(source)).succeed();
             let mut logs =

@@ -78,10 +78,10 @@ pub(super) fn divide(plan: &Plan, whole: &Split, size: u64) -> anyhow::Result<Di
     Ok(Divided { splits, finding })
 }
 
-/// Makes sure that somebody reads the marker of each transaction that the indexes don't list.
+/// Assigns each transaction that crosses a segment's start to a split, unless a transaction index lists it as aborted.
 ///
-/// A split follows its transactions to the end of its last segment. Those that are open there go to the split in which the next
-/// segment begins. Behind the last split they are followed here.
+/// A split looks for markers only up to the end of its last segment. So the split that contains the start of the next segment gets
+/// the open transactions in its line. If no split contains that start, this function reads on to their markers.
 fn hand_over(
     snapshot: &Snapshot,
     segments: &[Arc<Segment>],
@@ -97,14 +97,19 @@ fn hand_over(
     let end = last.to;
     for (place, open) in places.iter().zip(open_before_each(segments, &places)?) {
         let base = segments[*place].min_offset();
-        let heir = splits.partition_point(|split| split.to <= base);
-        let from = splits.get(heir).map_or(end, |split| split.from);
+        let owner = splits.partition_point(|split| split.to <= base);
+        let from = splits.get(owner).map_or(end, |split| split.from);
         let unlisted = open.iter().filter(|txn| txn.first < from && !outcomes.is_aborted(txn.producer, base));
         let unlisted = unlisted.map(|txn| (txn.producer, txn.first));
-        match splits.get_mut(heir) {
+        match splits.get_mut(owner) {
             Some(split) => split.open = unlisted.collect(),
             None => {
-                return Unlisted::from_iter(unlisted).read_on(&snapshot.partition, &segments[*place..], base);
+                // The empty segments count too, since one may have lost a marker.
+                return Unlisted::from_iter(unlisted).read_on(
+                    &snapshot.partition,
+                    snapshot.segments()?,
+                    base,
+                );
             }
         }
     }

@@ -34,13 +34,13 @@ pub(crate) struct Split {
     pub(crate) committed: bool,
     /// The offset at which the first split of the partition begins.
     pub(in crate::jobs) first: Offset,
-    /// A cluster tells these itself.
+    /// Empty for a live cluster, whose reader finds the aborted transactions itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) aborted: Vec<Aborted>,
     /// Whether `aborted` was taken from transaction indexes, so that the reader has to check it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::jobs) is_indexed: bool,
-    /// The unlisted transactions that earlier splits leave to this one, each with its first offset.
+    /// The producer and the first offset of each transaction that began in an earlier split, and whose marker this one has to check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) open: Vec<(ProducerId, Offset)>,
     /// Whether the user was told that a live topic is compacted.
