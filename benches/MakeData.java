@@ -4,14 +4,17 @@
 // byte for byte.
 
 import java.nio.charset.StandardCharsets;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.SplittableRandom;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 public class MakeData {
@@ -31,13 +34,16 @@ public class MakeData {
 
     public static void main(String[] args) throws Exception {
         String address = args[0];
-        String set = args[1];
+        String topic = args[1];
+        String[] setAndPartitions = topic.split("-x");
+        String set = setAndPartitions[0];
+        int partitions = setAndPartitions.length > 1 ? Integer.parseInt(setAndPartitions[1]) : 1;
         Records records = switch (set) {
-            case "kib" -> lines(set, 1 << 20, 1024, 1, 0);
-            case "small" -> lines(set, 8_000_000, 100, 1, 0);
-            case "small-keys" -> lines(set, 8_000_000, 100, 1, 1_000_000);
-            case "month" -> lines(set, 10_000_000, 1024, 259, 1_000_000);
-            case "json-zstd", "json-lz4", "json-none" -> json(set);
+            case "kib" -> lines(topic, 1 << 20, 1024, 1, 0);
+            case "small" -> lines(topic, 8_000_000, 100, 1, 0);
+            case "small-keys" -> lines(topic, 8_000_000, 100, 1, 1_000_000);
+            case "month" -> lines(topic, 10_000_000, 1024, 259, 1_000_000);
+            case "json-zstd", "json-lz4", "json-none" -> json(topic);
             default -> throw new IllegalArgumentException("no set " + set);
         };
         Properties p = new Properties();
@@ -46,7 +52,12 @@ public class MakeData {
             // The defaults are segments of 1 GiB and CreateTime. Only `month` has segments of 100 MiB. The broker doesn't recompress batches.
             String segment = set.equals("month") ? "104857600" : "1073741824";
             Map<String, String> configs = Map.of("compression.type", "producer", "segment.bytes", segment);
-            admin.createTopics(List.of(new NewTopic(set, 1, (short) 1).configs(configs))).all().get();
+            admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 1).configs(configs))).all().get();
+            // A producer gets stuck on wrong sequence numbers if it sends to a partition that has no leader yet.
+            Thread.sleep(1000);
+            var ends = new HashMap<TopicPartition, OffsetSpec>();
+            for (int partition = 0; partition < partitions; partition++) ends.put(new TopicPartition(topic, partition), OffsetSpec.latest());
+            admin.listOffsets(ends).all().get();
         }
         // The producer's defaults: batch.size 16384, linger.ms 5, acks all, idempotent.
         p.put("compression.type", set.startsWith("json-") ? set.substring(5) : "none");
@@ -65,7 +76,7 @@ public class MakeData {
                 bytes += r.value().length;
             }
         }
-        System.out.println(set + ": " + count + " records, " + bytes + " bytes of values");
+        System.out.println(topic + ": " + count + " records, " + bytes + " bytes of values");
     }
 
     /** Lines of words with exactly `size` bytes each. Their timestamps are `apart` milliseconds apart. If `keys` is 0, they have no keys. */
@@ -87,7 +98,7 @@ public class MakeData {
             }
             byte[] key = keys == 0 ? null : ("key-" + random.nextInt(keys)).getBytes(StandardCharsets.US_ASCII);
             // The last timestamp must not be in the future, since brokers refuse such records (KIP-937).
-            return new ProducerRecord<>(topic, 0, START + (apart - 1) * (done[0] - count) + done[0]++, key, value);
+            return new ProducerRecord<>(topic, null, START + (apart - 1) * (done[0] - count) + done[0]++, key, value);
         };
     }
 
@@ -115,7 +126,7 @@ public class MakeData {
             byte[] value = text.toString().getBytes(StandardCharsets.US_ASCII);
             done[1] += value.length;
             byte[] key = ("user-" + user).getBytes(StandardCharsets.US_ASCII);
-            return new ProducerRecord<>(topic, 0, START + 50 * done[0]++, key, value);
+            return new ProducerRecord<>(topic, null, START + 50 * done[0]++, key, value);
         };
     }
 

@@ -104,7 +104,10 @@ def jobs_of(partitions: dict[str, int]) -> Iterator[Job]:
         yield reading(f"{topic}/all-log", f"{topic}/all/log", consume)
         yield reading(f"{topic}/minute", f"{topic}/all/by-time/{MINUTE}..{MINUTE + 60}.txt", f"{consume} -o s@{MINUTE}000 -o e@{MINUTE + 60}000")
         yield reading(f"{topic}/all-tail-10", f"{topic}/all/tail-10.txt", f"{consume} -o -10 | tail -n 10")
+        tails = {Client.KCAT: f"kcat {consume} -o -3", Client.MOUNT: f"tail -qn 3 {topic}/[0-9]*/log"}
+        yield Job(f"{topic}/tail-of-each-log", tails, Route.FAR_WITH_READ_ALONE)
     first = "-C -e -p 0 -t"
+    yield Job("orders/tail-of-log", {Client.KCAT: f"kcat {first} orders -o -3", Client.MOUNT: "tail -n 3 orders/0/log"}, Route.FAR_WITH_READ_ALONE)
     yield reading("orders/by-offset", "orders/0/by-offset/4000.txt", f"{first} orders -o 4000 -c 1")
     head = {Client.KCAT: f"kcat {first} orders -c 1", Client.MOUNT: "head -1 orders/0/log", Client.COMMAND: "topicfs cat orders/0/head-1.txt"}
     yield Job("orders/head-1", head)

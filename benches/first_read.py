@@ -1,46 +1,145 @@
 #!/usr/bin/env python3
-"""Measures a first read of each set from a broker on this machine, with and without the cache, beside a tuned kcat.
+"""Times whole topics as people read them: without options, with an empty cache, and into a pipe. The rivals are a tuned kcat and DuckDB.
 
-  benches/first_read.py DIR [ROUNDS]
+  benches/make-data.sh DIR {kib,small,json-none,json-lz4,json-zstd}{,-x24} json-lz4-x1000
+  benches/broker.sh start DIR
+  benches/first_read.py DIR [ROUNDS [PATTERN]]
 
-DIR is a directory of make-data.sh with a running broker (`broker.sh start DIR`). The jobs of a set run in turns. TOPICFS is the program (default `topicfs` in PATH).
+PATTERN chooses among the sets, as in 'json-*'. The jobs of a set run in turns, and must print the same number of bytes. The first run adds a backup
+and an export to DIR, 10 GB. TOPICFS is the program (default `topicfs` in PATH). This Python needs the package `duckdb`.
 """
 
+import fnmatch
+import functools
+import os
+import shlex
+import statistics
+import subprocess
 import sys
 import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
 
-from archives import compare, timed
-from live import SOURCE, TOPICFS, kcat_reading, mounted, warm_up
+from archives import metric, timed
+from live import (
+    BOOT,
+    LARGE_FETCHES,
+    SOURCE,
+    TOPICFS,
+    TUNED_KCAT,
+    mounted,
+    process_status,
+    warm_up,
+)
 
-SETS = ("kib", "small", "json-none", "json-lz4", "json-zstd")
+SETS = [name + width for width in ("", "-x24") for name in ("kib", "small", "json-none", "json-lz4", "json-zstd")] + ["json-lz4-x1000"]
+FILTERED_SET = "json-lz4-x24"
+FILTER = '.value.amount > 4990 and .value.currency == "USD"'
+# The time of starting Python is not counted.
+DUCKDB = """
+import duckdb, sys, time
+begun = time.monotonic()
+rows = duckdb.execute("select * from read_ndjson(?) where amount > 4990 and currency = 'USD'", sys.argv[1:]).fetchall()
+print(time.monotonic() - begun, len(rows))
+"""
 
 
-def measure(directory: str, topic: str, rounds: int) -> None:
-    def through_mount() -> float:
-        with mounted(directory) as (point, _):
-            return timed("cat", f"{point}/{topic}/0/log")
+class Result(NamedTuple):
+    seconds: float
+    peak_kib: int
+    # The number that `wc` has printed.
+    size: int
 
-    def command(cache: str) -> float:
-        with tempfile.TemporaryDirectory(dir=directory) as empty:
-            return timed(TOPICFS, "cat", "-o", f"cache={cache},cache_dir={empty}", SOURCE, f"{topic}/0/log")
 
-    print(topic)
+def piped(*command: str | Path, unit: str = "-c") -> Result:
+    script = f"command time -f %M {shlex.join(map(str, command))} | wc {unit}"
+    # Root uses XDG_CACHE_HOME only if no other user can write to its parents.
+    with tempfile.TemporaryDirectory(dir=Path.home()) as cache:
+        begun = time.monotonic()
+        done = subprocess.run(["bash", "-o", "pipefail", "-c", script], env=os.environ | {"XDG_CACHE_HOME": cache}, capture_output=True, check=True)
+        return Result(time.monotonic() - begun, int(done.stderr), int(done.stdout))
+
+
+def kcat(topic: str, *flags: str) -> Result:
+    # Large fetches slow kcat down on many partitions.
+    tuning = LARGE_FETCHES[2:] if "-x" in topic else LARGE_FETCHES
+    return piped(*TUNED_KCAT, *tuning, "-C", "-b", BOOT, "-t", topic, "-e", *flags)
+
+
+def compare(topic: str, jobs: dict[str, Callable[[], Result]], rounds: int) -> list[int]:
+    """Prints the speed of each job beside the first one's. Returns the sizes of all outputs."""
+    columns = list(zip(*([job() for job in jobs.values()] for _ in range(rounds)), strict=True))
+    medians = [statistics.median(result.seconds for result in column) for column in columns]
+    for name, seconds, column in zip(jobs, medians, columns, strict=True):
+        peak_mb = max(result.peak_kib for result in column) * 1024 // 1_000_000
+        print(f"{topic:15} {name:22} {seconds:6.2f} s {medians[0] / seconds:5.1f} x {peak_mb:5} MB", flush=True)
+    return [result.size for column in columns for result in column]
+
+
+def measure_values(directory: Path, topic: str, rounds: int) -> None:
+    def in_mount(source: str | Path) -> Result:
+        with mounted(directory, source) as (point, process):
+            return piped("cat", f"{point}/{topic}/all/log")._replace(peak_kib=process_status(process, "VmHWM"))
+
+    data = directory / "data"
+    backup = directory / f"backup-{topic}"
+    if not backup.exists():
+        timed(TOPICFS, "backup", SOURCE, backup, topic)
+    timed("cat", *data.glob(f"{topic}-[0-9]*/*.log"), *backup.rglob("*.log"))
     jobs = {
-        "tuned kcat": lambda: timed(*kcat_reading(topic)),
-        "cat in a mount": through_mount,
-        "topicfs cat": lambda: command("on"),
-        "topicfs cat -o cache=off": lambda: command("off"),
+        "kcat": lambda: kcat(topic),
+        "directory": lambda: piped(TOPICFS, "cat", data, topic),
+        "backup": lambda: piped(TOPICFS, "cat", backup, topic),
+        "cluster": lambda: piped(TOPICFS, "cat", SOURCE, topic),
+        "mount of the directory": lambda: in_mount(data),
+        "mount of the cluster": lambda: in_mount(SOURCE),
     }
-    compare(jobs, rounds)
+    if len(set(compare(topic, jobs, rounds))) > 1:
+        sys.exit(f"{topic}: the outputs differ")
 
 
-def main(directory: str, rounds: str = "5") -> None:
+def measure_jsonl(directory: Path, topic: str, rounds: int) -> None:
+    cat = functools.partial(piped, TOPICFS, "cat", "--format", "jsonl")
+    jobs = {"kcat -J": lambda: kcat(topic, "-J"), "jsonl, directory": lambda: cat(directory / "data", topic), "jsonl, cluster": lambda: cat(SOURCE, topic)}
+    compare(topic, jobs, rounds)
+
+
+def measure_filter(directory: Path, rounds: int) -> None:
+    def duckdb() -> Result:
+        done = subprocess.run(["time", "-f", "%M", sys.executable, "-c", DUCKDB, export], capture_output=True, check=True)
+        seconds, rows = done.stdout.split()[-2:]
+        return Result(float(seconds), int(done.stderr), int(rows))
+
+    export = directory / "export.json"
+    if not export.exists():
+        with export.open("wb") as out:
+            subprocess.run([TOPICFS, "cat", directory / "data", FILTERED_SET], stdout=out, check=True)
+    timed("cat", export)
+    jobs = {"DuckDB": duckdb, "--where": lambda: piped(TOPICFS, "cat", "--where", FILTER, directory / "data", FILTERED_SET, unit="-l")}
+    if len(set(compare(FILTERED_SET, jobs, rounds))) > 1:
+        sys.exit("DuckDB finds other records")
+
+
+def measure_tail(directory: Path, topic: str) -> None:
+    for name, source, counter in [("directory", directory / "data", "source_read"), ("cluster", SOURCE, "cluster_received")]:
+        with mounted(directory, source) as (point, _):
+            seconds = piped("tail", "-n", "3", f"{point}/{topic}/0/log").seconds
+            print(f"{topic:15} {'tail, ' + name:22} {seconds:6.2f} s, reads {metric(Path(point), f'{counter}_bytes_total') / 1e6:.2f} MB")
+
+
+def main(directory: Path, rounds: str = "5", pattern: str = "*") -> None:
     warm_up(directory, SETS[0])
-    for topic in SETS:
-        measure(directory, topic, int(rounds))
+    measure_tail(directory, SETS[0])
+    for topic in fnmatch.filter(SETS, pattern):
+        measure_values(directory, topic, int(rounds))
+        measure_jsonl(directory, topic, int(rounds))
+        if topic == FILTERED_SET:
+            measure_filter(directory, int(rounds))
 
 
 if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    main(*sys.argv[1:])
+    main(Path(sys.argv[1]).resolve(), *sys.argv[2:])

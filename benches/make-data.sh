@@ -10,7 +10,8 @@
 #   small-keys 8000000    100 bytes of words     none; not by default; 1,000,000 keys
 #   month      10000000   1 KiB of words         none; not by default; 10.8 GB in 103 segments of 100 MiB, 259 ms apart, 1,000,000 keys
 #
-# Each set is a topic with one partition. Producer and broker use their defaults (batches of 16 KiB, segments of 1 GiB). Existing sets
+# Each set is a topic with one partition. A name such as json-lz4-x24 gives it 24, which the producer chooses as usual.
+# Producer and broker use their defaults (batches of 16 KiB, segments of 1 GiB). Existing sets
 # are kept. Takes 4 GB and some minutes. broker.sh lists the environment variables.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
