@@ -97,8 +97,54 @@ fn with_values(values: &[&str]) -> TempDir {
     with_records((0..).zip(values).map(|(offset, value)| ShownRecord::new(offset, 1, *value)))
 }
 
+/// Returns a filter that only compares, which topicfs decides without jaq.
+fn random_comparison(numbers: &mut Numbers, constants: &str, depth: usize) -> String {
+    let fields = r#".value.a ; .value.b? ; .value["é"] ; .value.a.b ; .value.b.a? ; (.value | .b) ; .offset ; .timestamp ; .partition"#;
+    let kind = numbers.below(6 + 4 * depth);
+    let mut inner = || random_comparison(numbers, constants, depth + 1);
+    match kind {
+        0 => format!("({} and {})", inner(), inner()),
+        1 => format!("({} or {})", inner(), inner()),
+        2 => format!("({} | not)", inner()),
+        3 => pick(numbers, fields).to_owned(),
+        _ => {
+            let right = pick(numbers, if kind == 4 { fields } else { constants });
+            format!("({} {} {right})", pick(numbers, fields), pick(numbers, "< ; <= ; == ; != ; >= ; >"))
+        }
+    }
+}
+
+#[test]
+fn comparisons_of_odd_values_agree_with_other_filters() {
+    let constants = r#"0 ; -0 ; -0.0 ; 1 ; 1.0 ; 1e0 ; 1E400 ; 9007199254740992 ; 9007199254740993 ; 9007199254740992.0 ; 9223372036854775808
+        ; -9223372036854775808 ; null ; false ; true ; "" ; "a" ; "\u0061" ; "é" ; "z" ; "\"""#;
+    let values =
+        format!(r#"{constants} ; "\ud800" ; [] ; {{"a": 1, "b": "a"}} ; {{"a": "a", "b": 1}} ; 01 ; NaN"#);
+    let numbers = &mut Numbers::new(80);
+    let mut member =
+        || format!(r#""{}": {}"#, pick(numbers, r"a ; b ; é ; c ; \u0061"), pick(numbers, &values));
+    let objects = (0..1000)
+        .map(|offset| ShownRecord::new(offset, offset % 5 - 1, format!("{{{}, {}}}", member(), member())));
+    let directory = with_records(objects);
+    let outcome =
+        |filter: &str| sh(directory.path(), r#"topicfs cat --where "$F" d t"#).env("F", filter).outcome();
+    for _ in 0..scaled(200) {
+        let filter = random_comparison(numbers, constants, 0);
+        assert!(outcome(&filter) == outcome(&format!("{filter}, empty")), "{filter}");
+    }
+}
+
+#[test]
+fn random_comparisons_give_the_records_and_the_errors_of_jq() {
+    check_against_jq(|numbers| random_comparison(numbers, CONSTANTS, 0));
+}
+
 #[test]
 fn random_filters_give_the_records_and_the_errors_of_jq() {
+    check_against_jq(|numbers| expand(numbers, "T", 0));
+}
+
+fn check_against_jq(random_filter: fn(&mut Numbers) -> String) {
     let jq = std::env::var("TOPICFS_JQ").unwrap_or("jq".to_owned());
     if !Command::new(&jq).arg("--version").output().is_ok_and(|version| version.stdout.starts_with(b"jq-1.8"))
     {
@@ -111,7 +157,7 @@ fn random_filters_give_the_records_and_the_errors_of_jq() {
     fs::write(directory.path().join("objects"), json!(objects).to_string()).unwrap();
     let mut selective = 0;
     for _ in 0..scaled(400) {
-        let filter = expand(&mut numbers, "T", 0);
+        let filter = random_filter(&mut numbers);
         let program =
             format!(r#"map(try any({filter}; .) catch "error") | [indices(true), indices("error")]"#);
         let answer = Command::new(&jq).arg(program).arg(directory.path().join("objects")).succeed();

@@ -181,6 +181,12 @@ impl Chooser<'_> {
     #[inline]
     pub(in crate::view) fn passes_filter(&mut self, record: &Record<'_>) -> bool {
         let Some((program, input)) = &self.filter else { return true };
+        if let Some(comparisons) = program.comparisons()
+            && let Some(passes) = comparisons
+                .judge(self.renderer.name.partition, record, || input.value_json(record, &mut self.scratch))
+        {
+            return passes;
+        }
         let passes = input.of(record, &mut self.scratch).and_then(|input| program.passes(input));
         passes
             .inspect_err(|cause| self.condition.add_failure(&self.renderer.name, record.offset, cause))

@@ -31,6 +31,10 @@ impl Hints {
         self.unmet().filter(|one| one.is_missed.load(Ordering::Relaxed)).map(Expectation::text)
     }
 
+    pub(super) fn are_all_met(&self) -> bool {
+        self.unmet().next().is_none()
+    }
+
     fn unmet(&self) -> impl Iterator<Item = &Expectation> {
         self.0.iter().filter(|one| !one.is_met.load(Ordering::Relaxed))
     }

@@ -101,6 +101,12 @@ impl<'a> Input<'a> {
         Ok(Val::obj(object))
     }
 
+    /// Returns the text that [`Self::of`] would parse as the value. `None` if it does anything else.
+    pub(super) fn value_json<'s>(&self, record: &Record<'s>, scratch: &'s mut Vec<u8>) -> Option<&'s str> {
+        let bytes = record.value.filter(|_| !self.renderer.encodings.value.is_plain())?;
+        std::str::from_utf8(self.decoded(record, Part::Value, scratch).ok()?.unwrap_or(bytes)).ok()
+    }
+
     fn content(
         &self,
         record: &Record<'_>,

@@ -7,10 +7,12 @@
 //! | `builtins`, `regex`, `rewriting` | the functions and operators that replace those of jaq |
 //! | `fields` | finds the fields that a filter reads |
 //! | `input`, `parsing` | the record as a filter sees it; parses only the needed fields of JSON |
+//! | `comparisons`, `scalars` | decides filters that only compare fields without jaq; reads these fields |
 //! | `hints` | notices fields that no record has |
 
 mod builtins;
 mod choice;
+mod comparisons;
 mod fields;
 mod hints;
 mod input;
@@ -18,6 +20,7 @@ mod parsing;
 mod program;
 mod regex;
 mod rewriting;
+mod scalars;
 mod syntax;
 
 pub(crate) use choice::{Chooser, Condition, MissingSchemas};

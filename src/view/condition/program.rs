@@ -8,6 +8,7 @@ use jaq_core::{Compiler, Ctx, Filter, ValT as _, Vars};
 use jaq_json::Val;
 
 use super::builtins::{self, Data};
+use super::comparisons::Comparisons;
 use super::fields::{self, Needed};
 use super::hints::Hints;
 use super::rewriting::rewrite;
@@ -20,6 +21,7 @@ pub(super) struct Program {
     pub(super) text: String,
     pub(super) needed: Needed,
     pub(super) hints: Hints,
+    comparisons: Option<Comparisons>,
     filter: Filter<Data>,
 }
 
@@ -27,6 +29,7 @@ impl Program {
     pub(super) fn compile(text: &str) -> Result<Self, FilterError> {
         let mut body = syntax::parse(text)?;
         let (needed, expected) = fields::read_by(&body);
+        let comparisons = Comparisons::of(&body);
         rewrite(&mut body);
         let mut definitions = builtins::definitions().ok_or(FilterError::Builtins)?;
         definitions.push(Def { name: MAIN, args: Vec::new(), body });
@@ -42,7 +45,12 @@ impl Program {
                     column: syntax::column_of(text, name),
                 })
             })?;
-        Ok(Self { text: text.to_owned(), needed, hints: Hints::new(expected), filter })
+        Ok(Self { text: text.to_owned(), needed, hints: Hints::new(expected), comparisons, filter })
+    }
+
+    /// Returns the quick form of the filter, once the hints need to see no more records.
+    pub(super) fn comparisons(&self) -> Option<&Comparisons> {
+        self.comparisons.as_ref().filter(|_| self.hints.are_all_met())
     }
 
     /// Whether `select(FILTER)` would print the record. Fails with the message of the filter's error.
