@@ -10,7 +10,6 @@ use super::output::{self, Stdout};
 use crate::fs::mounted::Fs;
 use crate::jobs::bookmark::Bookmark;
 use crate::jobs::stream::{self, Lanes, Request, column_types};
-use crate::mount::sys;
 use crate::view::columns::{ArrowStream, Types};
 
 /// Returns whether the stream has all records. Otherwise its end makes a reader fail, unless there is a bookmark.
@@ -43,10 +42,8 @@ pub(super) fn print(
     Ok(is_whole)
 }
 
-/// Call this before the source is opened.
 pub(super) fn prepare() -> anyhow::Result<()> {
     ensure!(!io::stdout().is_terminal(), "--format arrow is binary; send it to a file or a program");
     output::widen_pipe();
-    sys::keep_large_buffers();
     Ok(())
 }

@@ -4,12 +4,13 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
-use super::mount;
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::Look;
 use super::stream::Stream;
-use crate::fs::names::walk::ReadError;
+use super::{mount, output};
+use crate::fs::names::walk::{ReadError, are_apart};
 use crate::jobs::stream::Start;
+use crate::log::source::on_demand::Reads;
 use crate::units::printable::Printable;
 
 /// Runs `topicfs cat`. The output is the same as through a mount. If a path can't be read, the command
@@ -20,6 +21,7 @@ use crate::units::printable::Printable;
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     let CatArgs { source, paths, print, program, options } = args;
     let (source, config) = print.load(options, source)?;
+    output::widen_pipe();
     if print.narrows()
         || print.is_arrow(&config.options.formats)
         || program.split.is_some()
@@ -33,14 +35,23 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     let fs = mount::open(&source, &config)?;
     let (look, mut code, mut hint) = (Look::of(print), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();
-    for pattern in paths {
-        for found in existing_paths(&fs, pattern, &mut code) {
+    for (index, pattern) in paths.iter().enumerate() {
+        let matches = existing_paths(&fs, pattern, &mut code);
+        let is_last_read = are_apart(&matches, &paths[index + 1..]);
+        for found in matches {
             let Some(file) = file_to_print(&fs, &found, print, &mut code) else { continue };
+            if is_last_read && file.node.takes_one_pass() {
+                fs.source.expect(Reads::Once);
+            }
+            if file.node.follow_start().is_some() {
+                output::end_with_reader()?;
+            }
             let (mut is_empty, mut out) = (true, look.output(&fs.options));
             let read = fs.read_whole(&file.node, |piece| {
                 is_empty &= piece.is_empty();
                 out.write_all(piece)
             });
+            fs.source.expect(Reads::Repeated);
             match read {
                 Ok(()) if is_empty => {
                     fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));

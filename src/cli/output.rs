@@ -4,13 +4,18 @@
 
 use std::io::{self, Write};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fdatasync, fstat};
-use rustix::io::{Errno, ioctl_fionread};
+use rustix::io::{Errno, ioctl_fionread, retry_on_intr};
+
+use crate::mount::sys;
 
 /// How long the reader of a pipe must stay after it has taken the last byte. `head` takes more than it prints, and then ends.
 const READER_TIME: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// A command that is about to end by itself, as `grep --follow -m 1` is, gets this long to exit with its own status.
+const OWN_END_TIME: Duration = Duration::from_millis(250);
 /// Linux allows no more by default.
 const WIDE_PIPE_BYTES: usize = 1 << 20;
 
@@ -44,6 +49,23 @@ pub(super) fn failure() -> Option<io::Error> {
 /// Lets a pipe hold more, so that this process and its reader take turns less often. Other outputs stay as they are.
 pub(super) fn widen_pipe() {
     let _ = rustix::pipe::fcntl_setpipe_size(io::stdout(), WIDE_PIPE_BYTES);
+}
+
+/// Ends the process as a write would, once the reader of its pipe has gone. On a quiet topic, a follower may never write again.
+pub(super) fn end_with_reader() -> io::Result<()> {
+    let kind = fstat(io::stdout()).map(|stat| FileType::from_raw_mode(stat.st_mode));
+    if !matches!(kind, Ok(FileType::Fifo | FileType::Socket)) {
+        return Ok(());
+    }
+    let watch = || {
+        let stdout = io::stdout();
+        // Without any wanted event, `poll` reports only that the other end is closed.
+        if retry_on_intr(|| poll(&mut [PollFd::new(&stdout, PollFlags::empty())], None)).is_ok() {
+            std::thread::sleep(OWN_END_TIME);
+            sys::end_by(libc::SIGPIPE);
+        }
+    };
+    std::thread::Builder::new().name("output".to_owned()).spawn(watch).map(drop)
 }
 
 /// Waits until the output is on its disk, or the reader of its pipe has taken it. Fails if that reader has ended.

@@ -9,7 +9,7 @@ use anyhow::{Context as _, anyhow, ensure};
 
 use super::args::{PrintArgs, ProgramArgs};
 use super::choice::{fail_at_gaps, read_committed, report_filter, watch_filter};
-use super::output::Stdout;
+use super::output::{self, Stdout};
 use super::paths::{existing_paths, file_to_print};
 use super::pretty::Look;
 use super::status::FOUND_WRONG;
@@ -21,6 +21,7 @@ use crate::fs::names::walk::ExistingPath;
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
 use crate::jobs::stream::{self, Lanes, Request, Start};
+use crate::mount::sys;
 use crate::reader::bounds::Bounds;
 use crate::units::printable::Printable;
 use crate::view::columns::Types;
@@ -50,6 +51,7 @@ impl Stream<'_> {
         if types.is_some() || split.is_some() {
             fail_at_gaps(&mut config.options);
         }
+        sys::keep_large_buffers();
         let (fs, bounds) = self.open(config, split.as_ref())?;
         let mut code = ExitCode::SUCCESS;
         let of_split = split.as_ref().map(Split::path);
@@ -64,6 +66,7 @@ impl Stream<'_> {
         let follows = self.follows || files.iter().any(|file| file.node.follow_start().is_some());
         if follows {
             watch_filter(condition)?;
+            output::end_with_reader()?;
         }
         let request = Request {
             files,

@@ -9,7 +9,7 @@ use anyhow::{bail, ensure};
 use super::args::{Lines, ProgramArgs, TailArgs};
 use super::messages::counted;
 use super::mount;
-use super::output::Stdout;
+use super::output::{self, Stdout};
 use super::paths::{existing_paths, file_to_print, report_invalid_path};
 use super::pretty::{Look, Output};
 use super::status::{missing_path, report_path_error};
@@ -101,6 +101,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     hint.inspect(|hint| eprintln!("topicfs: {hint}"));
     // With no readable file, `-f` would wait for ever.
     if args.follow && !followed.is_empty() {
+        output::end_with_reader()?;
         follow(&fs, followed, titled)?;
         code = ExitCode::FAILURE;
     }

@@ -2,7 +2,7 @@
 //!
 //! The allocator returns large buffers to the system, and getting their pages again takes as long as receiving their bytes.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ type Unused = Mutex<Vec<Vec<u8>>>;
 
 thread_local! {
     static OF_THREAD: OnceCell<Arc<Unused>> = const { OnceCell::new() };
+    static ACCEPTED_LEN: Cell<usize> = const { Cell::new(0) };
 }
 
 /// A buffer that holds an answer.
@@ -34,11 +35,17 @@ pub(crate) fn reuse_buffers() {
     OF_THREAD.with(|own| drop(own.set(unused)));
 }
 
+/// Lets the current thread use any buffer of up to `len` bytes, since it keeps no short answer for long. It then needs fewer buffers.
+pub(crate) fn accept_buffers_up_to(len: usize) {
+    ACCEPTED_LEN.set(len);
+}
+
 /// Returns a buffer of any content, which may be shorter than `len`. It is never much longer, since an answer may be kept for long.
 pub(crate) fn take_buffer(len: usize) -> Vec<u8> {
     let fitting = OF_THREAD.with(|own| {
         let mut unused = own.get()?.lock();
-        let index = unused.iter().rposition(|buffer| (len / 2..=len + len / 4).contains(&buffer.len()))?;
+        let fits = |own: usize| (len / 2..=len + len / 4).contains(&own) || own <= ACCEPTED_LEN.get();
+        let index = unused.iter().rposition(|buffer| fits(buffer.len()))?;
         Some(unused.remove(index))
     });
     fitting.unwrap_or_default()

@@ -137,6 +137,11 @@ impl Cluster {
         *self.shared.context.traffic.lock()
     }
 
+    /// Whether round trips are as short as within a data centre.
+    pub(crate) fn is_near(&self) -> bool {
+        self.shared.context.is_near.load(Ordering::Relaxed)
+    }
+
     pub(super) fn count_produced(&self) {
         self.shared.produced.fetch_add(1, Ordering::AcqRel);
     }

@@ -113,7 +113,9 @@ impl Connection {
             reauthenticated: None,
             used: uptime(),
         };
+        let asked = Instant::now();
         connection.learn_versions()?;
+        connection.context.note_round_trip(asked.elapsed());
         connection.setup = began.elapsed();
         Ok(connection)
     }
@@ -211,6 +213,7 @@ impl Connection {
         let versions = requests.iter().map(|request| self.version_of(request));
         let versions = versions.collect::<Result<Vec<_>, _>>()?;
         let patience = limit.remaining();
+        let asked = Instant::now();
         let mut check = self.begin_check(R::KEY, patience, limit)?;
         if writes(R::KEY) {
             self.end_check(check.take())?;
@@ -234,6 +237,9 @@ impl Connection {
         self.end_check(check)?;
         for (ticket, _) in open {
             answers.push(self.answer::<R>(ticket, patience, heard).map_err(ClientError::in_doubt)?);
+        }
+        if !answers.is_empty() {
+            self.context.note_round_trip(asked.elapsed());
         }
         Ok(answers)
     }

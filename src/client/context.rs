@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -12,10 +13,15 @@ use super::settings::Settings;
 use super::traffic::Traffic;
 use crate::net::socket::{Socket, uptime};
 
+/// Brokers in the same data centre answer a small request sooner.
+const NEAR_ROUND_TRIP: Duration = Duration::from_millis(3);
+
 #[derive(Debug)]
 pub(super) struct Context {
     pub(super) settings: Settings,
     pub(super) traffic: Mutex<Traffic>,
+    /// Whether a broker has answered within [`NEAR_ROUND_TRIP`].
+    pub(super) is_near: AtomicBool,
     /// The id in the first answer that had one.
     cluster_id: OnceLock<String>,
     /// The [`uptime`] at which a connection was last found dead.
@@ -29,6 +35,7 @@ impl Context {
         Self {
             settings,
             traffic: Mutex::default(),
+            is_near: AtomicBool::new(false),
             cluster_id: OnceLock::new(),
             found_dead: Mutex::default(),
             connected: Mutex::default(),
@@ -40,6 +47,10 @@ impl Context {
         let socket = self.settings.route.connect(address, deadline)?;
         self.connected.lock().insert(address.to_owned());
         Ok(socket)
+    }
+
+    pub(super) fn note_round_trip(&self, took: Duration) {
+        self.is_near.fetch_or(took < NEAR_ROUND_TRIP, Ordering::Relaxed);
     }
 
     /// Whether this address has ever accepted a connection.

@@ -94,7 +94,7 @@ pub use transactions::{ActiveProducer, Transaction};
 
 pub(crate) use admin::Intent;
 pub(crate) use altering::ConfigChanges;
-pub(crate) use buffers::{reuse_buffers, share_buffer, take_buffer};
+pub(crate) use buffers::{accept_buffers_up_to, reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
 pub(crate) use produce::Produced;
 pub(crate) use properties::is_client_file;

@@ -35,7 +35,7 @@ use crate::log::source::cluster::{ClusterSource, settings_of};
 use crate::log::source::local::directory::cluster_id;
 use crate::log::source::local::roots::Root;
 use crate::log::source::local::{LocalSource, layouts};
-use crate::log::source::on_demand::OnDemand;
+use crate::log::source::on_demand::{OnDemand, Reads};
 use crate::log::source::services::Services;
 use crate::log::source::spec::{expand, not_a_source, split_spec};
 use crate::log::source::{PartitionInfo, PartitionList, ReadCost, Source};
@@ -308,6 +308,11 @@ impl Catalog {
     /// See [`OnDemand::begin_scan`].
     pub(crate) fn begin_scan(&self) {
         self.on_demand().inspect(|source| source.begin_scan());
+    }
+
+    /// See [`OnDemand::expect`].
+    pub(crate) fn expect(&self, reads: Reads) {
+        self.on_demand().inspect(|source| source.expect(reads));
     }
 
     /// The run that is read, if SOURCE is a backup.

@@ -1,6 +1,7 @@
 //! The program as users meet it: arguments, exit codes, packages, and the commands that the docs show.
 
 mod arguments;
+mod closed_pipes;
 mod commands;
 mod completion;
 pub mod cookbook;

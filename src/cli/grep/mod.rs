@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
-use super::{choice, logging, mount};
+use super::{choice, logging, mount, output};
 use crate::mount::sys::{self, SignalSet};
 use report::Report;
 use request::Request;
@@ -41,6 +41,9 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     report_at_signal(&report)?;
     if args.follow {
         choice::watch_filter(&request.search.query.condition)?;
+    }
+    if args.follow && !args.quiet {
+        output::end_with_reader()?;
     }
     let fs = mount::open(&request.source, &request.config)?;
     fs.source.begin_scan();

@@ -12,6 +12,7 @@ use crate::log::partition::ALL_OFFSETS;
 use crate::units::{Offset, Period};
 use crate::view::find::passing::Passing;
 use crate::view::formats::format::Format;
+use crate::view::scope::Isolation;
 
 impl Fs {
     /// Returns the `log` of a topic, also of `TOPIC@decoded`. `None` for any other path.
@@ -118,6 +119,15 @@ impl Node {
             Self::OfAll(_, AllItem::Records(records)) => records.kind == AllKind::Log,
             _ => false,
         }
+    }
+
+    /// Whether a reader of this file needs each batch once. A committed reader first looks ahead for the markers.
+    pub(crate) fn takes_one_pass(&self) -> bool {
+        let (Self::Of(PartitionKey { isolation, .. }, _) | Self::OfAll(AllKey { isolation, .. }, _)) = self
+        else {
+            return false;
+        };
+        self.is_log() && *isolation == Isolation::ReadUncommitted
     }
 
     pub(crate) const fn is_table(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Resolves, expands, lists and reads paths without a mount, for `topicfs ls`, `cat` and `tail`.
 
+use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::ops::Range;
 
@@ -140,7 +141,8 @@ impl Fs {
         node: &Node,
         mut write: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ReadError> {
-        const PIECE: usize = 1024 * 1024;
+        /// A piece stays in the processor's cache, and a pipe has room for several.
+        const PIECE: usize = 256 * 1024;
         let content = self.content(0, node)?;
         self.check_gaps(node, Moment::Start)?;
         let (mut at, reader) = (0, Reader::default());
@@ -326,6 +328,18 @@ pub enum ReadError {
     /// The destination can't be written.
     #[error("{0}")]
     Write(std::io::Error),
+}
+
+/// Whether the files of a pattern have other partitions than each other, and than any files of the `later` patterns.
+pub(crate) fn are_apart(files: &[ExistingPath], later: &[String]) -> bool {
+    let topics =
+        HashSet::<_>::from_iter(files.iter().filter_map(|file| file.node.topic()).map(|topic| &**topic));
+    let partitions = HashSet::<_>::from_iter(
+        files.iter().filter_map(|file| file.node.partition()).map(|key| (&key.topic, &key.label)),
+    );
+    let mut later_topics = later.iter().filter_map(|pattern| components(pattern).next());
+    (topics.len() == files.len() || partitions.len() == files.len())
+        && !later_topics.any(|name| is_pattern(name) || topics.contains(ViewName::parse(name).label))
 }
 
 fn is_pattern(component: &str) -> bool {

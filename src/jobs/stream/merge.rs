@@ -9,7 +9,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::io;
 
 use super::lanes::Section;
-use super::rendering::{BEFORE_ALL, Rendered};
+use super::rendering::{BEFORE_ALL, Rendered, max_turn_bytes, turn_bytes};
 use crate::jobs::bookmark::Step;
 use crate::units::Timestamp;
 
@@ -87,11 +87,15 @@ impl<'a> Merge<'a> {
         self.queues[lane].is_open = false;
     }
 
-    pub(super) fn waiting_bytes(&self, lane: usize) -> usize {
-        self.queues[lane].bytes
+    /// Whether one of so many lanes may have another turn. A single long turn is no obstacle, or large batches would leave
+    /// only one lane to read at a time.
+    pub(super) fn has_room(&self, lane: usize, lanes: usize) -> bool {
+        let Queue { turns, bytes, .. } = &self.queues[lane];
+        *bytes <= if turns.len() == 1 { max_turn_bytes(lanes) } else { turn_bytes(lanes) }
     }
 
-    pub(super) fn add(&mut self, lane: usize, rendered: Rendered, step: Step) {
+    pub(super) fn add(&mut self, lane: usize, mut rendered: Rendered, step: Step) {
+        rendered.text.shrink_to_fit();
         self.queues[lane].bytes += rendered.memory_bytes();
         self.queues[lane].turns.push_back((rendered, step));
         self.rank(lane);

@@ -19,6 +19,9 @@ use crate::view::records::visible::{BatchDamage, Visible};
 const ROUND_BYTES: usize = 32 << 20;
 const MIN_TURN_BYTES: usize = 8 << 10;
 const MAX_TURN_BYTES: usize = 2 << 20;
+/// Between two batches a turn ends sooner, since nothing has to be unpacked again.
+const USUAL_ROUND_BYTES: usize = 6 << 20;
+const MIN_USUAL_TURN_BYTES: usize = 32 << 10;
 pub(super) const BEFORE_ALL: Timestamp = Timestamp(i64::MIN);
 
 pub(super) struct Rendering<'a> {
@@ -53,6 +56,7 @@ pub(super) struct Rendered {
     pub(super) transactions: Vec<TxnEvent>,
     unfinished: Option<Offset>,
     turn_bytes: usize,
+    max_bytes: usize,
 }
 
 /// A chosen record. In a format of whole batches, a batch with any.
@@ -80,6 +84,7 @@ impl Work for Rendering<'_> {
     }
 
     fn begin(&self, partitions: usize) -> Rendered {
+        let lanes = self.sharing.unwrap_or(partitions);
         Rendered {
             hits: Vec::new(),
             text: Vec::new(),
@@ -88,7 +93,8 @@ impl Work for Rendering<'_> {
             first_time: None,
             transactions: Vec::new(),
             unfinished: None,
-            turn_bytes: turn_bytes(self.sharing.unwrap_or(partitions)),
+            turn_bytes: turn_bytes(lanes),
+            max_bytes: max_turn_bytes(lanes),
         }
     }
 
@@ -140,6 +146,15 @@ impl Work for Rendering<'_> {
 
 /// Returns the output that each of so many lanes may have in a turn.
 pub(super) fn turn_bytes(lanes: usize) -> usize {
+    (USUAL_ROUND_BYTES / lanes.max(1)).max(MIN_USUAL_TURN_BYTES).min(share_of_round(lanes))
+}
+
+/// Returns the output with which a turn ends even within a batch.
+pub(super) fn max_turn_bytes(lanes: usize) -> usize {
+    2 * share_of_round(lanes)
+}
+
+fn share_of_round(lanes: usize) -> usize {
     (ROUND_BYTES / lanes.max(1)).clamp(MIN_TURN_BYTES, MAX_TURN_BYTES)
 }
 
@@ -171,7 +186,7 @@ impl Rendering<'_> {
         let may_wait = self.order == Order::Interleaved || lane.records.view.partition.makes_segments();
         let may_stop_within = may_wait && !format.is_of_batches();
         for record in records.filter(|record| lane.records.filter.passes(renderer, record)) {
-            if may_stop_within && out.memory_bytes() >= 2 * out.turn_bytes {
+            if may_stop_within && out.memory_bytes() >= out.max_bytes {
                 out.unfinished = Some(record.offset);
                 break;
             }

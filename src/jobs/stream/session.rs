@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use super::lanes::{self, Lane, Lanes};
 use super::last;
 use super::merge::{Merge, Sink};
-use super::rendering::{Rendered, Rendering, Shape, turn_bytes};
+use super::rendering::{Rendered, Rendering, Shape};
 use super::request::{Request, Start};
 use super::verdict::Verdict;
 use crate::fs::gaps;
@@ -18,6 +18,7 @@ use crate::jobs::bookmark::{Bookmark, Step};
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
 use crate::log::gap::Gap;
+use crate::log::source::on_demand::Reads;
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
@@ -63,6 +64,12 @@ pub(crate) fn run(
         return Ok(verdict.faults.finish());
     }
     fs.source.begin_scan();
+    // The search for the last records reads them twice. A table for a program is filled faster from large fetches.
+    let takes_one_pass =
+        matches!((files, request.start), ([file], Start::After(_)) if file.node.takes_one_pass());
+    if takes_one_pass && !request.follows && !request.is_for_program() {
+        fs.source.expect(Reads::Once);
+    }
     // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
     let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section())
         && !lanes.iter().any(|lane| lane.format.is_of_batches());
@@ -203,12 +210,11 @@ impl Session<'_> {
     /// A partition that is ahead of the others gets no turn.
     fn read_wave(&mut self, mut pieces: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
         let work = Rendering { sharing: Some(pieces.len()), ..*self.work };
-        let most_waiting = 2 * turn_bytes(pieces.len());
+        let lanes = pieces.len();
         let mut endless = Vec::new();
         while !pieces.is_empty() && !self.is_done() {
-            let mut due = Vec::from_iter(
-                pieces.extract_if(.., |piece| self.merge.waiting_bytes(piece.lane) <= most_waiting),
-            );
+            let mut due =
+                Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
             rounds::round(self.fs, &work, &mut due, self)?;
             for piece in due {
                 match piece.progress {

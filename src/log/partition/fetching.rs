@@ -12,7 +12,7 @@ use crate::log::files::horizon::Horizon;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
 use crate::log::side_by_side::Crew;
-use crate::log::source::on_demand::{Detail, OnDemand};
+use crate::log::source::on_demand::{Detail, OnDemand, Reads};
 use crate::units::Offset;
 
 /// The offsets of any log.
@@ -157,6 +157,15 @@ impl Partition {
     /// See [`OnDemand::release`].
     pub(crate) fn release(&self, offsets: Range<Offset>) {
         self.on_demand().inspect(|source| source.release(&self.info, offsets));
+    }
+
+    /// Like [`Self::release`], for the reader of a file, which in a mount others may read too.
+    pub(crate) fn release_if_read_once(&self, offsets: Range<Offset>) {
+        if self.on_demand().is_some_and(|source| source.expected_reads() == Reads::Once) {
+            self.release(offsets);
+            // Only a mount has caches to clear of these segments.
+            self.shared.listings.take_gone();
+        }
     }
 
     /// Returns the segments that may have these offsets, up to the current end of the log. `listed` is the caller's listing. The

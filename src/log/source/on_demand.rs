@@ -52,6 +52,14 @@ pub trait OnDemand {
     /// are known.
     fn begin_scan(&self) {}
 
+    /// Says how often the process needs the records that it reads from now on.
+    fn expect(&self, _reads: Reads) {}
+
+    /// Returns the last value of [`Self::expect`].
+    fn expected_reads(&self) -> Reads {
+        Reads::Repeated
+    }
+
     /// Says that all records must come from the source itself, and that none may stay in the cache.
     fn bypass_cache(&self) {}
 
@@ -63,6 +71,15 @@ pub trait OnDemand {
 
     /// Notes what the [`caller`] does. One answer of the source serves a whole walk over directories.
     fn note_visit(&self, visit: Visit<'_>);
+}
+
+/// How often a process needs a fetched record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reads {
+    /// Its readers never go back, and go on with the offsets that are known. The cache may be skipped where it would slow them.
+    Once,
+    /// Any record may be read again.
+    Repeated,
 }
 
 /// The values to request for each partition when many are read together.

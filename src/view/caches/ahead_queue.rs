@@ -1,11 +1,11 @@
 //! The queue of blocks that are rendered ahead of readers, and the limit for their memory.
 
+use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::log::background::{Kind, Queue};
-use crate::log::segment::SegmentUid;
 
 /// The memory for blocks that are rendered ahead of all readers.
 const MAX_BYTES: usize = 16 * 1024 * 1024;
@@ -54,15 +54,15 @@ impl Ahead {
         Some(Reservation { len, all_bytes: self.bytes.clone() })
     }
 
-    /// Queues the rendering of a block of `segment`. Returns whether there is a thread for it.
-    pub(in crate::view) fn add(&self, segment: SegmentUid, render: impl FnOnce() + Send + 'static) -> bool {
-        self.queue.try_run(segment, render)
+    /// Queues the rendering of a block. `label` names its segment or topic. Returns whether there is a thread for it.
+    pub(in crate::view) fn add(&self, label: impl Hash, render: impl FnOnce() + Send + 'static) -> bool {
+        self.queue.try_run(label, render)
     }
 
-    /// Renders the next queued block of `segment`. Returns whether there was one. Blocks of other segments may be on a
+    /// Renders the next queued block with this label. Returns whether there was one. Other blocks may be on a
     /// disk that doesn't answer.
-    pub(in crate::view) fn help(&self, segment: SegmentUid) -> bool {
-        self.queue.help(segment)
+    pub(in crate::view) fn help(&self, label: impl Hash) -> bool {
+        self.queue.help(label)
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use crate::format::batch::Batch;
 use crate::format::record::Record;
 use crate::log::segment::times::TimeMatch;
+use crate::units::Timestamp;
 use crate::view::caches::spool::Spool;
 use crate::view::formats::format::Format;
 use crate::view::formats::renderer::Renderer;
@@ -41,7 +42,33 @@ impl Rendered {
         Ok(())
     }
 
+    /// Makes room for `len` more bytes.
+    pub(in crate::view) fn reserve(&mut self, len: usize) {
+        self.bytes.reserve(len);
+    }
+
+    pub(in crate::view) fn shrink_to_fit(&mut self) {
+        self.bytes.shrink_to_fit();
+    }
+
+    /// The length of the records that are not taken yet.
+    pub(in crate::view) fn untaken_len(&self) -> usize {
+        self.span().map_or(0, |(_, span)| self.len() - span.start)
+    }
+
+    /// The number of records, including taken ones.
+    pub(in crate::view) const fn count(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Keeps the first `count` records.
+    pub(in crate::view) fn truncate(&mut self, count: usize) {
+        self.records.truncate(count);
+        self.bytes.truncate(self.records.last().map_or(0, |(_, end)| *end));
+    }
+
     /// Renders a record and adds it.
+    #[inline]
     pub(in crate::view) fn push_record(
         &mut self,
         renderer: &Renderer,
@@ -102,9 +129,24 @@ impl Rendered {
 
     /// Takes the next record.
     pub(in crate::view) fn take(&mut self) -> io::Result<Option<(TimeMatch, &[u8])>> {
-        let Some((timed, span)) = self.span() else { return Ok(None) };
-        let bytes = self.bytes.get(span, &mut self.scratch)?;
-        self.index += 1;
+        self.take_while(0, |_| false)
+    }
+
+    /// Takes the next record, and those after it whose timestamps pass `is_due`, within `max_len` bytes. Returns the last one, and
+    /// the bytes of all.
+    #[inline]
+    pub(in crate::view) fn take_while(
+        &mut self,
+        max_len: usize,
+        is_due: impl Fn(Timestamp) -> bool,
+    ) -> io::Result<Option<(TimeMatch, &[u8])>> {
+        let Some((_, Range { start, .. })) = self.span() else { return Ok(None) };
+        let later = self.records[self.index + 1..].iter();
+        let last = self.index
+            + later.take_while(|(timed, end)| is_due(timed.timestamp) && end - start <= max_len).count();
+        let (timed, end) = self.records[last];
+        let bytes = self.bytes.get(start..end, &mut self.scratch)?;
+        self.index = last + 1;
         Ok(Some((timed, bytes)))
     }
 

@@ -67,6 +67,24 @@ impl Spool {
         Ok(())
     }
 
+    pub(super) fn reserve(&mut self, len: usize) {
+        self.rest.reserve_exact(len);
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.rest.shrink_to_fit();
+    }
+
+    /// Keeps the first `len` bytes.
+    pub(super) fn truncate(&mut self, len: usize) {
+        if len < self.written {
+            // The file can only grow at its end, so it takes no more bytes.
+            self.written = len;
+            self.files = None;
+        }
+        self.rest.truncate(len - self.written);
+    }
+
     /// Appends a record in `format`.
     #[inline]
     pub(in crate::view) fn push_record(
@@ -86,6 +104,7 @@ impl Spool {
     }
 
     /// Returns the bytes `part`, which must exist. Reads them into `scratch` unless they are in memory.
+    #[inline]
     pub(in crate::view) fn get<'a>(
         &'a self,
         part: Range<usize>,

@@ -11,8 +11,10 @@
 //! | module | content |
 //! |---|---|
 //! | `reader` | merges the records of one round, in limited memory |
+//! | `ahead` | renders a partition on other threads, for a reader of the whole log |
 //! | `positions` | the places from which a read can continue |
 
+mod ahead;
 mod positions;
 mod reader;
 mod share;
@@ -24,7 +26,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 
 use crate::log::LogError;
@@ -47,6 +49,8 @@ use crate::view::scope::Effort;
 /// After the first [`UNLIMITED_ROUNDS`] rounds of a file, at most one round begins in this time.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const UNLIMITED_ROUNDS: usize = 1000;
+/// The most bytes of consecutive records that are copied at once. No checkpoint can lie between them.
+const MAX_RUN_BYTES: usize = 64 * 1024;
 
 /// A file with the merged records of several partitions.
 #[derive(Debug)]
@@ -166,12 +170,19 @@ impl Merged {
         let mut skip = at - reader.position();
         let rest_len = copy_part(&reader.left, &mut skip, goal, out).len();
         reader.left.advance(reader.left.len() - rest_len);
+        if reader.left.is_empty() {
+            // An empty rest would keep the memory of its record.
+            reader.left = Bytes::new();
+        }
         while out.len() < goal {
-            let mut rest = Vec::new();
-            let put =
-                |bytes: &[u8]| memory::copy(copy_part(bytes, &mut skip, goal, out)).map(|copy| rest = copy);
-            match self.next(&mut reader, put) {
-                Ok(Some(_)) => reader.left = rest.into(),
+            let mut rest = None;
+            let max_len = to_index(skip).saturating_add(goal - out.len());
+            let put = |bytes: &[u8]| match copy_part(bytes, &mut skip, goal, out) {
+                [] => Ok(()),
+                bytes => memory::copy(bytes).map(|copy| rest = Some(copy)),
+            };
+            match self.next(&mut reader, max_len.min(MAX_RUN_BYTES), put) {
+                Ok(Some(_)) => rest.into_iter().for_each(|rest| reader.left = rest.into()),
                 Ok(None) => break,
                 // Return the bytes before the damage first. The next read will fail.
                 Err(ViewError::Damaged { .. }) if out.len() > begun => return Ok(()),
@@ -197,7 +208,7 @@ impl Merged {
     /// If a partition can't be read.
     pub fn first(&self, count: u64) -> Result<Arc<[Offset]>, ViewError> {
         let (mut reader, mut left) = (self.reader_at(0), count);
-        while left > 0 && self.next(&mut reader, |_| Ok(()))?.is_some() {
+        while left > 0 && self.next(&mut reader, 0, |_| Ok(()))?.is_some() {
             left -= 1;
         }
         Ok(reader.offsets().collect())
@@ -210,7 +221,7 @@ impl Merged {
     pub fn last(&self, count: u64) -> Result<Arc<[Offset]>, ViewError> {
         let mut reader = self.reader_at(0);
         let mut last = VecDeque::new();
-        while let Some(given) = self.next(&mut reader, |_| Ok(()))? {
+        while let Some(given) = self.next(&mut reader, 0, |_| Ok(()))? {
             last.push_back(given);
             if last.len() as u64 > count {
                 last.pop_front();
@@ -229,11 +240,11 @@ impl Merged {
         self.positions.lock().reader_at(at, || self.shares())
     }
 
-    /// Passes the bytes of the next record to `put`. Returns the index of its partition and its offset, or
-    /// `None` at the end of the file.
+    /// Like [`Reader::take`], but goes on in the next round. Returns `None` at the end of the file.
     fn next(
         &self,
         reader: &mut Reader,
+        max_len: usize,
         put: impl FnOnce(&[u8]) -> io::Result<()>,
     ) -> Result<Option<(usize, Offset)>, ViewError> {
         while reader.is_between_rounds() {
@@ -241,7 +252,7 @@ impl Merged {
             self.positions.lock().note_round_start(reader);
             reader.begin_round(&round, &self.shares())?;
         }
-        let taken = reader.take(put)?;
+        let taken = reader.take(max_len, put)?;
         if reader.at >= reader.next_checkpoint {
             self.positions.lock().add_checkpoint(reader);
         }

@@ -29,6 +29,8 @@ pub struct Problems {
 #[derive(Debug, Default)]
 struct KnownProblems {
     kept: BTreeMap<(PathBuf, Position), Problem>,
+    /// These were logged already, and will probably be found again.
+    forgotten: BTreeMap<(PathBuf, Position), Problem>,
     left_out: u64,
 }
 
@@ -46,8 +48,14 @@ impl Problems {
 
     /// Removes the problems of `segment` from `position` on, before it is read again.
     pub fn forget_from(&self, segment: &Segment, position: Position) {
-        let mut found = self.found.lock();
-        found.kept.retain(|(path, at), _| *path != segment.path || *at < position);
+        let KnownProblems { kept, forgotten, .. } = &mut *self.found.lock();
+        kept.retain(|key, problem| {
+            let stays = key.0 != segment.path || key.1 < position;
+            if !stays && forgotten.len() < MAX_KEPT {
+                forgotten.insert(key.clone(), problem.clone());
+            }
+            stays
+        });
     }
 
     /// Whether no problem was found.
@@ -104,7 +112,8 @@ impl Problems {
             found.left_out += 1;
             return false;
         }
-        found.kept.insert(key, problem.clone()).as_ref() != Some(problem)
+        let forgotten = found.forgotten.remove(&key);
+        found.kept.insert(key, problem.clone()).or(forgotten).as_ref() != Some(problem)
     }
 
     pub(super) fn note(&self, problem: &Problem) {

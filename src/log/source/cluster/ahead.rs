@@ -12,6 +12,7 @@ use parking_lot::MutexGuard;
 
 use crate::log::source::cluster::answers::{Need, Question};
 use crate::log::source::cluster::failures::Failure;
+use crate::log::source::cluster::held;
 use crate::log::source::cluster::offsets::Patience;
 use crate::log::source::cluster::outages::CHECK_INTERVAL;
 use crate::log::source::cluster::partition::{ClusterPartition, State};
@@ -57,7 +58,10 @@ impl State {
         // When other partitions have ended, fewer runs lie between two of this reader, and it gets their share.
         let entered = shared.entered_runs.fetch_add(1, Ordering::Relaxed);
         let side_by_side = entered - std::mem::replace(&mut reader.entered, entered);
-        let share = shared.max_fetch_bytes(usize::try_from(side_by_side).unwrap_or(usize::MAX));
+        // The distance varies by chance, and runs in memory have no room for that.
+        let lasting = if shared.skips_cache() { reader.side_by_side * 7 / 8 } else { 0 };
+        reader.side_by_side = side_by_side.max(lasting);
+        let share = shared.max_fetch_bytes(usize::try_from(reader.side_by_side).unwrap_or(usize::MAX));
         let most =
             reader.max_fetch_bytes.max(if has_read_on { share.min(2 * reader.fetch_bytes) } else { 0 });
         reader.fetch_bytes = doubled.clamp(MIN_FETCH_BYTES, most);
@@ -88,7 +92,8 @@ impl Start {
 impl Shared {
     /// Returns the limit for the bytes that are fetched ahead of one program.
     pub(super) fn ahead_bytes(&self) -> u64 {
-        MAX_AHEAD_BYTES.min(self.cache.capacity() / 4)
+        let most = if self.skips_cache() { held::AHEAD_BYTES } else { MAX_AHEAD_BYTES };
+        most.min(self.cache.capacity() / 4)
     }
 
     /// Returns the largest size of a fetch, if this many partitions are read side by side.
@@ -170,6 +175,9 @@ impl Shared {
     pub(super) fn read_on(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) {
         self.expect_reader(partition, offsets);
         self.enter_run(partition, offsets);
+        if self.skips_cache() {
+            held::free_passed(&partition.state.lock().runs, offsets.start);
+        }
     }
 
     fn enter_run(self: &Arc<Self>, partition: &Arc<ClusterPartition>, offsets: &Range<Offset>) {
@@ -226,6 +234,7 @@ impl Shared {
         wants.retain(|(partition, offsets)| {
             offsets.start < offsets.end.min(partition.state.lock().offsets().end)
         });
+        self.held.note_partitions(wants.len());
         let max_fetch_bytes = self.max_fetch_bytes(wants.len());
         // The first runs of all partitions should fit into one answer of each broker.
         let all_bytes = self.answer_bytes() * self.cluster.last_metadata().brokers.len() as u64;

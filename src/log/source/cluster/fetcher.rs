@@ -4,10 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::client::{BrokerId, ClientError, FetchOptions, FetchPosition, Fetched};
+use crate::client::{BrokerId, ClientError, FetchOptions, FetchPosition, Fetched, accept_buffers_up_to};
 use crate::log::source::cluster::answers::Need;
 use crate::log::source::cluster::check::Doubt;
 use crate::log::source::cluster::failures::{Failure, is_out_of_range};
+use crate::log::source::cluster::held;
 use crate::log::source::cluster::intake::{Keep, Position};
 use crate::log::source::cluster::log_end::SilentEnd;
 use crate::log::source::cluster::partition::{ClusterPartition, State};
@@ -87,7 +88,8 @@ impl Shared {
     /// Returns the largest size of one answer.
     pub(super) fn answer_bytes(&self) -> u64 {
         let brokers = self.cluster.last_metadata().brokers.len().max(1) as u64;
-        (ALL_ANSWERS_BYTES / (2 * brokers)).clamp(MIN_ANSWER_BYTES, MAX_ANSWER_BYTES)
+        let most = if self.reads_once_nearby() { held::ANSWER_BYTES } else { MAX_ANSWER_BYTES };
+        (ALL_ANSWERS_BYTES / (2 * brokers)).clamp(MIN_ANSWER_BYTES, most)
     }
 
     /// Returns the options of a fetch that waits for records.
@@ -103,6 +105,8 @@ impl Shared {
         partitions: Vec<Arc<ClusterPartition>>,
     ) {
         let max_bytes = self.answer_bytes();
+        let copies_runs = self.skips_cache() || self.reads_once_nearby() && !self.cache.is_off();
+        accept_buffers_up_to(if copies_runs { 2 * held::ANSWER_BYTES as usize } else { 0 });
         let (saved, jobs) = self.load_saved_runs(broker, self.plan(partitions, max_bytes));
         self.end_jobs(saved.into_iter().map(|job| (job, Next::Continue)));
         if jobs.is_empty() {
@@ -136,7 +140,7 @@ impl Shared {
             (job, next)
         }));
         // Meanwhile the readers go on, and the second thread sends the next request.
-        new_runs.into_iter().for_each(|run| self.save_new_run(run));
+        self.keep_new_runs(new_runs, before.bytes);
     }
 
     /// Chooses the wants for one answer, the urgent ones first. The others are left to the second thread.

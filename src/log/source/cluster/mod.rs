@@ -13,6 +13,7 @@
 //! | `sweep`, `walks` | recognise programs that read or list one partition after the other |
 //! | `topics`, `partition` | the list of partitions; the state of one topic, and of one partition |
 //! | `outages`, `sizes`, `followed` | the brokers that don't answer; the sizes on their disks; the partitions that are followed |
+//! | `held` | the runs that stay in memory for a command that reads once |
 //! | `shared` | all of that state together. The modules below add methods to it |
 //! | `queues` | the threads of each broker, and the pauses between attempts |
 //! | `offsets` | requests for offsets, and which partitions share one |
@@ -34,6 +35,7 @@ mod fetcher;
 mod files;
 mod followed;
 mod following;
+mod held;
 mod intake;
 mod log_end;
 mod lost;
@@ -80,7 +82,7 @@ use crate::log::source::cluster::offsets::Patience;
 use crate::log::source::cluster::partition::{Bounds, ClusterPartition, Listed};
 use crate::log::source::cluster::runs::Run;
 use crate::log::source::cluster::shared::Shared;
-use crate::log::source::on_demand::{Detail, OnDemand, Visit};
+use crate::log::source::on_demand::{Detail, OnDemand, Reads, Visit};
 use crate::log::source::services::Services;
 use crate::log::source::spec::not_a_source;
 use crate::log::source::{
@@ -358,6 +360,14 @@ impl OnDemand for ClusterSource {
         self.shared.cache.limit_to_share();
     }
 
+    fn expect(&self, reads: Reads) {
+        self.shared.reads_once.store(reads == Reads::Once, Ordering::Relaxed);
+    }
+
+    fn expected_reads(&self) -> Reads {
+        if self.shared.reads_once.load(Ordering::Relaxed) { Reads::Once } else { Reads::Repeated }
+    }
+
     fn bypass_cache(&self) {
         self.shared.cache.bypass();
     }
@@ -366,6 +376,9 @@ impl OnDemand for ClusterSource {
         let partition = self.shared.partition(info);
         let mut state = partition.state.lock();
         state.version += u64::from(state.runs.release(&offsets));
+        if self.shared.skips_cache() {
+            held::free_passed(&state.runs, offsets.end);
+        }
     }
 
     fn estimated_len(&self, segment: &SegmentInfo) -> u64 {

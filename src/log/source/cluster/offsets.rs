@@ -93,7 +93,7 @@ impl Shared {
             state.bounds.is_some() && !state.is_suspect
         };
         // A scan comes back to each partition after a pause, and would lose a round trip each time.
-        if is_known && self.is_scan.load(Ordering::Relaxed) {
+        if is_known && (self.is_scan.load(Ordering::Relaxed) || self.reads_once.load(Ordering::Relaxed)) {
             return self.term_of(partition).map(drop).ok_or_else(Failure::gone);
         }
         match self.ask(partition, Question::Bounds, if is_known { Patience::Short } else { patience }) {

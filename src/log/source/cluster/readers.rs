@@ -24,6 +24,8 @@ pub(super) struct Reader {
     pub(super) max_fetch_bytes: u64,
     /// The value of [`Shared::entered_runs`](super::shared::Shared::entered_runs) when it came to its run.
     pub(super) entered: u64,
+    /// About so many runs of all partitions are read for each one of its own.
+    pub(super) side_by_side: u64,
     /// Whether it reads other partitions side by side, and none of them has needed a second run yet.
     pub(super) is_in_step: bool,
 }
@@ -54,6 +56,7 @@ impl Reader {
             fetch_bytes,
             max_fetch_bytes,
             entered: 0,
+            side_by_side: 0,
             is_in_step: false,
         }
     }

@@ -48,8 +48,17 @@ impl Shared {
         Some(NewRun { partition: at.partition.clone(), run, bytes, has_share })
     }
 
+    /// Saves the runs of an answer with `len` bytes, or leaves them in memory.
+    pub(super) fn keep_new_runs(&self, runs: Vec<NewRun>, len: u64) {
+        if self.skips_cache() && (self.cache.is_off() || self.held.count(len)) {
+            self.held.add(&Vec::from_iter(runs.into_iter().map(|new| new.run)), &self.cache);
+        } else {
+            runs.into_iter().for_each(|run| self.save_new_run(run));
+        }
+    }
+
     /// Moves the batches of a run from memory to the cache.
-    pub(super) fn save_new_run(&self, NewRun { partition, run, bytes, has_share }: NewRun) {
+    fn save_new_run(&self, NewRun { partition, run, bytes, has_share }: NewRun) {
         if has_share {
             *run.stored.lock() = self.save(&partition, &run, &bytes).into();
         } else if Arc::strong_count(&run) > 1 {

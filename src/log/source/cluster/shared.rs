@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Condvar, Mutex, RwLock};
 
@@ -11,6 +11,7 @@ use crate::client::Cluster;
 use crate::format::batch::Limits;
 use crate::log::cache::DiskCache;
 use crate::log::source::cluster::followed::Followed;
+use crate::log::source::cluster::held::Held;
 use crate::log::source::cluster::outages::Outages;
 use crate::log::source::cluster::partition::{ClusterPartition, Term};
 use crate::log::source::cluster::queues::Queues;
@@ -38,6 +39,9 @@ pub(super) struct Shared {
     pub(super) is_closed: AtomicBool,
     /// See [`OnDemand::begin_scan`](crate::log::source::on_demand::OnDemand::begin_scan).
     pub(super) is_scan: AtomicBool,
+    /// See [`Reads::Once`](crate::log::source::on_demand::Reads::Once).
+    pub(super) reads_once: AtomicBool,
+    pub(super) held: Held,
     /// Set once a broker has sent the same records in other batches, see [`recut`](super::recut).
     pub(super) cuts_anew: AtomicBool,
     /// Like `cuts_anew`, when the earlier records were no longer there to compare.
@@ -81,9 +85,20 @@ impl Shared {
             walks: Walks::default(),
             is_closed: AtomicBool::new(false),
             is_scan: AtomicBool::new(false),
+            reads_once: AtomicBool::new(false),
+            held: Held::default(),
             entered_runs: AtomicU64::new(0),
             saving: RwLock::default(),
         }
+    }
+
+    /// Whether a long read keeps its batches in memory. The reader of a far cluster waits for the network, and has time to fill the cache.
+    pub(super) fn skips_cache(&self) -> bool {
+        self.reads_once_nearby() && !self.held.is_too_wide()
+    }
+
+    pub(super) fn reads_once_nearby(&self) -> bool {
+        self.reads_once.load(Ordering::Relaxed) && self.cluster.is_near()
     }
 
     /// Returns the term of a partition in the newest metadata; `None` if its topic was deleted, or created again.

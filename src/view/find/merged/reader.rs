@@ -15,6 +15,7 @@ use crate::units::{Offset, Timestamp};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
 use crate::view::find::filtered::RecordWalk;
+use crate::view::find::merged::ahead::{Chunks, Next};
 use crate::view::find::merged::share::{Share, announce_shares};
 
 /// Up to this weight of rendered records, a reader renders whole blocks. Beyond it, each partition may take an equal part
@@ -22,6 +23,10 @@ use crate::view::find::merged::share::{Share, announce_shares};
 const WHOLE_BLOCKS_WEIGHT: usize = 32 * 1024 * 1024;
 /// Each partition may take at least this weight, since a block is read again for each of its parts.
 const MIN_PART_WEIGHT: usize = 16 * 1024;
+/// Nothing is rendered ahead before this position, so that `head` stays cheap.
+const AHEAD_FROM: u64 = 1024 * 1024;
+/// After so many loads in a row, a partition has most of the records.
+const LONG_STREAK: usize = 16;
 
 /// The shares that have new records in a round: the index of each, and the offset at which the round ends there.
 pub(super) type Round = Arc<[(usize, Offset)]>;
@@ -43,6 +48,8 @@ pub(super) struct Reader {
     heads: BinaryHeap<Reverse<(Timestamp, usize)>>,
     /// The weight of the rendered records of all cursors.
     weight: usize,
+    /// The index of the partition that was loaded last, and how often in a row.
+    streak: (usize, usize),
 }
 
 /// The position in one partition.
@@ -55,6 +62,10 @@ struct Cursor {
     previous_end: Offset,
     /// The end of this round.
     end: Offset,
+    /// Stands in for `walk` in the first round of a reader that has begun with the log.
+    chunks: Option<Arc<Chunks>>,
+    /// Whether the chunks after `rendered` were asked for.
+    has_asked_ahead: bool,
     walk: RecordWalk,
     rendered: Option<Rendered>,
 }
@@ -81,6 +92,7 @@ impl Reader {
             cursors: cursors.map(|(share, next)| Cursor::new(share, *next)).collect(),
             heads: BinaryHeap::new(),
             weight: 0,
+            streak: (0, 0),
         }
     }
 
@@ -114,9 +126,14 @@ impl Reader {
         self.next_round += 1;
         let joined = shares.iter().skip(self.cursors.len());
         self.cursors.extend(joined.map(|share| Cursor::new(share, share.range().start)));
+        let max_weight = self.equal_part();
         for (index, end) in round.iter() {
             let cursor = &mut self.cursors[*index];
             (cursor.previous_end, cursor.end) = (cursor.end, *end);
+            if self.at == 0 && cursor.share.is_whole_log()? {
+                let chunks = Chunks::new(cursor.share.clone(), cursor.next..*end, round.len(), max_weight);
+                cursor.chunks = Some(Arc::new(chunks));
+            }
         }
         let cursors = round.iter().map(|(index, _)| &self.cursors[*index]);
         let unfinished = cursors.filter(|cursor| cursor.next < cursor.end);
@@ -124,50 +141,56 @@ impl Reader {
         round.iter().try_for_each(|(index, _)| self.push_head(*index))
     }
 
-    /// Passes the bytes of the round's next record to `put`. Returns the index of its partition and its offset. The
-    /// reader must not be between rounds.
+    /// Passes the bytes of the round's next record to `put`, with those of its partition that follow it within `max_len` bytes.
+    /// Returns the index of the partition, and the last offset. The reader must not be between rounds.
     pub(super) fn take(
         &mut self,
+        max_len: usize,
         put: impl FnOnce(&[u8]) -> io::Result<()>,
     ) -> Result<(usize, Offset), ViewError> {
         let index = self.heads.pop().map_or(0, |Reverse((_, index))| index);
         if self.cursors[index].rendered.is_none() {
             self.load(index)?;
         }
+        if self.at >= AHEAD_FROM {
+            self.cursors[index].render_ahead();
+        }
         let Cursor { share, next, rendered, .. } = &mut self.cursors[index];
         let failed = |error| share.records.error(error);
-        let taken = rendered.as_mut().map_or(Ok(None), Rendered::take).map_err(failed)?;
-        let (timed, bytes) = taken.ok_or_else(|| share.partition().stale())?;
+        let rival = self.heads.peek().map(|Reverse(rival)| *rival);
+        let filter = &share.records.passing().filter;
+        let is_due = |timestamp| rival.is_none_or(|rival| (filter.merge_time(timestamp), index) < rival);
+        let taken = rendered.as_mut().map_or(Ok(None), |rendered| rendered.take_while(max_len, is_due));
+        let (timed, bytes) = taken.map_err(failed)?.ok_or_else(|| share.partition().stale())?;
         put(bytes).map_err(failed)?;
         self.at += bytes.len() as u64;
         *next = timed.offset.next();
-        self.push_head(index)?;
+        match rendered.as_ref().and_then(Rendered::head) {
+            Some(head) => self.heads.push(Reverse((filter.merge_time(head.timestamp), index))),
+            None => self.push_head(index)?,
+        }
         Ok((index, timed.offset))
     }
 
-    /// Adds the next record of a partition to the heap, if this round has one.
+    /// Renders the next records of a partition, and adds the first one to the heap, if this round has one.
     fn push_head(&mut self, index: usize) -> Result<(), ViewError> {
-        if let Some(head) = self.cursors[index].rendered.as_ref().and_then(Rendered::head) {
-            self.heads.push(Reverse((
-                self.cursors[index].share.records.passing().filter.merge_time(head.timestamp),
-                index,
-            )));
-            return Ok(());
-        }
         self.unload(index);
         let max_weight = self.max_weight();
         self.load(index)?;
         let cursor = &mut self.cursors[index];
         let Some((head, weight)) = cursor.rendered.as_ref().and_then(|one| Some((one.head()?, one.weight())))
         else {
-            cursor.walk = RecordWalk::from(cursor.next);
+            cursor.restart();
             return Ok(());
         };
         let place = Reverse((cursor.share.records.passing().filter.merge_time(head.timestamp), index));
         self.heads.push(place);
         // A large record is rendered again when its turn comes, since each partition may begin with one.
         if weight > 2 * max_weight && self.heads.peek() != Some(&place) {
-            cursor.walk.go_back_to(head.offset);
+            match cursor.chunks {
+                Some(_) => cursor.restart(),
+                None => cursor.walk.go_back_to(head.offset),
+            }
             self.unload(index);
         }
         Ok(())
@@ -175,21 +198,32 @@ impl Reader {
 
     /// The weight that the next rendered records of one partition may have.
     fn max_weight(&self) -> usize {
-        let equal_part = (WHOLE_BLOCKS_WEIGHT / self.cursors.len().max(1)).max(MIN_PART_WEIGHT);
-        WHOLE_BLOCKS_WEIGHT.saturating_sub(self.weight).max(equal_part)
+        WHOLE_BLOCKS_WEIGHT.saturating_sub(self.weight).max(self.equal_part())
+    }
+
+    fn equal_part(&self) -> usize {
+        (WHOLE_BLOCKS_WEIGHT / self.cursors.len().max(1)).max(MIN_PART_WEIGHT)
     }
 
     /// Renders the next records of a partition, if this round has any.
     fn load(&mut self, index: usize) -> Result<(), ViewError> {
         let max_weight = self.max_weight();
-        let Cursor { share, next, previous_end, end, walk, rendered } = &mut self.cursors[index];
-        if next >= end {
+        let cursor = &mut self.cursors[index];
+        if cursor.next >= cursor.end {
             return Ok(());
         }
-        *rendered = share.records.next_rendered(walk, *end, max_weight)?;
+        cursor.rendered = cursor.next_rendered(max_weight)?;
+        cursor.has_asked_ahead = false;
+        self.streak = (index, if self.streak.0 == index { self.streak.1 + 1 } else { 1 });
+        if let (Some(chunks), LONG_STREAK) = (&cursor.chunks, self.streak.1) {
+            chunks.widen_lead();
+        }
+        let Cursor { share, next, previous_end, rendered, .. } = cursor;
         self.weight += rendered.as_ref().map_or(0, Rendered::weight);
         // Checked afterwards, since the log may change while it is read.
-        Ok(share.records.check_from(*next.max(previous_end))?)
+        share.records.check_from((*next).max(*previous_end))?;
+        share.partition().release_if_read_once(share.range().start..*next);
+        Ok(())
     }
 
     fn unload(&mut self, index: usize) {
@@ -200,6 +234,40 @@ impl Reader {
 impl Cursor {
     fn new(share: &Arc<Share>, next: Offset) -> Self {
         let walk = RecordWalk::from(next);
-        Self { share: share.clone(), next, previous_end: next, end: next, walk, rendered: None }
+        Self {
+            share: share.clone(),
+            next,
+            previous_end: next,
+            end: next,
+            chunks: None,
+            has_asked_ahead: false,
+            walk,
+            rendered: None,
+        }
+    }
+
+    fn next_rendered(&mut self, max_weight: usize) -> Result<Option<Rendered>, ViewError> {
+        match self.chunks.as_ref().map(|chunks| chunks.next()).transpose()? {
+            Some(Next::Chunk(rendered)) => return Ok(Some(rendered)),
+            Some(Next::End) => return Ok(None),
+            Some(Next::GivenUp) => self.restart(),
+            None => {}
+        }
+        self.share.records.next_rendered(&mut self.walk, self.end, max_weight)
+    }
+
+    fn render_ahead(&mut self) {
+        if let (Some(chunks), Some(current), false) = (&self.chunks, &self.rendered, self.has_asked_ahead)
+            && current.untaken_len() <= chunks.lead() + current.head_len()
+        {
+            self.has_asked_ahead = true;
+            chunks.render_ahead_of(current);
+        }
+    }
+
+    /// Goes on with measured blocks, after the last merged record.
+    fn restart(&mut self) {
+        self.chunks = None;
+        self.walk = RecordWalk::from(self.next);
     }
 }

@@ -33,6 +33,14 @@ impl Share {
         &self.records.passing().view.partition
     }
 
+    /// Whether the share has all records of its partition.
+    pub(super) fn is_whole_log(&self) -> Result<bool, LogError> {
+        let Passing { filter, range, .. } = self.records.passing();
+        Ok(self.growing.is_some()
+            && *filter == Filter::Everything
+            && range.start <= self.partition().log_start()?)
+    }
+
     pub(super) const fn range(&self) -> &Range<Offset> {
         &self.records.passing().range
     }
