@@ -7,6 +7,7 @@
 //! | [`content`] | makes the content of a node |
 //! | [`open_files`] | open files, and requests that wait for them |
 //! | [`attributes`] | `stat`: type, size, times and access of a node |
+//! | `log_ends` | gives `tail` the end of a log that was never measured |
 //! | [`appending`] | turns written lines into records, and deletes old records |
 //! | [`options`] | the options of a mount, and of single topics |
 //! | [`coordinators`] | consumer groups and transactions as files |
@@ -34,6 +35,7 @@ pub mod coordinators;
 pub mod error;
 pub(crate) mod gaps;
 mod idle;
+mod log_ends;
 mod metadata;
 pub mod metrics;
 pub mod mounted;

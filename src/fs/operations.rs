@@ -44,6 +44,11 @@ impl Fs {
         parent: u64,
         name: &OsStr,
     ) -> Result<(Attributes, Duration), FsError> {
+        if self.needs_own_inode(caller, parent, name)
+            && let Some(own) = self.defer_lookup(parent, name)
+        {
+            return Ok((own, self.name_ttl(parent, name)));
+        }
         let call = self.call();
         let directory = self.names.inodes.get(parent)?;
         let answer = |node: Node| {
@@ -56,8 +61,14 @@ impl Fs {
             .retry_if_source_changed(|| answer(unreadable::child_for(self, &call, caller, &directory, name)?))
             .or_else(|error| answer(unreadable::stand_in(&call, &directory, name, error)?))?;
         // With a cached name, a program that has a tail open could get that one again, see `open_for`.
-        let name_ttl = if self.has_uncached_name(attributes.ino) { Duration::ZERO } else { NAME_TTL };
+        let name_ttl =
+            if self.has_uncached_name(attributes.ino) { Duration::ZERO } else { self.name_ttl(parent, name) };
         Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
+    }
+
+    /// Returns how long the kernel may cache a name at most.
+    pub(crate) fn name_ttl(&self, parent: u64, name: &OsStr) -> Duration {
+        if self.names_log(parent, name) { Duration::ZERO } else { NAME_TTL }
     }
 
     /// Notes the answer that the kernel gets to a look-up; `None` for an error.
@@ -88,12 +99,20 @@ impl Fs {
     /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
     /// the tail between the look-up and this call, such a program gets the tail that it follows once more. A cached name
     /// fails as usual, so that the kernel looks it up again.
-    pub(crate) fn open_for(&self, caller: u32, ino: u64) -> Result<(u64, ReadMode), FsError> {
+    pub(crate) fn open_for(
+        &self,
+        caller: u32,
+        ino: u64,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<(u64, ReadMode), FsError> {
         if let Some(text) = self.open_files.reported_sizes.take_promised(caller, ino) {
             return Ok(self.add_handle(&self.call(), ino, self.names.inodes.get(ino)?, text));
         }
         if let Ok(node) = self.names.inodes.get(ino) {
             current::forget_outdated(&self.call(), &self.open_files.handles, &node);
+        }
+        if let Some(opened) = self.open_log_end(caller, ino, is_wanted)? {
+            return Ok(opened);
         }
         let opened = self.open_node(ino).or_else(|error| {
             let call = self.call();
@@ -108,7 +127,10 @@ impl Fs {
         })?;
         self.note_caller(opened.0, caller);
         self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
-        Ok(opened)
+        let is_watched =
+            self.open_files.cut_copies.opened(caller, opened.0, &*self.open_files.handles.get(opened.0)?);
+        // The page cache would hide where the program stops.
+        Ok(if is_watched { (opened.0, ReadMode::Direct) } else { opened })
     }
 
     fn has_uncached_name(&self, ino: u64) -> bool {
@@ -120,7 +142,13 @@ impl Fs {
         self.names.tails.followed(call, &self.open_files.handles, caller, &node)
     }
 
-    fn add_handle(&self, call: &Call<'_>, ino: u64, node: Arc<Node>, content: Content) -> (u64, ReadMode) {
+    pub(super) fn add_handle(
+        &self,
+        call: &Call<'_>,
+        ino: u64,
+        node: Arc<Node>,
+        content: Content,
+    ) -> (u64, ReadMode) {
         let read_mode = stat::read_mode(self, call, ino, &node, &content);
         self.names.inodes.opened(ino);
         self.open_files.growing.opened(call, ino, &node);
@@ -147,6 +175,8 @@ impl Fs {
         if let (Content::Append(file), Some(writing)) = (&handle.content, self.writing.get()) {
             writing.finish(file, &handle.counts);
         }
+        self.release_log_end(handle.ino);
+        self.open_files.cut_copies.released(number);
         self.open_files.growing.released(handle.ino);
         self.names.inodes.released(handle.ino);
         self.open_files.reported_sizes.released(handle.ino, number, || self.names.inodes.opens(handle.ino));
@@ -157,7 +187,7 @@ impl Fs {
     /// # Errors
     /// If the source can't be read.
     pub fn read(&self, handle: u64, at: u64, len: usize, is_wanted: IsWanted<'_>) -> Result<Read, FsError> {
-        let handle = self.open_files.handles.get(handle)?;
+        let handle = self.handle_to_read(handle, at)?;
         let waiting = self.waiting(is_wanted);
         waiting.before_read(&handle, at)?;
         let out = match &handle.content {
@@ -192,6 +222,26 @@ impl Fs {
             PageCache::of_process().filled_mount(handle.ino, at..at + out.len() as u64);
         }
         Ok(Read::Bytes(out))
+    }
+
+    /// Like [`Self::read`], for a program's own read. It fails if the program is about to cut the file at an estimate.
+    pub(crate) fn read_for_program(
+        &self,
+        handle: u64,
+        at: u64,
+        len: usize,
+        is_wanted: IsWanted<'_>,
+    ) -> Result<Read, FsError> {
+        let read = self.read(handle, at, len, is_wanted)?;
+        if let Read::Bytes(bytes) = &read
+            && self.open_files.cut_copies.watches(handle)
+        {
+            let end = at + bytes.len() as u64;
+            let ino = self.open_files.handles.get(handle)?.ino;
+            let file_end = self.open_files.reported_sizes.is_reported_end(ino, end).then_some(end);
+            self.open_files.cut_copies.note_read(handle, at..end, len, file_end)?;
+        }
+        Ok(read)
     }
 
     /// Makes a provisional inode for a name, without a look at the source. `None` if the look-up has to go on.
@@ -274,10 +324,8 @@ impl Fs {
             (Err(error), Some(own)) if error.errno() == libc::ESTALE => stat(*own)?,
             (attributes, _) => attributes?,
         };
-        Ok(Attributes {
-            ino: self.names.shown_number(followed.first().copied().unwrap_or(ino)),
-            ..attributes
-        })
+        let usual_number = || self.names.shown_number(followed.first().copied().unwrap_or(ino));
+        Ok(Attributes { ino: self.number_of_log_end(caller, ino).unwrap_or_else(usual_number), ..attributes })
     }
 
     /// Returns the size from which `lseek` finds data and holes. `None` for a program that reads as a stream: `grep`
@@ -426,7 +474,7 @@ impl Fs {
         len: usize,
         is_wanted: IsWanted<'_>,
     ) -> Result<Read, FsError> {
-        let open = self.open_files.handles.get(handle)?;
+        let open = self.handle_to_read(handle, at)?;
         let read = |at, len, is_wanted: IsWanted<'_>| self.read(handle, at, len, is_wanted);
         let file = Copied { number: handle, handle: &open, read: &read };
         self.open_files.reported_sizes.read_for_page_cache(&file, at, len, is_wanted)

@@ -177,7 +177,11 @@ impl Filesystem for Adapter {
         guard(Operation::Forget, ino, || self.fs.forget(ino.0, count));
     }
 
-    fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+    fn getattr(&self, request: &Request, ino: INodeNo, handle: Option<FileHandle>, reply: ReplyAttr) {
+        // The kernel names the handle for `lseek`, but not for `fstat`.
+        if handle.is_some() {
+            self.fs.note_seek_from_end(ino.0);
+        }
         let caller = request.pid();
         self.serve(request, Operation::Getattr, ino, reply, move |fs, answer| {
             answer.send(
@@ -223,7 +227,7 @@ impl Filesystem for Adapter {
         let (backing, caller) = (self.backing.clone(), request.pid());
         self.serve(request, Operation::Open, ino, reply, move |fs, answer| {
             let opened = call("open", ino.0, || {
-                let (handle, read_mode) = fs.open_for(caller, ino.0)?;
+                let (handle, read_mode) = fs.open_for(caller, ino.0, &|| answer.is_wanted())?;
                 Ok((handle, read_mode, fs.open_files.source_file(handle)))
             });
             match (opened, answer.take()) {
@@ -232,8 +236,9 @@ impl Filesystem for Adapter {
                 }
                 (Ok((handle, read_mode, None)), Some(reply)) => {
                     let mut flags = open_flags(read_mode);
-                    // Only append files have something to do, or to report, when a descriptor is closed.
-                    flags.set(FopenFlags::FOPEN_NOFLUSH, !fs.is_append(ino.0));
+                    // Only these files have something to do, or to report, when a descriptor is closed.
+                    let flushes = fs.is_append(ino.0) || fs.open_files.cut_copies.watches(handle);
+                    flags.set(FopenFlags::FOPEN_NOFLUSH, !flushes);
                     reply.opened(FileHandle(handle), flags);
                 }
                 (Ok((handle, ..)), None) => fs.release(handle),
@@ -258,7 +263,7 @@ impl Filesystem for Adapter {
         let followers = self.followers.clone();
         self.serve(request, Operation::Read, ino, reply, move |fs, answer| {
             // The kernel names the lock owner in reads of a program, but not in those of its page cache.
-            let read = if lock_owner.is_some() { Fs::read } else { Fs::read_for_page_cache };
+            let read = if lock_owner.is_some() { Fs::read_for_program } else { Fs::read_for_page_cache };
             match call("read", ino.0, || read(fs, handle.0, offset, size, &|| answer.is_wanted())) {
                 Ok(Read::Bytes(bytes)) => {
                     answer.send(Ok(&bytes), reply_bytes);
@@ -401,7 +406,10 @@ impl Filesystem for Adapter {
         // Kernels before 5.16 send this for every file. Closing the others must not wait for a thread.
         if !self.is_append(ino.0) {
             count_request(Operation::Flush);
-            return reply.ok();
+            return match call("flush", ino.0, || self.fs.open_files.cut_copies.check_closed(handle.0)) {
+                Ok(()) => reply.ok(),
+                Err(errno) => reply.error(errno),
+            };
         }
         let caller = request.pid();
         self.serve(request, Operation::Flush, ino, reply, move |fs, answer| {

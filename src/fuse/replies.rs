@@ -12,7 +12,7 @@ use fuser::{
 use super::calls::call;
 use super::requests::Answer;
 use crate::fs::attributes::Attributes;
-use crate::fs::attributes::caching::{NAME_TTL, ReadMode};
+use crate::fs::attributes::caching::ReadMode;
 use crate::fs::mounted::Fs;
 use crate::view::caches::reply_bytes::ReplyBytes;
 
@@ -46,7 +46,7 @@ pub(super) fn defer_look_up(fs: &Fs, parent: u64, name: &OsStr, reply: ReplyEntr
     let Ok(Some(found)) = call("lookup", parent, || Ok(fs.defer_lookup(parent, name))) else {
         return Some(reply);
     };
-    reply_entry(fs, reply, &found, NAME_TTL);
+    reply_entry(fs, reply, &found, fs.name_ttl(parent, name));
     None
 }
 

@@ -75,6 +75,25 @@ fn look_ups_fetch_little_and_a_scan_fetches_each_byte_once() {
 
 #[test]
 #[ignore = "needs an S3 server"]
+fn tail_of_a_log_fetches_little() {
+    let Some(store) = Store::start().filter(|_| mounted::has("busybox")) else { return };
+    let directory = large(&store);
+    script(None, directory.path(), "t backup data backup").succeed();
+    store.upload(&directory.path().join("backup"), "backup");
+    for (tail, source) in
+        [("tail", "s3://logs/data"), ("busybox tail", "s3://logs/data"), ("tail", "s3://logs/backup")]
+    {
+        let Some(mount) = store.mount(source, "") else { return };
+        store.front.take_requests();
+        let printed = script(None, mount.point(), &format!("{tail} -n 1 large/0/log")).succeed();
+        assert_eq!(printed, format!("{:01000}\n", RECORDS - 1));
+        let requests = store.front.take_requests();
+        assert!(total(&requests) < 4 << 20, "{tail} {source}: {requests:#?}");
+    }
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
 fn listings_read_no_segment_and_the_metrics_count_all_requests() {
     let (Some(store), data) = (Store::start(), sample::data()) else { return };
     store.upload(&data.path().join("data"), "data");

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::{open, text};
+use crate::common::batches::Plan;
 use crate::common::mounted::{Mounted, has, wait_until};
 use crate::common::reader::Reader;
 use crate::common::script::bash;
@@ -96,6 +97,19 @@ fn a_program_that_reads_one_partition_after_the_other_takes_few_requests() {
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     let script = format!("cat {}/t/*/log", mounted.point().display());
     check_download(&cluster, directory.path(), &script, PARTITIONS * RECORDS as usize);
+}
+
+#[test]
+fn tail_of_each_log_takes_few_requests_in_spite_of_markers() {
+    let cluster = SimulatedCluster::start(PARTITIONS, 0);
+    for (partition, offset) in
+        (0..PARTITIONS).flat_map(|partition| (0..10).step_by(2).map(move |offset| (partition, offset)))
+    {
+        cluster.fill(partition, offset..=offset, PADDING);
+        cluster.with(|state| state.logs[partition].append_batch(Plan::marker(offset + 1, 7, true)));
+    }
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    check_download(&cluster, mounted.point(), "tail -qn 2 t/*/log", 2 * PARTITIONS);
 }
 
 #[test]

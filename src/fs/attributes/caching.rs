@@ -14,7 +14,7 @@
 //!
 //! A name is cached for 100 ms only, because relative names (`last-1`, `tail`) move, and because retention, truncation
 //! and creating a topic again may give a name another inode. The kernel doesn't cache names that don't exist, nor
-//! that of a `tail` while a program has it open.
+//! that of a `tail` while a program has it open, nor that of a partition's `log` (see `fs::log_ends`).
 
 use std::time::Duration;
 

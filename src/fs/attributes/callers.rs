@@ -4,6 +4,10 @@
 //! exact size may mean reading a whole log, and `head` and `ls` must not wait for that. A program that isn't listed
 //! here gets the exact size of an open file.
 
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
 /// The size that a program needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::fs) enum SizeNeed {
@@ -22,16 +26,12 @@ pub(in crate::fs) enum SizeNeed {
 impl SizeNeed {
     /// Returns the need of the thread `caller`. 0 stands for a thread in another container.
     pub(in crate::fs) fn of(caller: u32) -> Self {
-        let read = |file: &str| {
-            let bytes = std::fs::read(format!("/proc/{caller}/{file}")).ok()?;
-            Some(String::from_utf8_lossy(&bytes).into_owned())
-        };
-        let Some(name) = read("comm") else { return Self::ExactWhenOpen };
+        let Some(name) = proc_text(caller, "comm") else { return Self::ExactWhenOpen };
         let name = name.trim_end();
         if !matches!(name, "busybox" | "coreutils" | "head" | "wc") {
             return Self::of_command(name, &[]);
         }
-        let line = read("cmdline").unwrap_or_default();
+        let line = proc_text(caller, "cmdline").unwrap_or_default();
         let words: Vec<_> = line.split_terminator('\0').collect();
         match (name, words.as_slice()) {
             ("busybox" | "coreutils", [_, name, arguments @ ..]) => Self::of_command(name, arguments),
@@ -47,8 +47,8 @@ impl SizeNeed {
             "cat" | "head" | "wc" | "grep" | "jq" | "awk" | "gawk" | "mawk" | "sed" | "cut" => Self::Streams,
             // `touch` is also the thread of topicfs that reports growth.
             "sh" | "bash" | "dash" | "ash" | "zsh" | "fish" | "test" | "[" | "touch" => Self::Checks,
-            "ls" | "du" | "find" | "stat" | "tree" => Self::Lists,
-            "tar" | "cpio" | "diff" => Self::Exact,
+            "ls" | "du" | "find" | "stat" | "tree" | "eza" | "lsd" | "ncdu" => Self::Lists,
+            "tar" | "bsdtar" | "cpio" | "diff" => Self::Exact,
             _ => Self::ExactWhenOpen,
         }
     }
@@ -57,6 +57,19 @@ impl SizeNeed {
     pub(in crate::fs) const fn only_looks(self) -> bool {
         matches!(self, Self::Checks | Self::Lists)
     }
+}
+
+/// Reads a file that describes the thread `caller`.
+pub(in crate::fs) fn proc_text(caller: u32, file: &str) -> Option<String> {
+    // These files have no size, so an empty buffer would take a dozen reads for a long command line.
+    let mut bytes = Vec::with_capacity(32 << 10);
+    File::open(format!("/proc/{caller}/{file}")).ok()?.read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Whether two threads belong to the same process.
+pub(in crate::fs) fn is_same_process(caller: u32, other: u32) -> bool {
+    caller == other || Path::new(&format!("/proc/{caller}/task/{other}")).exists()
 }
 
 /// Whether `head` has a negative count: `-n -5`, `-c-5` or `--lines=-5`.

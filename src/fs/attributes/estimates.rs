@@ -15,6 +15,7 @@ use crate::log::files;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
+use crate::view::scope::CHEAP_BYTES;
 
 /// The bytes that an offset is assumed to take on a broker that doesn't report sizes.
 const ASSUMED_RECORD_BYTES: u64 = 1024;
@@ -29,6 +30,12 @@ const DUMP_FACTOR: u64 = 8;
 /// The size of a text such as `info`, and what each partition adds to an overview.
 const TEXT_BYTES: u64 = 16 * 1024;
 const LINE_BYTES: u64 = 512;
+
+/// A copy gets room for batches that have shrunk by this factor, as far as records of this size explain it.
+const GOOD_COMPRESSION: u64 = 64;
+const LARGE_RECORD_BYTES: u64 = 4096;
+/// A program that only looks at the start of a file must not seem to stop at its estimate.
+const MIN_COPY_BYTES: u64 = 1 << 20;
 
 /// The records of a file that are in one partition. The offsets may reach beyond the log.
 type Selection = (PartitionKey, Range<Offset>);
@@ -45,6 +52,25 @@ pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes
         attributes.blocks = stored.map_or(0, |(bytes, _)| bytes.div_ceil(512));
     }
     attributes
+}
+
+/// Raises an estimate for a program that may copy that many bytes. The result is an odd number of pages, so that larger reads don't
+/// end there by chance: see [`cut_copies`](super::cut_copies).
+pub(super) fn with_room_for_compression(call: &Call<'_>, node: &Node, estimate: u64) -> u64 {
+    let selections = selections(call, node).unwrap_or_default();
+    let size = selections.iter().filter_map(|one| room_for(call, one)).fold(estimate, u64::saturating_add);
+    size.clamp(MIN_COPY_BYTES, i64::MAX as u64 / 2).next_multiple_of(PAGE) | PAGE
+}
+
+/// `None` if the records can't be counted cheaply.
+fn room_for(call: &Call<'_>, (key, offsets): &Selection) -> Option<u64> {
+    let log = call.partition(key).ok()?;
+    let end = match log.segments().ok()?.last().filter(|last| !last.is_fetched()) {
+        Some(last) => last.end_within(CHEAP_BYTES).ok()??.next_offset.min(offsets.end),
+        None => offsets.end,
+    };
+    let (bytes, records) = stored(&log, &(offsets.start..end)).ok()?;
+    Some(bytes.saturating_mul(GOOD_COMPRESSION).min(records.saturating_mul(LARGE_RECORD_BYTES)))
 }
 
 /// Returns the remote partition whose disk space `node` shows, since it has no `segments/`. Only the first listed `log`

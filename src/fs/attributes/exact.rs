@@ -10,6 +10,7 @@ use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::gaps;
+use crate::fs::log_ends::program::is_named_tail;
 use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, Item, Node, RecordsKind};
@@ -83,7 +84,7 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
             Ok(attributes)
         }
         SizeNeed::Lists => Ok(estimates::estimated(call, &node, attributes)),
-        SizeNeed::ExactWhenOpen if !is_open => Ok(estimates::estimated(call, &node, attributes)),
+        SizeNeed::ExactWhenOpen if !is_open => Ok(estimate_for_copy(fs, call, stat, &node, attributes)),
         SizeNeed::ExactWhenOpen | SizeNeed::Exact => {
             // The partition may be back before the file is opened, and the program would copy a single byte.
             if let Some(unreadable) = node.unreadable() {
@@ -97,6 +98,27 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
             Ok(attributes)
         }
     }
+}
+
+/// Answers a program that may copy as many bytes as it is told.
+fn estimate_for_copy(
+    fs: &Fs,
+    call: &Call<'_>,
+    stat: &Stat<'_>,
+    node: &Node,
+    attributes: Attributes,
+) -> Attributes {
+    let mut attributes = estimates::estimated(call, node, attributes);
+    if !attributes.is_sized
+        && attributes.size > 0
+        && (gaps::has_records(node) || matches!(node, Node::Of(_, Item::Dump(_))))
+    {
+        attributes.size = estimates::with_room_for_compression(call, node, attributes.size);
+        // An earlier answer may raise the estimate.
+        attributes = fs.open_files.reported_sizes.answer_stat(stat.caller, attributes);
+        fs.open_files.cut_copies.note_estimate(stat.caller, node, attributes.size);
+    }
+    attributes
 }
 
 /// Answers `stat` without measuring. `followed` are the inodes of tails that the caller can read on.
@@ -167,7 +189,7 @@ fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<
         // A download runs in the request's own thread, so that it ends with its caller.
         _ => {
             let last = fs.open_files.reported_sizes.last_exact(stat.caller, stat.ino);
-            download(call, stat, &content, last.map_or(0, |last| last.size))?;
+            download(fs, call, stat, node, &content, last.map_or(0, |last| last.size))?;
         }
     }
     // This adds the records that came meanwhile, or meets the error at which the measurement has ended.
@@ -195,12 +217,30 @@ fn measure(fs: &Fs, stat: &Stat<'_>, content: &Content) -> Result<(), FsError> {
 }
 
 /// Downloads a file in steps from position `from` on, as long as the caller waits.
-fn download(call: &Call<'_>, stat: &Stat<'_>, content: &Content, from: u64) -> Result<(), FsError> {
+fn download(
+    fs: &Fs,
+    call: &Call<'_>,
+    stat: &Stat<'_>,
+    node: &Node,
+    content: &Content,
+    from: u64,
+) -> Result<(), FsError> {
     let _wait = Requests::of_process().waits(WaitsFor::Size);
     let mut at = from + DOWNLOAD_STEP;
     while !content.read(call, at, 1)?.is_empty() {
         if !(stat.is_wanted)() {
             return Err(given_up());
+        }
+        if at == DOWNLOAD_STEP
+            && node.is_log()
+            && !fs.open_files.end_readers.contains(stat.ino)
+            && is_named_tail(stat.caller)
+        {
+            let topic = node.topic().map_or("", |topic| topic);
+            let label = node.partition().map_or("all", |key| &key.label);
+            tracing::warn!(
+                "this `tail` downloads the whole log of {topic}/{label}; the file {topic}/{label}/tail has only the last records"
+            );
         }
         at += DOWNLOAD_STEP;
     }

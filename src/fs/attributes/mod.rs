@@ -4,11 +4,13 @@
 //! |---|---|
 //! | [`stat`] | the attributes that are cheap to find |
 //! | `exact`, `estimates`, `callers` | gives each program the size that it needs: an exact one, or an estimate |
+//! | `cut_copies` | fails a copy that stops at an estimate |
 //! | [`sizes`], [`caching`] | the sizes that the kernel assumes, and how long it may cache what |
 //! | [`rights`], `xattrs` | owner, group and mode; extended attributes |
 
 pub mod caching;
 pub(crate) mod callers;
+pub(super) mod cut_copies;
 pub(super) mod estimates;
 pub(super) mod exact;
 pub mod rights;

@@ -211,6 +211,7 @@ impl ContentCache {
             RecordFile::new(partition.view().clone(), key.isolation, key.shown(format), start, end);
         let record_file = Arc::new(match records.kind {
             RecordsKind::Segment => record_file.within_its_segment(),
+            RecordsKind::Log if start > partition.start()? => record_file.near_end(),
             _ => record_file,
         });
         check_generation(&partition, records.generation)?;

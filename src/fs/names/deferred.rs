@@ -94,6 +94,10 @@ impl Deferred {
     }
 }
 
+pub(crate) const fn is_provisional(ino: u64) -> bool {
+    ino & PROVISIONAL != 0
+}
+
 /// Returns the inode number that programs see. For a provisional inode, it is the usual number of its node.
 pub(crate) fn shown_number(inodes: &Inodes, ino: u64) -> u64 {
     match ino & PROVISIONAL {

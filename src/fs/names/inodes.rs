@@ -53,6 +53,11 @@ impl Inodes {
         self.known.lock().insert(ino, KnownNode::new(node, 1));
     }
 
+    /// Lets a provisional inode stand for another node.
+    pub(in crate::fs) fn replace(&self, ino: u64, node: Arc<Node>) {
+        self.known.lock().entry(ino).and_modify(|known| known.node = node);
+    }
+
     /// Returns the inode number that `node` has, or would get by a look-up.
     pub fn number(&self, node: &Node) -> u64 {
         number(&self.known.lock(), node)

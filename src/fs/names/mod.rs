@@ -23,7 +23,7 @@ pub mod by_key;
 pub(crate) mod by_time;
 mod control_file;
 pub(super) mod current;
-mod deferred;
+pub(super) mod deferred;
 pub(super) mod dumps;
 pub mod forgetting;
 pub mod grammar;

@@ -10,11 +10,11 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::fs::attributes::callers::is_same_process;
 use crate::fs::call::Call;
 use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
@@ -307,9 +307,7 @@ impl Tails {
             |(of, _): &(TailOf, _)| matches!(of, TailOf::All(_)) || !begins_at_opening(node);
         let Some((of, _)) = tail_of_node(node).filter(may_be_replaced) else { return Vec::new() };
         let openers = self.openers.lock().get(&of).map(|openers| openers.threads.clone()).unwrap_or_default();
-        let is_caller =
-            |opener: u32| opener == caller || Path::new(&format!("/proc/{caller}/task/{opener}")).exists();
-        let own = openers.into_iter().filter(|(_, opener)| is_caller(*opener));
+        let own = openers.into_iter().filter(|(_, opener)| is_same_process(caller, *opener));
         let handles = own.filter_map(|(number, _)| handles.get(number).ok());
         let followed =
             handles.filter(|handle| handle.node.format() == node.format() && goes_on(call, handle));

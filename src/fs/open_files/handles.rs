@@ -108,7 +108,9 @@ impl Content {
             Self::Filtered(filtered) => filtered.read(at, len, out)?,
             Self::Merged(merged) => {
                 merging::add_new_partitions(&call.anew(), merged)?;
-                merged.read(at, len, out.own())?;
+                let mut buffer = call.views.shared.buffers.take();
+                merged.read(at, len, &mut buffer)?;
+                out.share(&Arc::new(buffer), 0..len);
             }
             Self::Follow(file) => out.own().append(&mut file.wait_for(call, len)?),
             Self::Dump(dump) => dump.read(at, len, out.own())?,
@@ -169,6 +171,10 @@ impl Handles {
         let number = state.0;
         state.1.insert(number, Arc::new(handle));
         number
+    }
+
+    pub(in crate::fs) fn replace(&self, number: u64, handle: Handle) {
+        self.state.lock().1.entry(number).and_modify(|old| *old = Arc::new(handle));
     }
 
     /// Returns the handle with this number.

@@ -19,7 +19,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::fs::attributes::cut_copies::CutCopies;
 use crate::fs::attributes::sizes::ReportedSizes;
+use crate::fs::log_ends::readers::EndReaders;
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::growing::Growing;
 use crate::fs::open_files::handles::{Content, Handles};
@@ -33,6 +35,8 @@ pub struct OpenFiles {
     pub(super) handles: Handles,
     pub(super) reported_sizes: ReportedSizes,
     pub(super) measuring: Measuring,
+    pub(super) end_readers: EndReaders,
+    pub(crate) cut_copies: CutCopies,
     /// The open files whose growth is reported to the kernel.
     pub growing: Growing,
     /// Set before unmounting, so that `follow` files end.
@@ -46,6 +50,8 @@ impl OpenFiles {
             handles: Handles::default(),
             reported_sizes: ReportedSizes::default(),
             measuring: Measuring::new(signal),
+            end_readers: EndReaders::default(),
+            cut_copies: CutCopies::default(),
             growing: Growing::default(),
             is_ending: Arc::default(),
         }

@@ -3,7 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `first_offset` | the smallest offset, where the name of a segment misleads |
-//! | `nearby` | finds a place near an offset by the offset index |
+//! | `nearby`, `from_end` | finds a place near an offset: by the offset index, or near the end without one |
 //! | [`file_state`] | whether a file is unchanged, has grown, or was replaced |
 //! | [`times`], [`time_hint`] | the times of a segment's records: from the headers of all batches, or a cheap estimate for listings |
 //! | `density` | whether compaction has worked on a segment |
@@ -16,6 +16,7 @@ mod density;
 pub mod facts;
 pub mod file_state;
 mod first_offset;
+mod from_end;
 mod indexed_end;
 mod nearby;
 pub(in crate::log) mod resting;

@@ -40,6 +40,8 @@ pub struct RecordFile {
     continuity: Continuity,
     /// Whether the file ends with the segment in which it begins.
     is_within_segment: bool,
+    /// Whether the file begins shortly before the end of a stored log.
+    is_near_end: bool,
     parts: Mutex<Vec<Arc<Part>>>,
     ends: Mutex<Ends>,
 }
@@ -71,6 +73,7 @@ impl RecordFile {
             start,
             end,
             is_within_segment: false,
+            is_near_end: false,
             parts: Mutex::default(),
             ends: Mutex::default(),
         }
@@ -80,6 +83,11 @@ impl RecordFile {
     #[must_use]
     pub fn within_its_segment(self) -> Self {
         Self { is_within_segment: true, ..self }
+    }
+
+    /// Has the first record searched from the end of its segment, if that has no index.
+    pub(crate) fn near_end(self) -> Self {
+        Self { is_near_end: !self.view.partition.makes_segments(), ..self }
     }
 
     /// Finds the first segment, so that it stays readable after retention has deleted it.

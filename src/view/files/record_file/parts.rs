@@ -87,13 +87,27 @@ impl RecordFile {
         // After a truncation, a cluster's new segment may begin before the end of the last part.
         let (map, skip) =
             match parts.is_empty() || (self.view.partition.makes_segments() && segment.base < from) {
-                true => (snapshot.segment_map_near(segment, self.format, from)?, OnceLock::new()),
+                true => (self.map_from(snapshot, segment, from)?, OnceLock::new()),
                 false => (snapshot.segment_map(segment), OnceLock::from(0)),
             };
         let (is_entered, cut, sealed_len) = (AtomicBool::new(false), OnceLock::new(), OnceLock::new());
         let part = Arc::new(Part { map, from, is_entered, continuity, skip, cut, sealed_len });
         parts.push(part.clone());
         Ok(NextPart::Listed(part))
+    }
+
+    fn map_from(
+        &self,
+        snapshot: &Snapshot,
+        segment: &Arc<Segment>,
+        from: Offset,
+    ) -> Result<Arc<SegmentMap>, LogError> {
+        if self.is_near_end
+            && let Some(start) = segment.start_from_end(from)?
+        {
+            return Ok(Arc::new(SegmentMap::new(segment.clone(), start, self.isolation)));
+        }
+        snapshot.segment_map_near(segment, self.format, from)
     }
 
     /// Returns the segment of a live cluster that holds `from`, the offset after `last`. Fails if records were replaced or deleted.

@@ -1,0 +1,78 @@
+//! Recognises the `tail` of GNU, busybox and uutils. Any program can have that name, so its executable has to prove it.
+
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::unix::fs::MetadataExt as _;
+
+use memchr::memmem;
+use parking_lot::Mutex;
+
+use crate::fs::attributes::callers::proc_text;
+use crate::fs::log_ends::options::TailOptions;
+
+/// The executable with all of uutils' programs is smaller.
+const MAX_EXECUTABLE_BYTES: u64 = 32 << 20;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Maker {
+    Gnu,
+    Busybox,
+    Uutils,
+}
+
+/// The device, the inode and the time of the last change.
+type ExecutableId = (u64, u64, i64, i64);
+
+/// Returns the options of the thread `caller`, if it is a `tail` that needs only the end of its files.
+pub(super) fn options_of(caller: u32) -> Option<TailOptions> {
+    let options = with_tail_arguments(caller, TailOptions::parse)?;
+    // uutils follows by inotify, and growth is reported only for the inode that all programs share.
+    (maker_of(caller)? != Maker::Uutils || !options.follows).then_some(options)
+}
+
+pub(in crate::fs) fn is_named_tail(caller: u32) -> bool {
+    with_tail_arguments(caller, |_| Some(())).is_some()
+}
+
+/// Calls `work` with the arguments of the thread `caller`, if it was started as `tail`.
+fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> Option<T>) -> Option<T> {
+    proc_text(caller, "comm").filter(|name| matches!(name.trim_end(), "tail" | "busybox" | "coreutils"))?;
+    let line = proc_text(caller, "cmdline")?;
+    let words = Vec::from_iter(line.split_terminator('\0'));
+    let (program, rest) = words.split_first()?;
+    let (("tail", arguments)
+    | ("busybox" | "coreutils", ["tail", arguments @ ..])
+    | ("coreutils", ["--coreutils-prog-shebang=tail", _, arguments @ ..])) =
+        (program.rsplit('/').next()?, rest)
+    else {
+        return None;
+    };
+    work(arguments)
+}
+
+/// Only root can open the executable of another user's process.
+fn maker_of(caller: u32) -> Option<Maker> {
+    /// `tail */log` asks several times for each partition.
+    static LAST: Mutex<Option<(ExecutableId, Option<Maker>)>> = Mutex::new(None);
+    let path = format!("/proc/{caller}/exe");
+    let stat = fs::metadata(&path).ok()?;
+    let id = (stat.dev(), stat.ino(), stat.ctime(), stat.ctime_nsec());
+    if let Some((_, maker)) = LAST.lock().filter(|(last, _)| *last == id) {
+        return maker;
+    }
+    let mut executable = Vec::new();
+    File::open(&path).ok()?.take(MAX_EXECUTABLE_BYTES).read_to_end(&mut executable).ok()?;
+    let maker = maker_by_texts(&executable);
+    *LAST.lock() = Some((id, maker));
+    maker
+}
+
+fn maker_by_texts(executable: &[u8]) -> Option<Maker> {
+    let has = |text: &str| memmem::find(executable, text.as_bytes()).is_some();
+    // Only `tail` has an option of this name.
+    match has("max-unchanged-stats") {
+        true if has("uutils") => Some(Maker::Uutils),
+        true => has("GNU coreutils").then_some(Maker::Gnu),
+        false => has("BusyBox v").then_some(Maker::Busybox),
+    }
+}

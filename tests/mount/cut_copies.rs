@@ -1,0 +1,80 @@
+//! A program that copies as many bytes as a closed file has gets all of them, or fails.
+
+use std::fs::{self, File};
+use std::io::Read as _;
+
+use kafka_protocol::records::Compression;
+
+use crate::common::batches::Plan;
+use crate::common::mounted::{Mounted, has};
+use crate::common::script::bash;
+use crate::common::shown::ShownRecord;
+use crate::common::simulated::SimulatedCluster;
+
+const LOG_BYTES: usize = 6_000_000;
+
+/// The lines have `width` bytes, which are mostly zeros.
+fn well_compressed(width: usize) -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(1, 0);
+    let record =
+        |offset| ShownRecord::new(offset as i64, 1, format!("{offset:0digits$}", digits = width - 1));
+    for batch in Vec::from_iter((0..LOG_BYTES / width).map(record)).chunks(100) {
+        cluster.with(|state| state.logs[0].append_batch(Plan::of(batch.to_vec(), Compression::Zstd)));
+    }
+    cluster
+}
+
+#[test]
+fn tarfile_fails_until_the_size_is_exact() {
+    // Only the first estimate has room for all records.
+    for (width, message) in [(4000, "unexpected end of data"), (50_000, "Input/output error")] {
+        let cluster = well_compressed(width);
+        let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
+        let scratch = tempfile::tempdir().unwrap();
+        for file in ["t/0/log", "t/all/log", "t/0/by-offset/0...txt"] {
+            let path = mounted.path(file);
+            let copy = format!("python3 -m tarfile -c copy.tar {path:?} && tar -xOf copy.tar | wc -c");
+            let (code, output, said) = bash(scratch.path(), &copy);
+            assert!(
+                output == format!("{LOG_BYTES}\n") || code == 1 && said.contains(message),
+                "{file}: {output}{said}"
+            );
+            let advised = format!("wc -c {path:?} > size && {copy}");
+            assert_eq!(bash(scratch.path(), &advised).1, format!("{LOG_BYTES}\n"), "{file}");
+        }
+        assert_eq!(mounted.log().contains("Run `wc -c FILE`"), width > 4000, "{}", mounted.log());
+    }
+}
+
+#[test]
+fn a_copy_without_a_buffer_fails_at_its_last_read() {
+    let cluster = well_compressed(50_000);
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let path = mounted.path("t/0/log");
+    let estimate = fs::metadata(&path).unwrap().len();
+    assert!(estimate < LOG_BYTES as u64);
+    assert_eq!(cluster.take_traffic().batch_bytes, 0);
+    // An upload tool takes the size in one thread, and reads in another.
+    let copy =
+        std::thread::spawn(move || File::open(path).unwrap().take(estimate).read_to_end(&mut Vec::new()));
+    assert_eq!(copy.join().unwrap().unwrap_err().raw_os_error(), Some(libc::EIO));
+}
+
+#[test]
+fn programs_that_ignore_the_estimate_are_left_alone() {
+    let cluster = well_compressed(50_000);
+    for (expression, len) in [
+        ("len(f.read())", LOG_BYTES),
+        ("sum(map(len, f))", LOG_BYTES),
+        ("len(f.readline())", 50_000),
+        ("len(os.read(f.fileno(), os.fstat(f.fileno()).st_size))", LOG_BYTES),
+        ("sum(map(len, iter(lambda: os.read(f.fileno(), 4096), bytes())))", LOG_BYTES),
+    ] {
+        let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
+        let script = format!(
+            "import os; os.stat('t/0/log'); f = open('t/0/log', 'rb'); print({expression}); f.close()"
+        );
+        let (code, output, said) = bash(mounted.point(), &format!("python3 -c \"{script}\""));
+        assert_eq!((code, output), (0, format!("{len}\n")), "{expression}: {said}");
+    }
+}
