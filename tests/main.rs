@@ -20,6 +20,7 @@ mod common;
 mod connect;
 mod damage;
 mod engines;
+mod first_reads;
 mod formats;
 mod gaps;
 mod harness;
