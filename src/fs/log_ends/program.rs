@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 
 use memchr::memmem;
 use parking_lot::Mutex;
@@ -23,19 +23,46 @@ enum Maker {
 /// The device, the inode and the time of the last change.
 type ExecutableId = (u64, u64, i64, i64);
 
+/// A real `tail`. It starts no other program, so its options hold until it ends.
+#[derive(Debug)]
+struct KnownTail {
+    thread: u32,
+    /// Reading this fails once the thread has ended, even if another one has its id by then.
+    proc_file: File,
+    options: Option<TailOptions>,
+}
+
+impl KnownTail {
+    fn of(thread: u32) -> Option<Self> {
+        let options = with_tail_arguments(thread, TailOptions::parse)?;
+        let maker = maker_of(thread)?;
+        // uutils follows by inotify, and growth is reported only for the inode that all programs share.
+        let options = options.filter(|options| maker != Maker::Uutils || !options.follows);
+        Some(Self { thread, proc_file: File::open(format!("/proc/{thread}/comm")).ok()?, options })
+    }
+
+    fn is(&self, thread: u32) -> bool {
+        self.thread == thread && self.proc_file.read_at(&mut [0], 0).is_ok()
+    }
+}
+
 /// Returns the options of the thread `caller`, if it is a `tail` that needs only the end of its files.
 pub(super) fn options_of(caller: u32) -> Option<TailOptions> {
-    let options = with_tail_arguments(caller, TailOptions::parse)?;
-    // uutils follows by inotify, and growth is reported only for the inode that all programs share.
-    (maker_of(caller)? != Maker::Uutils || !options.follows).then_some(options)
+    /// `tail */log` asks several times for each partition, and its command line names all of them.
+    static LAST: Mutex<Option<KnownTail>> = Mutex::new(None);
+    if let Some(known) = LAST.lock().as_ref().filter(|known| known.is(caller)) {
+        return known.options;
+    }
+    let known = KnownTail::of(caller)?;
+    LAST.lock().insert(known).options
 }
 
 pub(in crate::fs) fn is_named_tail(caller: u32) -> bool {
-    with_tail_arguments(caller, |_| Some(())).is_some()
+    with_tail_arguments(caller, |_| ()).is_some()
 }
 
 /// Calls `work` with the arguments of the thread `caller`, if it was started as `tail`.
-fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> Option<T>) -> Option<T> {
+fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> T) -> Option<T> {
     proc_text(caller, "comm").filter(|name| matches!(name.trim_end(), "tail" | "busybox" | "coreutils"))?;
     let line = proc_text(caller, "cmdline")?;
     let words = Vec::from_iter(line.split_terminator('\0'));
@@ -47,12 +74,12 @@ fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> Option<T>) -> Option
     else {
         return None;
     };
-    work(arguments)
+    Some(work(arguments))
 }
 
 /// Only root can open the executable of another user's process.
 fn maker_of(caller: u32) -> Option<Maker> {
-    /// `tail */log` asks several times for each partition.
+    /// A script may start `tail` for each partition.
     static LAST: Mutex<Option<(ExecutableId, Option<Maker>)>> = Mutex::new(None);
     let path = format!("/proc/{caller}/exe");
     let stat = fs::metadata(&path).ok()?;
@@ -74,5 +101,24 @@ fn maker_by_texts(executable: &[u8]) -> Option<Maker> {
         true if has("uutils") => Some(Maker::Uutils),
         true => has("GNU coreutils").then_some(Maker::Gnu),
         false => has("BusyBox v").then_some(Maker::Busybox),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn options_are_forgotten_when_their_tail_ends() {
+        let mut tail =
+            Command::new("tail").arg("-n3").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        // No pipe holds this much, so the program runs when the write returns.
+        tail.stdin.as_ref().unwrap().write_all(&vec![b'\n'; 2 << 20]).unwrap();
+        assert_eq!(options_of(tail.id()).map(|options| options.lines), Some(3));
+        tail.wait().unwrap();
+        assert_eq!(options_of(tail.id()), None);
     }
 }
