@@ -221,6 +221,10 @@ impl Fs {
         if handle.read_mode == ReadMode::Cached {
             PageCache::of_process().filled_mount(handle.ino, at..at + out.len() as u64);
         }
+        // The file that `tail` gets has other positions than the log.
+        if !out.is_empty() && !self.open_files.end_readers.contains(handle.ino) {
+            self.open_files.low_estimates.check_read(&handle.node, at + out.len() as u64);
+        }
         Ok(Read::Bytes(out))
     }
 

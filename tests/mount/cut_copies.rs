@@ -78,3 +78,21 @@ fn programs_that_ignore_the_estimate_are_left_alone() {
         assert_eq!((code, output), (0, format!("{len}\n")), "{expression}: {said}");
     }
 }
+
+#[test]
+fn a_copy_that_cannot_be_failed_gets_a_warning() {
+    let cluster = well_compressed(50_000);
+    for (script, warnings) in [
+        ("head -c $(stat -c %s log) log", 1),
+        (r#"head -c $(python3 -c 'import os; print(os.path.getsize("log"))') log"#, 1),
+        (r#"python3 -c 'import os; n = os.path.getsize("log"); os.sendfile(1, os.open("log", 0), 0, n)'"#, 1),
+        ("stat log; head -c 100 log", 0),
+        ("head -c $(wc -c < log) log", 0),
+    ] {
+        let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
+        let copy = tempfile::NamedTempFile::new().unwrap();
+        bash(&mounted.path("t/0"), &format!("{script} > {:?}", copy.path()));
+        assert_ne!(fs::metadata(&copy).unwrap().len(), 0, "{script}");
+        assert_eq!(mounted.log().matches("t/0 is longer than its estimate").count(), warnings, "{script}");
+    }
+}

@@ -22,7 +22,7 @@ use crate::log::bounded;
 use crate::view::scope::Effort;
 
 /// A program may list many files before it opens the first one.
-const KEPT_FILES: usize = 32_768;
+pub(super) const KEPT_FILES: usize = 32_768;
 const KEPT_ESTIMATES: usize = 16;
 
 #[derive(Debug)]
@@ -74,8 +74,7 @@ impl CutCopies {
         if estimates.is_empty() {
             return false;
         }
-        let label = node.partition().map_or("all", |key| &key.label);
-        let directory = format!("{}/{label}", node.topic().map_or("", |topic| topic));
+        let directory = node.directory_in_messages();
         self.copies
             .lock()
             .insert(number, OpenCopy { directory, estimates, furthest: 0..0, requested_len: 0 });
@@ -135,7 +134,7 @@ impl OpenCopy {
 }
 
 /// Retention may give a log another node between `stat` and `open`.
-fn file_id(node: &Node) -> u64 {
+pub(super) fn file_id(node: &Node) -> u64 {
     match node.is_log() {
         true => BuildHasherDefault::<DefaultHasher>::new().hash_one((
             node.topic(),

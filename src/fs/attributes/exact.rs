@@ -76,6 +76,10 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
     {
         return Ok(attributes);
     }
+    let noted = |estimate| {
+        fs.open_files.low_estimates.note(&node, &estimate);
+        estimate
+    };
     match SizeNeed::of(stat.caller) {
         SizeNeed::Streams | SizeNeed::Checks => {
             if !attributes.is_sized && !estimates::is_known_empty(call, &node) {
@@ -83,8 +87,10 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
             }
             Ok(attributes)
         }
-        SizeNeed::Lists => Ok(estimates::estimated(call, &node, attributes)),
-        SizeNeed::ExactWhenOpen if !is_open => Ok(estimate_for_copy(fs, call, stat, &node, attributes)),
+        SizeNeed::Lists => Ok(noted(estimates::estimated(call, &node, attributes))),
+        SizeNeed::ExactWhenOpen if !is_open => {
+            Ok(noted(estimate_for_copy(fs, call, stat, &node, attributes)))
+        }
         SizeNeed::ExactWhenOpen | SizeNeed::Exact => {
             // The partition may be back before the file is opened, and the program would copy a single byte.
             if let Some(unreadable) = node.unreadable() {
@@ -236,10 +242,9 @@ fn download(
             && !fs.open_files.end_readers.contains(stat.ino)
             && is_named_tail(stat.caller)
         {
-            let topic = node.topic().map_or("", |topic| topic);
-            let label = node.partition().map_or("all", |key| &key.label);
+            let directory = node.directory_in_messages();
             tracing::warn!(
-                "this `tail` downloads the whole log of {topic}/{label}; the file {topic}/{label}/tail has only the last records"
+                "this `tail` downloads the whole log of {directory}; the file {directory}/tail has only the last records"
             );
         }
         at += DOWNLOAD_STEP;

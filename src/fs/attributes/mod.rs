@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`stat`] | the attributes that are cheap to find |
 //! | `exact`, `estimates`, `callers` | gives each program the size that it needs: an exact one, or an estimate |
-//! | `cut_copies` | fails a copy that stops at an estimate |
+//! | `cut_copies`, `low_estimates` | fails a copy that stops at an estimate; warns of an estimate that was too small |
 //! | [`sizes`], [`caching`] | the sizes that the kernel assumes, and how long it may cache what |
 //! | [`rights`], `xattrs` | owner, group and mode; extended attributes |
 
@@ -13,6 +13,7 @@ pub(crate) mod callers;
 pub(super) mod cut_copies;
 pub(super) mod estimates;
 pub(super) mod exact;
+pub(super) mod low_estimates;
 pub mod rights;
 pub mod sizes;
 pub mod stat;

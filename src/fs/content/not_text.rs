@@ -72,8 +72,7 @@ impl NotText {
         byte: u8,
         field: Option<Field>,
     ) {
-        let label = node.partition().map_or("all", |key| &key.label);
-        let directory = format!("{}/{label}", node.topic().map_or("", |topic| topic));
+        let directory = node.directory_in_messages();
         let column = field.map_or("value", |field| field.column);
         let record = field.map_or_else(|| format!("byte {position}"), |field| field.to_string());
         let fault = if byte == 0 { "has a zero byte" } else { "is not UTF-8" };

@@ -121,6 +121,12 @@ impl Node {
         }
     }
 
+    /// Says where a file lies, such as `orders/0` or `orders/all`.
+    pub(in crate::fs) fn directory_in_messages(&self) -> String {
+        let label = self.partition().map_or("all", |key| &key.label);
+        self.topic().map_or_else(|| "the mount".to_owned(), |topic| format!("{topic}/{label}"))
+    }
+
     /// Whether a reader of this file needs each batch once. A committed reader first looks ahead for the markers.
     pub(crate) fn takes_one_pass(&self) -> bool {
         let (Self::Of(PartitionKey { isolation, .. }, _) | Self::OfAll(AllKey { isolation, .. }, _)) = self

@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::fs::attributes::cut_copies::CutCopies;
+use crate::fs::attributes::low_estimates::LowEstimates;
 use crate::fs::attributes::sizes::ReportedSizes;
 use crate::fs::log_ends::readers::EndReaders;
 use crate::fs::open_files::follow::FollowFile;
@@ -37,6 +38,7 @@ pub struct OpenFiles {
     pub(super) measuring: Measuring,
     pub(super) end_readers: EndReaders,
     pub(crate) cut_copies: CutCopies,
+    pub(super) low_estimates: LowEstimates,
     /// The open files whose growth is reported to the kernel.
     pub growing: Growing,
     /// Set before unmounting, so that `follow` files end.
@@ -52,6 +54,7 @@ impl OpenFiles {
             measuring: Measuring::new(signal),
             end_readers: EndReaders::default(),
             cut_copies: CutCopies::default(),
+            low_estimates: LowEstimates::default(),
             growing: Growing::default(),
             is_ending: Arc::default(),
         }
