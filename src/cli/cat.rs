@@ -41,7 +41,7 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
         for found in matches {
             let Some(file) = file_to_print(&fs, &found, print, &mut code) else { continue };
             if is_last_read && file.node.takes_one_pass() {
-                fs.source.expect(Reads::Once);
+                fs.source.expect_reads(Reads::Once);
             }
             if file.node.follow_start().is_some() {
                 output::end_with_reader()?;
@@ -51,7 +51,7 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
                 is_empty &= piece.is_empty();
                 out.write_all(piece)
             });
-            fs.source.expect(Reads::Repeated);
+            fs.source.expect_reads(Reads::Repeated);
             match read {
                 Ok(()) if is_empty => {
                     fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));

@@ -310,9 +310,9 @@ impl Catalog {
         self.on_demand().inspect(|source| source.begin_scan());
     }
 
-    /// See [`OnDemand::expect`].
-    pub(crate) fn expect(&self, reads: Reads) {
-        self.on_demand().inspect(|source| source.expect(reads));
+    /// See [`OnDemand::expect_reads`].
+    pub(crate) fn expect_reads(&self, reads: Reads) {
+        self.on_demand().inspect(|source| source.expect_reads(reads));
     }
 
     /// The run that is read, if SOURCE is a backup.

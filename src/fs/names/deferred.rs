@@ -78,7 +78,7 @@ impl Deferred {
 
     /// Subtracts `count` look-ups of an inode.
     pub(crate) fn forget(&self, inodes: &Inodes, ino: u64, count: u64) {
-        if ino & PROVISIONAL != 0 {
+        if is_provisional(ino) {
             self.pending.lock().1.remove(&ino);
         }
         inodes.forget(ino, count);
@@ -86,7 +86,7 @@ impl Deferred {
 
     /// Returns the look-up of a provisional inode that has no node yet.
     pub(crate) fn pending(&self, ino: u64) -> Option<Arc<PendingLookup>> {
-        (ino & PROVISIONAL != 0).then(|| self.pending.lock().1.get(&ino).cloned())?
+        is_provisional(ino).then(|| self.pending.lock().1.get(&ino).cloned())?
     }
 
     fn is_known(&self, inodes: &Inodes, ino: u64) -> bool {

@@ -330,7 +330,7 @@ pub enum ReadError {
     Write(std::io::Error),
 }
 
-/// Whether the files of a pattern have other partitions than each other, and than any files of the `later` patterns.
+/// Whether no partition of `files` is read twice: neither by two of these files, nor by one of the `later` patterns.
 pub(crate) fn are_apart(files: &[ExistingPath], later: &[String]) -> bool {
     let topics =
         HashSet::<_>::from_iter(files.iter().filter_map(|file| file.node.topic()).map(|topic| &**topic));

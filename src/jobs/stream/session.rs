@@ -68,7 +68,7 @@ pub(crate) fn run(
     let takes_one_pass =
         matches!((files, request.start), ([file], Start::After(_)) if file.node.takes_one_pass());
     if takes_one_pass && !request.follows && !request.is_for_program() {
-        fs.source.expect(Reads::Once);
+        fs.source.expect_reads(Reads::Once);
     }
     // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
     let is_divisible = lanes.is_sorted_by(|one, next| one.section() != next.section())

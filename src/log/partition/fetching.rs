@@ -159,7 +159,7 @@ impl Partition {
         self.on_demand().inspect(|source| source.release(&self.info, offsets));
     }
 
-    /// Like [`Self::release`], for the reader of a file, which in a mount others may read too.
+    /// Like [`Self::release`], but only for a command that reads once. In a mount, other programs may need these records.
     pub(crate) fn release_if_read_once(&self, offsets: Range<Offset>) {
         if self.on_demand().is_some_and(|source| source.expected_reads() == Reads::Once) {
             self.release(offsets);

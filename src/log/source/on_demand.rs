@@ -53,9 +53,9 @@ pub trait OnDemand {
     fn begin_scan(&self) {}
 
     /// Says how often the process needs the records that it reads from now on.
-    fn expect(&self, _reads: Reads) {}
+    fn expect_reads(&self, _reads: Reads) {}
 
-    /// Returns the last value of [`Self::expect`].
+    /// Returns the last value of [`Self::expect_reads`].
     fn expected_reads(&self) -> Reads {
         Reads::Repeated
     }

@@ -85,7 +85,7 @@ impl RecordFile {
         Self { is_within_segment: true, ..self }
     }
 
-    /// Has the first record searched from the end of its segment, if that has no index.
+    /// If the first segment has no index, the search for the first record begins near its end.
     pub(crate) fn near_end(self) -> Self {
         Self { is_near_end: !self.view.partition.makes_segments(), ..self }
     }

@@ -50,7 +50,7 @@ use crate::view::scope::Effort;
 const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 const UNLIMITED_ROUNDS: usize = 1000;
 /// The most bytes of consecutive records that are copied at once. No checkpoint can lie between them.
-const MAX_RUN_BYTES: usize = 64 * 1024;
+const MAX_COPY_BYTES: usize = 64 * 1024;
 
 /// A file with the merged records of several partitions.
 #[derive(Debug)]
@@ -181,7 +181,7 @@ impl Merged {
                 [] => Ok(()),
                 bytes => memory::copy(bytes).map(|copy| rest = Some(copy)),
             };
-            match self.next(&mut reader, max_len.min(MAX_RUN_BYTES), put) {
+            match self.next(&mut reader, max_len.min(MAX_COPY_BYTES), put) {
                 Ok(Some(_)) => rest.into_iter().for_each(|rest| reader.left = rest.into()),
                 Ok(None) => break,
                 // Return the bytes before the damage first. The next read will fail.

@@ -58,7 +58,7 @@ impl State {
         // When other partitions have ended, fewer runs lie between two of this reader, and it gets their share.
         let entered = shared.entered_runs.fetch_add(1, Ordering::Relaxed);
         let side_by_side = entered - std::mem::replace(&mut reader.entered, entered);
-        // The distance varies by chance, and runs in memory have no room for that.
+        // The count may be low by chance. It falls slowly, since the larger fetches would not fit into memory.
         let lasting = if shared.skips_cache() { reader.side_by_side * 7 / 8 } else { 0 };
         reader.side_by_side = side_by_side.max(lasting);
         let share = shared.max_fetch_bytes(usize::try_from(reader.side_by_side).unwrap_or(usize::MAX));

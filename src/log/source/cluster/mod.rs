@@ -360,7 +360,7 @@ impl OnDemand for ClusterSource {
         self.shared.cache.limit_to_share();
     }
 
-    fn expect(&self, reads: Reads) {
+    fn expect_reads(&self, reads: Reads) {
         self.shared.reads_once.store(reads == Reads::Once, Ordering::Relaxed);
     }
 

@@ -129,7 +129,7 @@ impl Chunks {
         }
     }
 
-    /// The label of the tasks. Those of other topics may wait for a disk that doesn't answer.
+    /// A waiting merge helps only with the tasks of its own topic, since another topic may be on a disk that hangs.
     fn topic(&self) -> &str {
         &self.share.partition().name.topic
     }
