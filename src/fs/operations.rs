@@ -127,8 +127,9 @@ impl Fs {
         })?;
         self.note_caller(opened.0, caller);
         self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
-        let is_watched =
-            self.open_files.cut_copies.opened(caller, opened.0, &*self.open_files.handles.get(opened.0)?);
+        let handle = self.open_files.handles.get(opened.0)?;
+        let limit = self.open_files.low_estimates.in_command_of(caller, &handle.node);
+        let is_watched = self.open_files.cut_copies.opened(caller, opened.0, &handle, limit);
         // The page cache would hide where the program stops.
         Ok(if is_watched { (opened.0, ReadMode::Direct) } else { opened })
     }

@@ -12,12 +12,14 @@ use crate::common::shown::ShownRecord;
 use crate::common::simulated::SimulatedCluster;
 
 const LOG_BYTES: usize = 6_000_000;
+/// No estimate has room for records of this size.
+const HUGE: usize = 2_000_000;
 
 /// The lines have `width` bytes, which are mostly zeros.
 fn well_compressed(width: usize) -> SimulatedCluster {
     let cluster = SimulatedCluster::start(1, 0);
     let record =
-        |offset| ShownRecord::new(offset as i64, 1, format!("{offset:0digits$}", digits = width - 1));
+        |offset| ShownRecord::new(offset as i64, 1, format!("{}{offset:09}", "0".repeat(width - 10)));
     for batch in Vec::from_iter((0..LOG_BYTES / width).map(record)).chunks(100) {
         cluster.with(|state| state.logs[0].append_batch(Plan::of(batch.to_vec(), Compression::Zstd)));
     }
@@ -26,8 +28,10 @@ fn well_compressed(width: usize) -> SimulatedCluster {
 
 #[test]
 fn tarfile_fails_until_the_size_is_exact() {
-    // Only the first estimate has room for all records.
-    for (width, message) in [(4000, "unexpected end of data"), (50_000, "Input/output error")] {
+    // Only the last estimate lacks room for all records.
+    for (width, message) in
+        [(4000, "unexpected end of data"), (50_000, "unexpected end of data"), (HUGE, "Input/output error")]
+    {
         let cluster = well_compressed(width);
         let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
         let scratch = tempfile::tempdir().unwrap();
@@ -42,13 +46,13 @@ fn tarfile_fails_until_the_size_is_exact() {
             let advised = format!("wc -c {path:?} > size && {copy}");
             assert_eq!(bash(scratch.path(), &advised).1, format!("{LOG_BYTES}\n"), "{file}");
         }
-        assert_eq!(mounted.log().contains("Run `wc -c FILE`"), width > 4000, "{}", mounted.log());
+        assert_eq!(mounted.log().contains("Run `wc -c FILE`"), width == HUGE, "{}", mounted.log());
     }
 }
 
 #[test]
 fn a_copy_without_a_buffer_fails_at_its_last_read() {
-    let cluster = well_compressed(50_000);
+    let cluster = well_compressed(HUGE);
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     let path = mounted.path("t/0/log");
     let estimate = fs::metadata(&path).unwrap().len();
@@ -62,11 +66,11 @@ fn a_copy_without_a_buffer_fails_at_its_last_read() {
 
 #[test]
 fn programs_that_ignore_the_estimate_are_left_alone() {
-    let cluster = well_compressed(50_000);
+    let cluster = well_compressed(HUGE);
     for (expression, len) in [
         ("len(f.read())", LOG_BYTES),
         ("sum(map(len, f))", LOG_BYTES),
-        ("len(f.readline())", 50_000),
+        ("len(f.readline())", HUGE),
         ("len(os.read(f.fileno(), os.fstat(f.fileno()).st_size))", LOG_BYTES),
         ("sum(map(len, iter(lambda: os.read(f.fileno(), 4096), bytes())))", LOG_BYTES),
     ] {
@@ -80,8 +84,8 @@ fn programs_that_ignore_the_estimate_are_left_alone() {
 }
 
 #[test]
-fn a_copy_that_cannot_be_failed_gets_a_warning() {
-    let cluster = well_compressed(50_000);
+fn the_log_of_the_mount_names_each_estimate_that_a_read_has_passed() {
+    let cluster = well_compressed(HUGE);
     for (script, warnings) in [
         ("head -c $(stat -c %s log) log", 1),
         (r#"head -c $(python3 -c 'import os; print(os.path.getsize("log"))') log"#, 1),
@@ -91,8 +95,35 @@ fn a_copy_that_cannot_be_failed_gets_a_warning() {
     ] {
         let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
         let copy = tempfile::NamedTempFile::new().unwrap();
-        bash(&mounted.path("t/0"), &format!("{script} > {:?}", copy.path()));
-        assert_ne!(fs::metadata(&copy).unwrap().len(), 0, "{script}");
+        let (code, _, said) = bash(&mounted.path("t/0"), &format!("{script} > {:?}", copy.path()));
+        assert_eq!(code != 0, script.starts_with("head") && warnings > 0, "{script}: {said}");
         assert_eq!(mounted.log().matches("t/0 is longer than its estimate").count(), warnings, "{script}");
+    }
+}
+
+#[test]
+fn a_copy_that_ignores_errors_of_close_is_whole_or_fails() {
+    let addfile = r#"import sys, tarfile; t = tarfile.open(fileobj=sys.stdout.buffer, mode="w|"); t.addfile(t.gettarinfo("log"), open("log", "rb")); t.close()"#;
+    let sendfile = r#"import os; n = os.path.getsize("log"); os.sendfile(1, os.open("log", 0), 0, n)"#;
+    for width in [100, 10_000, 1_000_000] {
+        let cluster = well_compressed(width);
+        let backup = tempfile::tempdir().unwrap();
+        assert_eq!(bash(backup.path(), &format!("topicfs backup {} b", cluster.spec())).0, 0);
+        let sources = [cluster.spec(), format!("{}/b", backup.path().display())];
+        let scripts = [
+            &format!("python3 -c '{addfile}' | tar -xO"),
+            &format!("python3 -c '{sendfile}'"),
+            "ls -l >&2; head -c $(stat -c %s log) log",
+            "dd if=log iflag=count_bytes count=$(find log -printf %s) bs=4096",
+        ];
+        for (source, script) in sources.iter().flat_map(|source| scripts.map(|script| (source, script))) {
+            let Some(mounted) = Mounted::new(source).filter(|_| has("python3")) else { return };
+            let copy = tempfile::NamedTempFile::new().unwrap();
+            let script = format!("set -o pipefail; {script} > {:?}", copy.path());
+            let (code, _, said) = bash(&mounted.path("t/0"), &script);
+            let is_whole = fs::metadata(&copy).unwrap().len() == LOG_BYTES as u64;
+            let is_told = said.contains("unexpected end of data") || said.contains("Input/output error");
+            assert!(is_whole || code != 0 && is_told, "{width}, {script}: {said}");
+        }
     }
 }

@@ -67,6 +67,14 @@ pub(in crate::fs) fn proc_text(caller: u32, file: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Returns the numbers at the start of a command line. The rest may be thousands of file names.
+pub(super) fn numbers_in_command(caller: u32) -> Option<Vec<u64>> {
+    let mut start = [0; 4096];
+    let len = File::open(format!("/proc/{caller}/cmdline")).ok()?.read(&mut start).ok()?;
+    let numbers = start[..len].split(|byte| !byte.is_ascii_digit());
+    Some(numbers.filter_map(|digits| str::from_utf8(digits).ok()?.parse().ok()).collect())
+}
+
 /// Whether two threads belong to the same process.
 pub(in crate::fs) fn is_same_process(caller: u32, other: u32) -> bool {
     caller == other || Path::new(&format!("/proc/{caller}/task/{other}")).exists()

@@ -5,6 +5,7 @@
 //!
 //! - Without a buffer, the last read is trimmed to end at the estimate. That read fails.
 //! - With a buffer, the last read passes the estimate. Closing the file fails.
+//! - If the command line has the estimate, the read that reaches it fails.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -23,7 +24,7 @@ use crate::view::scope::Effort;
 
 /// A program may list many files before it opens the first one.
 pub(super) const KEPT_FILES: usize = 32_768;
-const KEPT_ESTIMATES: usize = 16;
+pub(super) const KEPT_ESTIMATES: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct CutCopies {
@@ -38,6 +39,8 @@ pub(crate) struct CutCopies {
 struct OpenCopy {
     directory: String,
     estimates: Vec<u64>,
+    /// The estimate in its command line.
+    limit: Option<u64>,
     /// The bytes of the read that began furthest on, and how many it has asked for.
     furthest: Range<u64>,
     requested_len: usize,
@@ -58,26 +61,31 @@ impl CutCopies {
         own.truncate(KEPT_ESTIMATES);
     }
 
-    /// Returns whether the reads of this handle have to be watched.
+    /// Returns whether the reads of this handle have to be watched. `limit` is an estimate in the caller's command line.
     pub(in crate::fs) fn opened(
         &self,
         caller: u32,
         number: u64,
         Handle { node, content, .. }: &Handle,
+        limit: Option<u64>,
     ) -> bool {
-        let Some(given) = self.estimates.lock().get(&file_id(node)).cloned() else { return false };
+        let given = self.estimates.lock().get(&file_id(node)).cloned().unwrap_or_default();
+        if given.is_empty() && limit.is_none() {
+            return false;
+        }
         let size = content.size(Effort::Bytes(0)).ok().flatten().unwrap_or(u64::MAX);
         let risky = given
             .into_iter()
             .filter(|(thread, estimate)| *estimate < size && is_same_process(caller, *thread));
         let estimates = Vec::from_iter(risky.map(|(_, estimate)| estimate));
-        if estimates.is_empty() {
+        let limit = limit.filter(|limit| *limit < size);
+        if estimates.is_empty() && limit.is_none() {
             return false;
         }
         let directory = node.directory_in_messages();
         self.copies
             .lock()
-            .insert(number, OpenCopy { directory, estimates, furthest: 0..0, requested_len: 0 });
+            .insert(number, OpenCopy { directory, estimates, limit, furthest: 0..0, requested_len: 0 });
         true
     }
 
@@ -97,6 +105,9 @@ impl CutCopies {
         let Some(copy) = copies.get_mut(&number).filter(|copy| span.start >= copy.furthest.start) else {
             return Ok(());
         };
+        if let Some(limit) = copy.limit.filter(|limit| span.start < *limit && *limit <= span.end) {
+            return Err(copy.error(limit));
+        }
         let is_trimmed = span.end - span.start == requested_len as u64 && requested_len != copy.requested_len;
         copy.furthest = match file_end {
             // The program goes by the exact size.

@@ -1,10 +1,12 @@
-//! Estimates the sizes of files that were not measured, without reading or downloading records.
+//! Estimates the sizes of files that were not measured, without downloading or rendering records.
 //!
 //! An estimate is rather too large: a program that copies that many bytes then fails, and doesn't cut the file. It
 //! can be too small if batches are compressed very well. It is 0 only for a file without records.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use crate::format::batch::Codec;
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::sizes::PAGE;
 use crate::fs::call::Call;
@@ -12,6 +14,8 @@ use crate::fs::error::FsError;
 use crate::fs::names::node::{AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::names::source_files;
 use crate::log::files;
+use crate::log::partition::Partition;
+use crate::log::segment::Segment;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
@@ -31,9 +35,13 @@ const DUMP_FACTOR: u64 = 8;
 const TEXT_BYTES: u64 = 16 * 1024;
 const LINE_BYTES: u64 = 512;
 
-/// A copy gets room for batches that have shrunk by this factor, as far as records of this size explain it.
-const GOOD_COMPRESSION: u64 = 64;
-const LARGE_RECORD_BYTES: u64 = 4096;
+/// A copy gets room for batches that have shrunk by this factor. It is the limit of gzip, and far above those of lz4 and snappy.
+const BEST_COMPRESSION: u64 = 1032;
+/// By default, a producer refuses a larger record before it compresses it.
+const LARGEST_RECORD_BYTES: u64 = 1 << 20;
+/// So many batches of a local log are looked at. If none is compressed, a copy gets this much room for each record.
+const SAMPLED_BATCHES: u64 = 8;
+const ROOM_OF_PLAIN_RECORD: u64 = 4096;
 /// A program that only looks at the start of a file must not seem to stop at its estimate.
 const MIN_COPY_BYTES: u64 = 1 << 20;
 
@@ -65,12 +73,32 @@ pub(super) fn with_room_for_compression(call: &Call<'_>, node: &Node, estimate: 
 /// `None` if the records can't be counted cheaply.
 fn room_for(call: &Call<'_>, (key, offsets): &Selection) -> Option<u64> {
     let log = call.partition(key).ok()?;
-    let end = match log.segments().ok()?.last().filter(|last| !last.is_fetched()) {
+    let segments = log.segments().ok()?;
+    let end = match segments.last().filter(|last| !last.is_fetched()) {
         Some(last) => last.end_within(CHEAP_BYTES).ok()??.next_offset.min(offsets.end),
         None => offsets.end,
     };
     let (bytes, records) = stored(&log, &(offsets.start..end)).ok()?;
-    Some(bytes.saturating_mul(GOOD_COMPRESSION).min(records.saturating_mul(LARGE_RECORD_BYTES)))
+    let is_plain = looks_uncompressed(&segments, offsets.start..end);
+    let for_each_record = if is_plain { ROOM_OF_PLAIN_RECORD } else { LARGEST_RECORD_BYTES };
+    Some(bytes.saturating_mul(BEST_COMPRESSION).min(records.saturating_mul(for_each_record)))
+}
+
+/// Whether evenly spread batches are all uncompressed. Segments that would have to be fetched count as compressed.
+fn looks_uncompressed(segments: &[Arc<Segment>], offsets: Range<Offset>) -> bool {
+    let Some(first) = segments.first().filter(|_| !segments.iter().any(|one| one.is_fetched())) else {
+        return false;
+    };
+    let offsets = offsets.start.max(first.base)..offsets.end;
+    let last_index = common(&offsets, &offsets).saturating_sub(1);
+    (0..SAMPLED_BATCHES).all(|sample| {
+        let offset = offsets.start.plus(share(last_index, sample, SAMPLED_BATCHES - 1) as i64);
+        let segment = &segments[segments.partition_point(|one| one.base <= offset).saturating_sub(1)];
+        // Without an index, only the first batch is cheap to find.
+        let offset = if segment.has_listed_index() { offset } else { segment.base };
+        let found = Partition::find_in(segments, offset).ok().flatten();
+        found.is_some_and(|batch| batch.header.codec == Codec::None)
+    })
 }
 
 /// Returns the remote partition whose disk space `node` shows, since it has no `segments/`. Only the first listed `log`
