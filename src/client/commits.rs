@@ -10,11 +10,12 @@ use kafka_protocol::protocol::StrBytes;
 use super::api::Api;
 use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorCode, check};
-use super::groups::{Group, id_lists};
+use super::groups::{Committed, Group, id_lists};
 use super::metadata::BrokerId;
 use super::targets::{Parts, by_topic, missing_part};
 use crate::units::{Offset, TopicPartition};
 
+const GROUP_ID_NOT_FOUND: ErrorCode = ErrorCode(69);
 const COORDINATOR_LOAD_IN_PROGRESS: ErrorCode = ErrorCode(14);
 const UNSTABLE_OFFSET_COMMIT: ErrorCode = ErrorCode(88);
 
@@ -69,6 +70,18 @@ impl Cluster {
                 Err(error.in_request(OffsetCommitRequest::NAME, Some(&group)))
             }
             _ => Ok(results),
+        }
+    }
+
+    /// Returns the offsets of a group that no broker lists. It has none if it doesn't exist.
+    ///
+    /// Call this only for a group that has existed: the request creates `__consumer_offsets` in a cluster without groups.
+    pub(crate) fn committed_by_name(&self, name: &str) -> Result<Vec<Committed>, ClientError> {
+        let coordinator = self.repeat(self.deadline(), |attempt| self.find_coordinator(attempt, name))?;
+        let group = Group { name: name.to_owned(), kind: String::new(), state: String::new(), coordinator };
+        match self.committed(&group) {
+            Err(error) if error.code() == Some(GROUP_ID_NOT_FOUND) => Ok(Vec::new()),
+            committed => committed,
         }
     }
 

@@ -16,7 +16,7 @@ use crate::units::Offset;
 use crate::view::reports::coordinators::gaps;
 
 /// How long coordinators may take to hand their groups over after an election.
-const HANDOVER_TIME: Duration = Duration::from_secs(5);
+pub(super) const HANDOVER_TIME: Duration = Duration::from_secs(5);
 /// A user who may describe this group may describe any.
 const ANY_GROUP: &str = "topicfs.any-group";
 

@@ -19,6 +19,7 @@
 
 mod batches;
 pub(crate) mod draft;
+mod groups;
 mod lane;
 mod leftovers;
 pub(crate) mod listing;

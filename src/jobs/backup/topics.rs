@@ -9,7 +9,7 @@
 use anyhow::bail;
 
 use super::draft::DraftRun;
-use crate::jobs::commits;
+use super::groups;
 use crate::jobs::descriptions::describe;
 use crate::jobs::selection::{some_of, topics_in};
 use crate::log::backup::topics::{FormerTopic, Topic};
@@ -98,7 +98,8 @@ impl DraftRun<'_> {
     }
 
     fn save_groups(&mut self, taken: &[&str]) {
-        let mut groups = commits::read(self.fs);
+        let saved = taken.iter().filter_map(|name| self.topics.current.get(*name));
+        let mut groups = groups::read(self.fs, &saved.flat_map(|topic| topic.commits.keys()).collect());
         for name in taken {
             let commits = &mut self.topics.current.entry((*name).to_owned()).or_default().commits;
             commits.retain(|group, _| groups.may_lack_groups && !groups.members.contains_key(group));

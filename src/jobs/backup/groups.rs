@@ -1,0 +1,104 @@
+//! Reads the groups for a run.
+//!
+//! While a coordinator hands its groups over, there is a moment in which no broker lists them, and none reports an error.
+//! So a listing counts only if the coordinators have stayed the same, and a group of the previous run is asked for by its name.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use crate::client::{At, ClientError, Cluster, Committed, ErrorKind};
+use crate::fs::mounted::Fs;
+use crate::jobs::commits::{self, GroupOffsets, HANDOVER_TIME};
+use crate::log::backup::topics::Commit;
+use crate::log::coordinators::OFFSETS_TOPIC;
+use crate::log::side_by_side::Crew;
+use crate::net::retry::Pauses;
+use crate::units::{LeaderEpoch, TopicPartition};
+
+/// How long the groups are read again while their coordinators change.
+const SETTLING_TIME: Duration = Duration::from_secs(10);
+
+/// `earlier` are the groups of the previous run.
+pub(super) fn read(fs: &Fs, earlier: &BTreeSet<&String>) -> GroupOffsets {
+    let Some(cluster) = fs.source.services().coordinators else { return commits::read(fs) };
+    let cluster = cluster.with_timeout(HANDOVER_TIME);
+    let deadline = Instant::now() + SETTLING_TIME;
+    let mut pauses = Pauses::new();
+    loop {
+        let epochs = epochs_of_coordinators(&cluster);
+        let mut groups = commits::read(fs);
+        if epochs.is_empty() && is_short(&cluster, &groups) {
+            groups = commits::read(fs);
+        }
+        if !groups.faults.is_empty() {
+            return groups;
+        }
+        if epochs_of_coordinators(&cluster) != epochs {
+            groups.faults.push("groups may be missing, since their coordinators keep changing".to_owned());
+        }
+        add_unlisted(&cluster, earlier, &mut groups);
+        groups.may_lack_groups |= !groups.faults.is_empty();
+        if groups.faults.is_empty() || !pauses.sleep_before(deadline, &"coordinators hand their groups over")
+        {
+            return groups;
+        }
+    }
+}
+
+/// Returns the leader epochs of `__consumer_offsets`, once its leaders have confirmed them. Empty if the user may not see it.
+fn epochs_of_coordinators(cluster: &Cluster) -> Vec<Option<LeaderEpoch>> {
+    let count = cluster.last_metadata().topic(OFFSETS_TOPIC).map_or(0, |topic| topic.partitions.len());
+    let name = |partition| TopicPartition { topic: OFFSETS_TOPIC.to_owned(), partition };
+    let partitions: Vec<_> = (0..).take(count).map(name).collect();
+    let answers = cluster.offsets(&partitions, At::End);
+    let metadata = cluster.last_metadata();
+    let confirmed = partitions
+        .iter()
+        .zip(answers)
+        .map(|(partition, answer)| answer.ok().and(metadata.partition(partition)));
+    confirmed.map(|partition| partition?.leader_epoch).collect()
+}
+
+/// Whether a second listing has a group that the first one lacks.
+fn is_short(cluster: &Cluster, groups: &GroupOffsets) -> bool {
+    cluster.groups().is_ok_and(|second| {
+        !second.errors.is_empty()
+            || second.found.iter().any(|group| !groups.members.contains_key(&group.name))
+    })
+}
+
+fn add_unlisted(cluster: &Cluster, earlier: &BTreeSet<&String>, groups: &mut GroupOffsets) {
+    let unlisted: Vec<_> =
+        earlier.iter().copied().filter(|name| !groups.members.contains_key(*name)).collect();
+    let Ok(()) = Crew::FOR_REQUESTS.each(
+        &unlisted,
+        |name| (*name, cluster.committed_by_name(name)),
+        |(name, answer)| {
+            add_answer(groups, name, answer);
+            Ok::<(), Infallible>(())
+        },
+    );
+}
+
+fn add_answer(groups: &mut GroupOffsets, name: &str, answer: Result<Vec<Committed>, ClientError>) {
+    match answer {
+        Ok(all) => {
+            groups.members.insert(name.to_owned(), None);
+            for Committed { partition, offset, metadata, .. } in all {
+                let own =
+                    groups.by_topic.entry(partition.topic).or_default().entry(name.to_owned()).or_default();
+                own.insert(partition.partition, Commit { offset, metadata });
+            }
+        }
+        Err(error) if error.kind() == ErrorKind::NotAuthorized => {
+            groups.may_lack_groups = true;
+            groups.warnings.push(format!(
+                "the group {name} keeps its earlier offsets: the user lacks the right DESCRIBE for it"
+            ));
+        }
+        Err(error) => groups
+            .faults
+            .push(format!("no broker lists the group {name}, and its offsets can't be read: {error}")),
+    }
+}
