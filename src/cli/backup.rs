@@ -18,6 +18,7 @@ use crate::jobs::backup::draft::Request;
 use crate::jobs::backup::listing::{self, Listing};
 use crate::jobs::backup::run::{self, Outcome};
 use crate::jobs::selection::Selection;
+use crate::log::backup::directory::Writers;
 use crate::log::backup::manifest::{Run, Summary};
 use crate::log::backup::names::{RunNumber, shown_run};
 use crate::log::backup::store::Store;
@@ -48,11 +49,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         grace: args.grace,
         forget: args.forget.clone(),
     };
-    let mut store = open_store(args, args.destination.as_deref().unwrap_or_default())?;
-    if let Some(algorithm) = args.sse.clone() {
-        let remote = store.remote.as_mut().context("--sse needs a bucket as DESTINATION")?;
-        remote.encryption = Some(Encryption { algorithm, kms_key: args.sse_kms_key_id.clone() });
-    }
+    let store = open_store(args, args.destination.as_deref().unwrap_or_default())?;
     sys::raise_open_files_limit();
     let (source, config) = args.options.load_for(&args.source)?;
     let fs = open_uncached(&source, &config)?;
@@ -95,9 +92,16 @@ pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
     let (place, config) =
         if args.list { args.options.load_for(place) } else { args.options.load_for_destination(place) }?;
-    let store = archive_access(&config.options).store(Path::new(&place))?;
+    let mut store = archive_access(&config.options).store(Path::new(&place))?;
     let is_directory = !place.is_empty() && !place.contains(":/") && !store.root.is_file();
     ensure!(store.remote.is_some() || is_directory, "a backup lies in a directory or at s3://BUCKET/PREFIX");
+    if let Some(algorithm) = args.sse.clone() {
+        let remote = store.remote.as_mut().context("--sse needs a bucket as DESTINATION")?;
+        remote.encryption = Some(Encryption { algorithm, kms_key: args.sse_kms_key_id.clone() });
+    }
+    if args.single_writer {
+        store.writers = Writers::Single;
+    }
     Ok(store)
 }
 

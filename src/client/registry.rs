@@ -180,7 +180,10 @@ impl Server {
         headers: &[(&str, Secret)],
         deadline: Instant,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        let ask = |root: &Endpoint| root.request(request.path, headers, request.json, deadline);
+        // Karapace lists all schemas in one answer.
+        let limit =
+            if request.path.starts_with("schemas?") { http::LISTING_LIMIT } else { http::DOCUMENT_LIMIT };
+        let ask = |root: &Endpoint| root.request(request.path, headers, request.json, limit, deadline);
         let Some(newer) = self.newer_confluent.as_ref().filter(|_| request.api == Api::Confluent) else {
             return ask(self.root(request.api));
         };

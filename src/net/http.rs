@@ -28,7 +28,9 @@ use super::tls;
 /// The largest answer with credentials, and its error. Tokens have a few kilobytes.
 const TOKEN_LIMIT: Limit = (1 << 20, "the answer is larger than 1 MiB");
 /// The largest answer with a document, such as a schema.
-const DOCUMENT_LIMIT: Limit = (16 << 20, "the answer is larger than 16 MiB");
+pub(crate) const DOCUMENT_LIMIT: Limit = (16 << 20, "the answer is larger than 16 MiB");
+/// The largest answer with many documents, from a server that knows no pages.
+pub(crate) const LISTING_LIMIT: Limit = (512 << 20, "the listing is larger than 512 MiB");
 
 /// The most connections that a [`Session`] keeps open while it doesn't use them.
 const KEPT_CONNECTIONS: usize = 32;
@@ -143,6 +145,7 @@ impl Endpoint {
         path: &str,
         headers: &[(&str, Secret)],
         json: Option<&str>,
+        limit: Limit,
         deadline: Instant,
     ) -> Result<Response<Vec<u8>>, HttpError> {
         let url = format!("{}/{path}", self.uri.to_string().trim_end_matches('/'));
@@ -156,7 +159,7 @@ impl Endpoint {
         let request = request.map_err(|_| {
             HttpError::Lasting("the URL or the login has a character that HTTP doesn't allow")
         })?;
-        self.send_within(request, DOCUMENT_LIMIT, deadline)
+        self.send_within(request, limit, deadline)
     }
 
     /// Identifies the server: its URL, and the tunnel or redirect through which it is reached.
@@ -325,6 +328,9 @@ struct Buffered<S> {
     is_open: fn(&mut S) -> bool,
     buffers: LazyBuffers,
     is_tls: bool,
+    /// A server may answer before it has read the body, and then stop reading (RFC 9112, section 9.5). So the rest of the
+    /// request is dropped, and this error counts only if no answer has come.
+    write_error: Option<io::ErrorKind>,
 }
 
 impl<S> Buffered<S> {
@@ -332,7 +338,7 @@ impl<S> Buffered<S> {
         let buffers =
             LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
         // `TlsConnector` always follows `RouteConnector`.
-        Self { stream, is_open, buffers, is_tls: details.needs_tls() }
+        Self { stream, is_open, buffers, is_tls: details.needs_tls(), write_error: None }
     }
 }
 
@@ -342,18 +348,27 @@ impl<S: Read + Write + Send + Sync + 'static> Transport for Buffered<S> {
     }
 
     fn transmit_output(&mut self, len: usize, _: NextTimeout) -> Result<(), ureq::Error> {
-        self.stream.write_all(&self.buffers.output()[..len])?;
-        Ok(self.stream.flush()?)
+        if self.write_error.is_some() {
+            return Ok(());
+        }
+        match self.stream.write_all(&self.buffers.output()[..len]).and_then(|()| self.stream.flush()) {
+            Err(error) if !self.is_open() => self.write_error = Some(error.kind()),
+            written => written?,
+        }
+        Ok(())
     }
 
     fn await_input(&mut self, _: NextTimeout) -> Result<bool, ureq::Error> {
-        let len = self.stream.read(self.buffers.input_append_buf())?;
+        let len = match (self.stream.read(self.buffers.input_append_buf()), self.write_error) {
+            (Ok(0) | Err(_), Some(kind)) => return Err(io::Error::from(kind).into()),
+            (read, _) => read?,
+        };
         self.buffers.input_appended(len);
         Ok(len > 0)
     }
 
     fn is_open(&mut self) -> bool {
-        (self.is_open)(&mut self.stream)
+        self.write_error.is_none() && (self.is_open)(&mut self.stream)
     }
 
     fn is_tls(&self) -> bool {

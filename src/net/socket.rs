@@ -99,7 +99,7 @@ impl Socket {
         let mut byte = [0];
         let peeked = self.stream.set_nonblocking(true).and_then(|()| self.stream.peek(&mut byte));
         let is_silent = matches!(peeked, Err(error) if error.kind() == io::ErrorKind::WouldBlock);
-        is_silent && self.stream.set_nonblocking(false).is_ok()
+        self.stream.set_nonblocking(false).is_ok() && is_silent
     }
 }
 

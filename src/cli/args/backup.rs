@@ -33,6 +33,9 @@ pub struct BackupArgs {
     /// Fetch all records again, as after `verify` has found a damaged file
     #[arg(long)]
     pub(crate) anew: bool,
+    /// Promise that runs never overlap, for a store that can't refuse a taken name. Two runs at once could destroy the backup
+    #[arg(long)]
+    pub(crate) single_writer: bool,
     /// Ask the bucket for server-side encryption
     #[arg(long, value_name = "ALGORITHM", value_parser = ["AES256", "aws:kms", "aws:kms:dsse"])]
     pub(crate) sse: Option<String>,

@@ -13,6 +13,7 @@ use crate::format::names::BACKUP_MARK;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::append::now;
+use crate::log::backup::directory::SINGLE_WRITER_ADVICE;
 use crate::log::backup::inventory::{Inventory, starts};
 use crate::log::backup::manifest::{Contents, Document, Run, Summary};
 use crate::log::backup::names::{self, RunNumber};
@@ -154,7 +155,7 @@ impl DraftRun<'_> {
         let mark = || store.put(self.number, BACKUP_MARK, MARK_TEXT.as_bytes());
         ensure!(
             mark()? == Published::Taken || mark()? == Published::Taken,
-            "{root}: the server ignores If-None-Match, so two writers could destroy a backup there"
+            "{root}: the server ignores If-None-Match. {SINGLE_WRITER_ADVICE}"
         );
         Ok(())
     }

@@ -295,7 +295,7 @@ impl Access {
                 encryption: None,
             })
         });
-        Ok(Store { root: root.to_owned(), remote: remote.transpose().map_err(refused(shown(root)))? })
+        Ok(Store::new(root.to_owned(), remote.transpose().map_err(refused(shown(root)))?))
     }
 
     fn bucket(&self, name: &str) -> io::Result<Arc<Bucket>> {

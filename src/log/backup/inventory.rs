@@ -163,7 +163,7 @@ mod tests {
     fn lists_stay_few_and_lose_no_needed_segment() {
         const KEPT_RUNS: i64 = 10;
         let directory = tempfile::tempdir().unwrap();
-        let store = Store { root: directory.path().to_owned(), remote: None };
+        let store = Store::new(directory.path().to_owned(), None);
         let logs: Vec<_> = (0..2000).map(|partition| LogId::new("t", partition, &Log::default())).collect();
         let name = SegmentName::try_from("0.1_0_1700000000000_0_0_0_0_0_0.log".to_owned()).unwrap();
         let mut lists = Vec::new();

@@ -14,6 +14,7 @@
 //! | `check` | compares all files with their checksums |
 
 pub(crate) mod check;
+pub(crate) mod directory;
 pub(crate) mod inventory;
 pub(crate) mod manifest;
 pub(crate) mod names;

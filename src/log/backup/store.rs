@@ -2,11 +2,10 @@
 //!
 //! A file appears whole or not at all, and never replaces another. Local files and directories are the user's alone.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::ops::ControlFlow;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -14,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tempfile::TempPath;
 
 use crate::format::crc32c::{Crc32c, crc32c};
+use crate::log::backup::directory::{Directory, SINGLE_WRITER_ADVICE, Writers};
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::cache::room::nameless_in;
@@ -32,6 +32,7 @@ pub(crate) struct Store {
     /// The directory or the address, as the user wrote it.
     pub(crate) root: PathBuf,
     pub(crate) remote: Option<RemoteStore>,
+    pub(crate) writers: Writers,
 }
 
 #[derive(Debug)]
@@ -66,6 +67,14 @@ pub(crate) enum Published {
 type Visit<'a> = &'a mut dyn FnMut(&str, u64) -> ControlFlow<()>;
 
 impl Store {
+    pub(crate) fn new(root: PathBuf, remote: Option<RemoteStore>) -> Self {
+        Self { root, remote, writers: Writers::default() }
+    }
+
+    fn directory(&self) -> Directory<'_> {
+        Directory { root: &self.root, writers: self.writers }
+    }
+
     /// Returns an error about a file's content.
     pub(crate) fn fault(&self, key: &str, reason: impl Into<String>) -> LogError {
         let path = if key.is_empty() { self.root.clone() } else { self.root.join(key) };
@@ -160,11 +169,7 @@ impl Store {
         };
         let created = match &self.remote {
             Some(remote) => nameless_in(&remote.staging).map(|file| (file, None)),
-            None => create_directories(&directory).and_then(|()| {
-                let (file, path) =
-                    tempfile::Builder::new().prefix(names::DRAFT).tempfile_in(&directory)?.into_parts();
-                Ok((file, Some(path)))
-            }),
+            None => self.directory().draft_in(&directory).map(|(file, path)| (file, Some(path))),
         };
         let (file, temporary) = created.map_err(|error| failed(&directory, "create a file", error))?;
         Ok(Draft { file, temporary, directory, bytes: 0, checksum: Crc32c::new() })
@@ -174,13 +179,8 @@ impl Store {
     pub(crate) fn publish(&self, draft: Draft, key: &str) -> Result<Published, LogError> {
         let path = self.root.join(key);
         let published = match &self.remote {
-            Some(remote) => remote.bucket.create(
-                &remote.key(key),
-                &draft.file,
-                draft.crc32c(),
-                remote.encryption.as_ref(),
-            ),
-            None => draft.rename(&path),
+            Some(remote) => remote.upload(&draft, key, self.writers),
+            None => draft.rename(self.directory(), key),
         };
         match published {
             Ok(()) => Ok(Published::Created),
@@ -190,6 +190,9 @@ impl Store {
     }
 
     pub(crate) fn put(&self, run: RunNumber, key: &str, bytes: &[u8]) -> Result<Published, LogError> {
+        if self.writers == Writers::Single && self.get(key)?.is_some() {
+            return Ok(Published::Taken);
+        }
         let mut draft = self.draft(run)?;
         draft.write(bytes)?;
         self.publish(draft, key)
@@ -226,6 +229,20 @@ impl RemoteStore {
     pub(in crate::log) fn key(&self, below_root: &str) -> String {
         format!("{}{below_root}", self.prefix)
     }
+
+    fn upload(&self, draft: &Draft, below_root: &str, writers: Writers) -> io::Result<()> {
+        let key = self.key(below_root);
+        let encryption = self.encryption.as_ref();
+        if writers == Writers::Single {
+            return self.bucket.put(&key, &draft.file, encryption);
+        }
+        self.bucket.create(&key, &draft.file, draft.crc32c(), encryption).map_err(|error| {
+            match error.kind() {
+                ErrorKind::Unsupported => io::Error::other(format!("{error}. {SINGLE_WRITER_ADVICE}")),
+                _ => error,
+            }
+        })
+    }
 }
 
 impl Draft {
@@ -240,31 +257,10 @@ impl Draft {
         self.checksum.value()
     }
 
-    fn rename(self, path: &Path) -> io::Result<()> {
-        self.file.sync_data()?;
-        create_directories(parent(path))?;
-        self.temporary.ok_or(ErrorKind::InvalidInput)?.persist_noclobber(path)?;
-        File::open(parent(path))?.sync_all()
+    fn rename(self, directory: Directory<'_>, key: &str) -> io::Result<()> {
+        let temporary = self.temporary.ok_or(ErrorKind::InvalidInput)?;
+        directory.publish((self.file, temporary), self.bytes, &directory.root.join(key))
     }
-}
-
-/// Creates a directory and those above it, each durably.
-fn create_directories(path: &Path) -> io::Result<()> {
-    if path.is_dir() {
-        return Ok(());
-    }
-    if path.parent().is_some_and(|above| !above.as_os_str().is_empty()) {
-        create_directories(parent(path))?;
-    }
-    match DirBuilder::new().recursive(true).mode(0o700).create(path) {
-        // The caller would take this kind for a file that is published already.
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(ErrorKind::NotADirectory.into()),
-        created => created.and_then(|()| File::open(parent(path))?.sync_all()),
-    }
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {

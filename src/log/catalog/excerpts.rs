@@ -69,8 +69,7 @@ impl Catalog {
             }
             Some(SchemaFiles::Backup { file, crc32c }) => {
                 attaching.add(&file, Use::Any)?;
-                let store =
-                    Store { root: file.path.parent().map(PathBuf::from).unwrap_or_default(), remote: None };
+                let store = Store::new(file.path.parent().map(PathBuf::from).unwrap_or_default(), None);
                 let path = crate::log::files::name_of(&file.path).to_owned();
                 saved_schemas = Some((Arc::new(store), Document { path, bytes: file.bytes, crc32c }));
             }

@@ -173,6 +173,7 @@ impl Bucket {
             let _ = body.read(&mut [0]);
             Ok(())
         })
+        .map_err(|error| self.unless_absent(&object.key, error))
     }
 
     /// Returns a whole object of at most `limit` bytes; `None` if there is none.
@@ -185,10 +186,23 @@ impl Bucket {
                 bytes => Ok(bytes?),
             }
         });
-        match bytes {
+        match bytes.map_err(|error| self.unless_absent(key, error)) {
             Err(error) if error.kind() == ErrorKind::StaleNetworkFileHandle => Ok(None),
             bytes => bytes.map(Some),
         }
+    }
+
+    /// Ceph answers 403 for a missing key if the user may list only a prefix. Only a listing tells that from a missing right.
+    fn unless_absent(&self, key: &str, error: io::Error) -> io::Error {
+        if error.kind() != ErrorKind::PermissionDenied {
+            return error;
+        }
+        let mut is_listed = false;
+        let listing = self.list(key, Depth::OneLevel, |object| {
+            is_listed = object.key == key;
+            Ok(if is_listed { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        });
+        if listing.is_ok() && !is_listed { refusal::replaced() } else { error }
     }
 
     /// Repeats a request until `receive` accepts an answer or the time is over.

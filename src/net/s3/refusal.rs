@@ -91,10 +91,13 @@ impl Refusal {
             (_, 404 | 412 | 416, Action::Read) => return replaced(),
             (_, 412, Action::Create) => (ErrorKind::AlreadyExists, "the object exists"),
             (_, 404, Action::Delete) => (ErrorKind::NotFound, "there is no such object"),
-            (_, 501, Action::Create) => {
-                (Other, "the server doesn't offer this encryption, or no conditional writes")
+            (_, 501, Action::Create) | ("NotImplemented", _, Action::Create) => {
+                (ErrorKind::Unsupported, "the server doesn't offer this encryption, or no conditional writes")
             }
             (_, 507, _) => (ErrorKind::StorageFull, "the server has no space left"),
+            (code, ..) if code.ends_with("QuotaExceeded") => {
+                (ErrorKind::QuotaExceeded, "the bucket has reached its quota")
+            }
             ("ExpiredToken" | "TokenRefreshRequired", ..) => {
                 (PermissionDenied, "the credentials have expired: log in again, as with `aws sso login`")
             }

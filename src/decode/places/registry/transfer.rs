@@ -1,6 +1,6 @@
 //! Lists the schemas of a registry for a backup or a table, and registers schemas for a restore.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
@@ -20,6 +20,16 @@ const CREW: Crew = Crew::of(8);
 const ABOUT_ALL: Question<'static> =
     Question { id: SchemaId::rule(Part::Value), subject: "", may_read_topic: false };
 
+/// A subject or an artifact, and the numbers of those versions that a listing has brought.
+type Subject = (String, BTreeSet<i32>);
+
+/// The items of a listing.
+struct Pages<T> {
+    items: Vec<T>,
+    /// Whether the registry has obeyed `offset` and `limit`.
+    is_paged: bool,
+}
+
 impl RegistryPlace {
     pub(in crate::decode::places) fn is_same(&self, other: &Self) -> bool {
         let [own, other] =
@@ -33,9 +43,13 @@ impl RegistryPlace {
         let is_apicurio = self.is_apicurio();
         let mut versions = Vec::new();
         let subjects = if is_apicurio { asking.artifacts()? } else { asking.list_into(&mut versions)? };
-        let of_subject = |subject: &String| {
+        let of_subject = |(subject, known): &Subject| {
             let asking = self.asking(ABOUT_ALL)?;
-            if is_apicurio { asking.versions_of_artifact(subject) } else { asking.versions_of(subject) }
+            if is_apicurio {
+                asking.versions_of_artifact(subject)
+            } else {
+                asking.versions_of(subject, known)
+            }
         };
         CREW.each(&subjects, of_subject, |found| found.map(|found| versions.extend(found)))?;
         Ok(Export { is_apicurio, id_in_prefix: asking.registry.id_in_prefix, versions })
@@ -52,7 +66,7 @@ impl RegistryPlace {
             let id = version.id;
             asking.resolve(version, id)
         };
-        let all = asking.versions_of(question.subject)?.into_iter().map(resolve);
+        let all = asking.versions_of(question.subject, &BTreeSet::new())?.into_iter().map(resolve);
         all.filter(|found| !matches!(found, Err(Miss::Unknown(_) | Miss::Unusable(_)))).collect()
     }
 
@@ -88,40 +102,53 @@ impl RegistryPlace {
 }
 
 impl Asking<'_> {
-    /// Adds the schemas that the registry lists at once. Returns the other subjects, such as those of other contexts.
-    fn list_into(&self, versions: &mut Vec<Version>) -> Result<Vec<String>, Miss> {
-        let mut subjects: BTreeSet<String> = self.json("subjects?deleted=true", "")?;
-        match self.pages::<Version>(Api::Confluent, "schemas?deleted=true&", "") {
-            Err(Miss::Unknown(_)) => {}
-            listed => versions.extend(listed?.into_iter().map(with_language)),
+    /// Adds the schemas that the registry lists at once. Returns the subjects that may have more, such as those of other contexts.
+    fn list_into(&self, versions: &mut Vec<Version>) -> Result<Vec<Subject>, Miss> {
+        let names: Vec<String> = self.json("subjects?deleted=true", "")?;
+        let mut subjects: BTreeMap<_, _> = names.into_iter().map(|name| (name, BTreeSet::new())).collect();
+        let listing = match self.pages::<Version>(Api::Confluent, "schemas?deleted=true&", "") {
+            Err(Miss::Unknown(_)) => return Ok(subjects.into_iter().collect()),
+            listing => listing?,
+        };
+        for version in listing.items {
+            if let Some(numbers) = version.subject.as_ref().and_then(|name| subjects.get_mut(name)) {
+                numbers.extend(version.version);
+            }
+            versions.push(with_language(version));
         }
-        for subject in versions.iter().filter_map(|version| version.subject.as_ref()) {
-            subjects.remove(subject);
-        }
-        Ok(subjects.into_iter().collect())
+        // Karapace, which knows no pages, leaves deleted versions out of this listing.
+        let is_whole = |numbers: &BTreeSet<i32>| {
+            listing.is_paged && numbers.last().is_some_and(|last| usize::try_from(*last) == Ok(numbers.len()))
+        };
+        Ok(subjects.into_iter().filter(|(_, numbers)| !is_whole(numbers)).collect())
     }
 
-    fn versions_of(&self, subject: &str) -> Result<Vec<Version>, Miss> {
+    /// Returns the versions of a subject, but for those that are `known`.
+    fn versions_of(&self, subject: &str, known: &BTreeSet<i32>) -> Result<Vec<Version>, Miss> {
         let path = format!("subjects/{}/versions", escaped(subject));
-        let numbers: Vec<i32> = self.json(&format!("{path}?deleted=true"), "")?;
-        numbers.iter().map(|number| self.version(&format!("{path}/{number}?deleted=true"))).collect()
+        let numbers: BTreeSet<i32> = self.json(&format!("{path}?deleted=true"), "")?;
+        numbers
+            .difference(known)
+            .map(|number| self.version(&format!("{path}/{number}?deleted=true")))
+            .collect()
     }
 
     /// Returns the paths of Apicurio's artifacts in all groups.
-    fn artifacts(&self) -> Result<Vec<String>, Miss> {
+    fn artifacts(&self) -> Result<Vec<Subject>, Miss> {
         let path = |artifact: &Value| {
             let group = escaped(artifact["groupId"].as_str().unwrap_or("default"));
             format!("groups/{group}/artifacts/{}", escaped(artifact["id"].as_str().unwrap_or_default()))
         };
         Ok(self
             .pages(Api::Apicurio, "search/artifacts?orderby=createdOn&", "/artifacts")?
+            .items
             .iter()
-            .map(path)
+            .map(|artifact| (path(artifact), BTreeSet::new()))
             .collect())
     }
 
     fn versions_of_artifact(&self, path: &str) -> Result<Vec<Version>, Miss> {
-        let listed: Vec<Value> = self.pages(Api::Apicurio, &format!("{path}/versions?"), "/versions")?;
+        let listed: Vec<Value> = self.pages(Api::Apicurio, &format!("{path}/versions?"), "/versions")?.items;
         let version = |listed: &Value| {
             // A version that is disabled is only served by its content's id.
             let mut version = self.artifact(&format!("ids/contentIds/{}", listed["contentId"]))?;
@@ -140,7 +167,7 @@ impl Asking<'_> {
     }
 
     /// Returns the items of all pages. `pointer` finds them in an answer.
-    fn pages<T: DeserializeOwned>(&self, api: Api, query: &str, pointer: &str) -> Result<Vec<T>, Miss> {
+    fn pages<T: DeserializeOwned>(&self, api: Api, query: &str, pointer: &str) -> Result<Pages<T>, Miss> {
         let parse = |body: &[u8]| {
             let items = serde_json::from_slice::<Value>(body).ok()?.pointer_mut(pointer)?.take();
             serde_json::from_value::<Vec<T>>(items).ok()
@@ -154,7 +181,10 @@ impl Asking<'_> {
             let page = parse(&body).unwrap_or_default();
             // A short page proves nothing, since a registry may have a limit of its own. One that knows no pages repeats its answer.
             if page.is_empty() || body == last {
-                return Ok(all);
+                return Ok(Pages { items: all, is_paged: page.is_empty() });
+            }
+            if all.is_empty() && page.len() > PAGE {
+                return Ok(Pages { items: page, is_paged: false });
             }
             all.extend(page);
             last = body;
