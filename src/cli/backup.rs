@@ -1,11 +1,13 @@
-//! `topicfs backup`: takes a run of a backup, or lists its runs.
+//! `topicfs backup`: takes a run of a backup, lists its runs, or removes old ones.
 
+use std::ops::Range;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
+use serde_json::json;
 
 use super::args::BackupArgs;
 use super::columns;
@@ -16,12 +18,15 @@ use super::status::FOUND_WRONG;
 use crate::fs::mounted::Fs;
 use crate::jobs::backup::draft::Request;
 use crate::jobs::backup::listing::{self, Listing};
+use crate::jobs::backup::pruning::Plan;
 use crate::jobs::backup::run::{self, Outcome};
 use crate::jobs::selection::Selection;
 use crate::log::backup::directory::Writers;
+use crate::log::backup::kept::Kept;
 use crate::log::backup::manifest::{Run, Summary};
 use crate::log::backup::names::{RunNumber, shown_run};
 use crate::log::backup::store::Store;
+use crate::log::backup::survey::ranges_of;
 use crate::log::files;
 use crate::mount::sys;
 use crate::net::s3::writing::Encryption;
@@ -36,6 +41,11 @@ struct Line<'a> {
     time: Option<String>,
     time_ms: i64,
     complete: bool,
+    /// Whether the backup has lost files of the run.
+    damaged: bool,
+    /// When a run last checked that the files are there, up to this run.
+    checked: Option<String>,
+    checked_ms: Option<i64>,
     #[serde(flatten)]
     summary: &'a Summary,
 }
@@ -55,9 +65,10 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let fs = open_uncached(&source, &config)?;
     check_apart(&fs, &store)?;
     let store = Arc::new(store);
-    let Outcome { run, faults, removed_runs, deleted_files } =
+    let Outcome { run, faults, is_removal_stopped, removed_runs, deleted_files } =
         Interruption::default().observe(|observer| run::take(&fs, &store, &request, observer))?;
     print_faults("not saved", &faults);
+    report_spared(&run.kept);
     print_runs(args, &[run]);
     if removed_runs > 0 || deleted_files > 0 {
         eprintln!(
@@ -66,7 +77,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
             counted(deleted_files, "file")
         );
     }
-    if !faults.is_empty() && (args.keep.is_some() || !args.forget.is_empty()) {
+    if is_removal_stopped && (args.keep.is_some() || !args.forget.is_empty()) {
         eprintln!("topicfs: the run is incomplete, so it has removed nothing");
     }
     Ok(ExitCode::from(if faults.is_empty() { 0 } else { FOUND_WRONG }))
@@ -89,9 +100,77 @@ pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if errors.is_empty() { 0 } else { FOUND_WRONG }))
 }
 
+pub(super) fn prune(args: &BackupArgs) -> anyhow::Result<ExitCode> {
+    let store = Arc::new(open_store(args, &args.source)?);
+    let keep = args.keep.context("--prune needs --keep")?;
+    let plan = Interruption::default().observe(|observer| Plan::new(&store, keep, args.grace, observer))?;
+    report_spared(&plan.kept);
+    if args.execute {
+        plan.execute()?;
+    }
+    print_plan(args, &plan);
+    if !args.execute {
+        eprintln!("topicfs: nothing was changed; add --execute to do this");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn print_plan(args: &BackupArgs, plan: &Plan) {
+    if args.json {
+        let line = json!({
+            "executed": args.execute,
+            "kept_runs": plan.kept_runs(),
+            "removed_runs": plan.removed_runs(),
+            "deleted_files": plan.due.count(),
+            "deleted_bytes": plan.due.bytes,
+            "waiting_bytes": plan.waiting_bytes,
+        });
+        return result_bytes(format!("{line}\n"));
+    }
+    let mut text = format!(
+        "kept runs:    {}\nremoved runs: {}\ndeleted:      {}, {}\n",
+        numbers(&plan.kept_runs()),
+        numbers(&plan.removed_runs()),
+        counted(plan.due.count(), "file"),
+        human(plan.due.bytes)
+    );
+    if plan.waiting_bytes > 0 {
+        text += &format!(
+            "waiting:      {}, until the grace period is over. --grace 0s deletes them at once\n",
+            human(plan.waiting_bytes)
+        );
+    }
+    result_bytes(text);
+}
+
+fn report_spared(kept: &Kept) {
+    if !kept.spared.is_empty() {
+        eprintln!(
+            "topicfs: these old runs stay, as the newest complete one or for the last readable state of a partition: {}",
+            numbers(&kept.spared)
+        );
+    }
+}
+
+/// Names runs briefly, as in `3, 7-20`.
+fn numbers(runs: &[RunNumber]) -> String {
+    let text = |runs: Range<RunNumber>| match runs.len() {
+        1 => runs.start.to_string(),
+        _ => format!("{}-{}", runs.start, runs.end - 1),
+    };
+    if runs.is_empty() {
+        "none".to_owned()
+    } else {
+        Vec::from_iter(ranges_of(runs).into_iter().map(text)).join(", ")
+    }
+}
+
 fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
-    let (place, config) =
-        if args.list { args.options.load_for(place) } else { args.options.load_for_destination(place) }?;
+    let (place, config) = if args.list || args.prune {
+        args.options.load_for(place)
+    } else {
+        args.options.load_for_destination(place)
+    }?;
     let mut store = archive_access(&config.options).store(Path::new(&place))?;
     let is_directory = !place.is_empty() && !place.contains(":/") && !store.root.is_file();
     ensure!(store.remote.is_some() || is_directory, "a backup lies in a directory or at s3://BUCKET/PREFIX");
@@ -120,21 +199,33 @@ fn check_apart(source: &Fs, store: &Store) -> anyhow::Result<()> {
 }
 
 fn print_runs(args: &BackupArgs, runs: &[Run]) {
-    let lines = runs.iter().map(|Run { number, time_ms, summary, .. }| Line {
-        run: *number,
-        time: iso(time_ms.0),
-        time_ms: time_ms.0,
-        complete: summary.faults.is_empty(),
-        summary,
+    let last_check = runs.iter().rev().find_map(|run| run.check.as_ref());
+    let lines = runs.iter().map(|Run { number, times, check, summary, .. }| {
+        let damaged = last_check.is_some_and(|check| check.is_damaged(*number));
+        let checked_ms = check.as_ref().map(|check| check.time_ms.0);
+        Line {
+            run: *number,
+            time: iso(times.own().0),
+            time_ms: times.own().0,
+            complete: summary.faults.is_empty() && !damaged,
+            damaged,
+            checked: checked_ms.and_then(iso),
+            checked_ms,
+            summary,
+        }
     });
     if args.json {
         let mut out = Vec::new();
         lines.for_each(|line| push_json_line(&line, &mut out));
         return result_bytes(out);
     }
-    let row = |Line { run, time, complete, summary, .. }| {
+    let row = |Line { run, time, complete, damaged, summary, .. }| {
         let Summary { topics, partitions, groups, new_bytes, .. } = summary;
-        let state = if complete { "complete" } else { "incomplete" };
+        let state = match (complete, damaged) {
+            (true, _) => "complete",
+            (false, true) => "damaged",
+            (false, false) => "incomplete",
+        };
         vec![
             run.to_string(),
             columns::cell(time),

@@ -169,6 +169,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Append(args) => prepare_changes(level).and_then(|()| append::run(args)),
         Command::Copy(args) => prepare_changes(level).and_then(|()| copy::run(args)),
         Command::Backup(args) if args.list => prepare_reading(level).and_then(|()| backup::list(args)),
+        Command::Backup(args) if args.prune => prepare_changes(level).and_then(|()| backup::prune(args)),
         Command::Backup(args) => prepare_changes(level).and_then(|()| backup::run(args)),
         Command::Restore(args) => prepare_changes(level).and_then(|()| restore::run(args)),
         Command::Recover(args) => prepare_changes(level).and_then(|()| recover::run(args)),

@@ -32,7 +32,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
     let source = open_uncached(&source_spec, &source_config)?;
     if let Some(run) = source.source.backup() {
-        println!("{} was taken at {}", run.address_of(run.stamp), cell(iso(run.stamp.time_ms.0)));
+        println!("{} was taken at {}", run.address(), cell(iso(run.stamp.time_ms.0)));
     }
     let outcome = interruption.observe(|observer| {
         let restore = Restore::new(source, &destination, &request, observer)?;

@@ -11,6 +11,7 @@ use crate::fs::names::node::{
 };
 use crate::fs::names::time_names::Unit;
 use crate::log::LogError;
+use crate::log::backup::opening::OpenRun;
 use crate::log::coordinators::spread::Spread;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::Cluster;
@@ -216,6 +217,9 @@ fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsE
             Err(error) if [libc::ENOENT, libc::ESTALE].contains(&error.errno()) => {}
             found => gaps.extend(found?),
         }
+        if let Some(run) = call.source.backup().filter(|_| moment == Moment::Start) {
+            gaps.extend(share.before_run(call, node, run)?);
+        }
     }
     Ok(gaps)
 }
@@ -297,6 +301,21 @@ impl Share {
             gaps.extend(snapshot.holes_in(&self.offsets)?);
         }
         Ok(gaps)
+    }
+
+    /// A look-up limits a range to the log, so one that begins with the log may be meant to begin earlier.
+    fn before_run(&self, call: &Call<'_>, node: &Node, run: &OpenRun) -> Result<Option<Gap>, FsError> {
+        let snapshot = call.partition(&self.key)?;
+        let first = match (self.selects, node) {
+            (Selects::Since(from) | Selects::Period(Period { from, .. }), _) => snapshot.first_at(from)?,
+            (_, Node::Of(_, Item::Range(_))) => Some(self.offsets.start),
+            (_, Node::Of(_, Item::Records(file))) if file.kind == RecordsKind::Range => {
+                Some(self.offsets.start)
+            }
+            _ => return Ok(None),
+        };
+        let is_before = snapshot.has_nothing_before(first.unwrap_or(ALL_OFFSETS.end))?;
+        Ok((is_before && run.lacks_older_records(&snapshot.partition.name)).then(|| run.history_advice()))
     }
 
     /// Returns the time at whose first record reading begins. A period on a disk is searched in the whole log instead.

@@ -18,7 +18,7 @@ use crate::format::batch::Limits;
 use crate::format::names;
 use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
-use crate::log::backup::runs::OpenRun;
+use crate::log::backup::opening::OpenRun;
 use crate::log::files::pool::FilePool;
 use crate::log::files::real;
 use crate::log::files::tiered::keys::Keys;

@@ -50,6 +50,9 @@ pub(crate) struct TopicNote {
     /// The records that readers lack.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) losses: BTreeMap<PartitionId, Vec<Loss>>,
+    /// Warnings for each reader of the topic.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
     /// Warnings for a user who copies or restores the topic.
     pub(crate) remarks: Vec<String>,
     /// By the topic or partition that was copied.

@@ -56,7 +56,14 @@ pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
     let plan_one = |one: &Wanted| {
         let failed =
             |error: LogError| Gap::at(one.view.partition.origin.path(), Cause::Unreadable, error.to_string());
-        one.plan(&tree).map_err(failed)
+        let mut plan = one.plan(&tree).map_err(failed)?;
+        if let Some(run) = fs.source.backup()
+            && one.begins_before_log(&plan).map_err(failed)?
+            && run.lacks_older_records(&one.view.partition.name)
+        {
+            plan.gaps.push(run.history_advice());
+        }
+        Ok(plan)
     };
     let mut plans = Vec::new();
     let Ok(()) = super::rounds::crew(fs, wanted.len()).each(wanted, plan_one, |plan| {
@@ -108,6 +115,17 @@ impl Wanted {
         }
         // The listing would keep segments in memory until all partitions are read.
         Ok(Plan { snapshot: snapshot.listed_anew(), offsets, limit, gaps })
+    }
+
+    /// Whether the user has named a range that reaches back before the first record.
+    fn begins_before_log(&self, plan: &Plan) -> Result<bool, LogError> {
+        let snapshot = plan.snapshot.listed_anew();
+        match self.from {
+            Some(Bound::Offset(from) | Bound::Commit(Some(from))) => Ok(from < snapshot.start()?),
+            Some(Bound::Time(_)) => snapshot.has_nothing_before(plan.offsets.start),
+            Some(Bound::Latest | Bound::Commit(None)) => Ok(false),
+            None => Ok(self.to.is_some()),
+        }
     }
 
     /// Kafka's own tools take times as bare numbers. As an offset, such a number chooses all records or none.

@@ -13,10 +13,10 @@ use crate::config::parse_duration;
 #[derive(Debug, Args)]
 #[command(after_help = BACKUP_EXAMPLES)]
 pub struct BackupArgs {
-    /// As for `mount`; nothing in it is changed. With --list: the backup
+    /// As for `mount`; nothing in it is changed. With --list or --prune: the backup
     pub(crate) source: String,
     /// A directory or s3://BUCKET/PREFIX: a new one, or an earlier backup of the same cluster
-    #[arg(required_unless_present = "list")]
+    #[arg(required_unless_present_any = ["list", "prune"])]
     pub(crate) destination: Option<String>,
     /// The arguments `TOPIC` and `--exclude`.
     #[command(flatten)]
@@ -45,7 +45,13 @@ pub struct BackupArgs {
     /// Show the runs of a backup
     #[arg(long, conflicts_with_all = ["destination", "exclude", "keep", "forget", "anew", "sse"])]
     pub(crate) list: bool,
-    /// Print a JSON object for each run
+    /// Show what --keep would remove from a backup. It takes no run, and needs neither the cluster nor free space
+    #[arg(long, requires = "keep", conflicts_with_all = ["destination", "exclude", "forget", "anew", "list"])]
+    pub(crate) prune: bool,
+    /// With --prune: perform the plan. Without this, nothing is changed
+    #[arg(long, requires = "prune", conflicts_with_all = ["destination", "list"])]
+    pub(crate) execute: bool,
+    /// Print a JSON object for each run, or one for the plan of --prune
     #[arg(long)]
     pub(crate) json: bool,
     /// The arguments `-o` and `--config`.

@@ -36,9 +36,11 @@ The exit status is 1 if the copy is known to lack records.";
 pub(super) const BACKUP_EXAMPLES: &str = "\
 Examples:
   topicfs backup kafka://localhost:9092 /srv/backup
-  topicfs backup --keep 30d --exclude '*-repartition' prod.properties s3://backups/prod
+  topicfs backup --keep 30d prod.properties s3://backups/prod
   topicfs backup --list /srv/backup
+  topicfs backup --prune --keep 7d /srv/backup            prints a plan
   topicfs cat -o as_of=last-2h /srv/backup orders         a backup is a SOURCE
+  topicfs grep 4711 /srv/backup/history                   the records of all runs
 
 Each run is a snapshot of records, configurations, groups and schemas, and fetches only what is new.
 

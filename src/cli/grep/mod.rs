@@ -54,6 +54,9 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
         false => oldest_first::run(&mut session, pieces)?,
     }
     let hits = session.finish()?;
+    if let Some(run) = fs.source.backup().filter(|_| hits == 0) {
+        report.lock().advise_history(run);
+    }
     // With -q, ripgrep's status says only whether there is a hit.
     let is_answered = hits > 0 && args.quiet;
     Ok(ExitCode::from(match report.lock().finish() {

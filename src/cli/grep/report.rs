@@ -15,6 +15,7 @@ use crate::cli::messages::counted;
 use crate::cli::progress;
 use crate::cli::status::{self, Reading};
 use crate::decode::{Effect, Note, Part};
+use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::units::Offset;
@@ -119,6 +120,15 @@ impl Report {
                 self.miss(lane, &gap.problem.cause);
             }
             Some(lane) => self.miss(lane, gap),
+        }
+    }
+
+    /// Names the history of a backup, if it may have records that were not searched.
+    pub(super) fn advise_history(&mut self, run: &OpenRun) {
+        if run.lacks_older_topics()
+            || self.lanes.iter().any(|lane| run.lacks_older_records(&lane.view.partition.name))
+        {
+            self.say("history".to_owned(), run.history_advice().to_string());
         }
     }
 

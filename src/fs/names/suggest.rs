@@ -39,7 +39,7 @@ fn in_earlier_run(fs: &Fs, names: &[&str]) -> Option<String> {
     let run = fs.source.backup()?;
     let topic = names.first().filter(|topic| !run.topics.current.contains_key(**topic))?;
     let former = run.topics.former.iter().rfind(|former| former.name == *topic)?;
-    Some(format!("its last state is in the SOURCE {}", run.address_of(former.last_run)))
+    Some(format!("its last state is in the SOURCE {}", run.runs.address_of(former.last_run.number)))
 }
 
 /// Turns `orders-0/log` into `orders/0/log`, since data directories use the first form.

@@ -6,7 +6,7 @@ use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
 use crate::log::backup::inventory::Inventory;
-use crate::log::backup::manifest::Run;
+use crate::log::backup::manifest::{Document, Run};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
@@ -28,10 +28,20 @@ pub(super) struct DraftRun<'a> {
     pub(super) request: &'a Request,
     pub(super) observer: Observer<'a>,
     pub(super) number: RunNumber,
+    /// The newest run whose topics can be read.
     pub(super) previous: Option<&'a Run>,
     /// They begin as those of the previous run.
     pub(super) topics: Topics,
+    /// The documents that the run takes over.
+    pub(super) inventories: Vec<Document>,
+    pub(super) schemas: Option<Document>,
     pub(super) new_segments: Inventory,
-    /// The reasons why the run is incomplete.
+    /// Whether all saved records are fetched again.
+    pub(super) anew: bool,
+    /// The runs before this one are older than `--keep`.
+    pub(super) first_young_run: RunNumber,
+    /// The reasons why the run is incomplete that a later run may not have. They stop `--keep`.
     pub(super) faults: Vec<String>,
+    /// The other reasons: records that no run can get any more.
+    pub(super) losses: Vec<String>,
 }

@@ -14,7 +14,7 @@ use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
-use crate::log::backup::topics::Log;
+use crate::log::backup::topics::{Log, Succession};
 use crate::log::gap::{Cause, Gap};
 use crate::log::notes::Loss;
 use crate::reader::piece::NO_END;
@@ -31,8 +31,39 @@ pub(super) struct Lane {
     pub(super) segment_bytes: u64,
     /// `delete.retention.ms`.
     pub(super) tombstone_time: Duration,
+    /// Whether Kafka Streams deletes the records that it has processed.
+    pub(super) is_purged: bool,
+    /// The reason why the saved log is replaced.
+    pub(super) renewal: Option<Renewal>,
+    /// The first offset that no earlier run has. `None` until a new partition is planned.
+    pub(super) first_unsaved: Option<Offset>,
     pub(super) step: Step,
     pub(super) attempt: Attempt,
+}
+
+/// The reasons to take a partition anew although it was not truncated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Renewal {
+    Requested,
+    LostFiles,
+    /// The saved log has records that the cleaner has removed, and is older than `--keep`.
+    Outdated,
+    /// The cleaner has removed records that no run has seen.
+    Overtaken,
+}
+
+/// The result of comparing a source with the saved logs.
+pub(super) struct Choice {
+    beginning: Option<Beginning>,
+    /// Whether the source goes on from the log of the previous run, or of the previous pass.
+    is_continued: bool,
+}
+
+/// The records that a partition lacks, as far as no earlier run has reported them.
+pub(super) struct Shortfall {
+    /// The source has deleted these offsets before the log's start.
+    pub(super) deleted: Option<Range<Offset>>,
+    pub(super) losses: Vec<String>,
 }
 
 /// The next thing to do for a partition.
@@ -81,7 +112,8 @@ impl Lane {
             Step::GoOn => {
                 let saved = self.saved.clone().map(|saved| Log { faults: Vec::new(), ..saved });
                 let longer = saved.clone().and_then(with_leftovers);
-                let anew = with_leftovers(self.empty_at(offsets.start));
+                let anew = with_leftovers(self.empty_at(offsets.start))
+                    .filter(|_| self.renewal != Some(Renewal::Requested));
                 longer.into_iter().chain(saved.map(|saved| (saved, Vec::new()))).chain(anew).collect()
             }
             Step::CatchUp => vec![(self.attempt.log.clone(), self.attempt.segments.clone())],
@@ -105,33 +137,77 @@ impl Lane {
         &self,
         beginnings: &[Beginning],
         offsets: &Range<Offset>,
-    ) -> Result<Option<Beginning>, LogError> {
+    ) -> Result<Choice, LogError> {
         let snapshot = Snapshot::new(self.view.clone());
+        let mut is_continued = self.step == Step::Anew;
         for beginning @ (log, segments) in beginnings {
             let last = log.last_batch.filter(|_| !segments.is_empty() || !self.is_current(log, offsets));
-            if !last.map_or(Ok(false), |last| is_replaced(&snapshot, last, Evidence::EpochOrBytes))? {
-                return Ok(Some(beginning.clone()));
+            if last.map_or(Ok(false), |last| is_replaced(&snapshot, last, Evidence::EpochOrBytes))? {
+                continue;
+            }
+            let is_saved = log.since_run != self.empty.since_run;
+            is_continued |= is_saved || self.step == Step::CatchUp;
+            if !is_saved || self.renewal.is_none() {
+                return Ok(Choice { beginning: Some(beginning.clone()), is_continued });
             }
         }
-        Ok(None)
+        Ok(Choice { beginning: None, is_continued })
     }
 
-    pub(super) fn begin(&mut self, chosen: Option<Beginning>, start: Offset, observer: Observer<'_>) {
-        let begun = match &chosen {
-            Some(_) if self.step == Step::CatchUp => self.attempt.begun,
+    pub(super) fn begin(
+        &mut self,
+        Choice { beginning, is_continued }: Choice,
+        start: Offset,
+        observer: Observer<'_>,
+    ) {
+        let is_catching_up = beginning.is_some() && self.step == Step::CatchUp;
+        let begun = match &beginning {
+            _ if is_catching_up => self.attempt.begun,
             Some((log, _)) if log.end > start => None,
             _ => Some(Instant::now()),
         };
-        let (log, segments) = chosen.unwrap_or_else(|| (self.empty_at(start), Vec::new()));
-        if self.step == Step::GoOn
-            && self.saved.as_ref().is_some_and(|saved| saved.since_run != log.since_run)
-        {
+        if self.saved.is_some() && !is_continued {
+            self.empty.succession = Some(Succession::Diverged);
             let name = path_of(self.name());
             observer.warn(format!("{name} was truncated or replaced, and is taken anew; only earlier runs have the records that it has lost"));
         }
+        self.first_unsaved.get_or_insert(start);
+        let (log, segments) = beginning.unwrap_or_else(|| (self.empty_at(start), Vec::new()));
         let log = Log { leader_epoch: self.empty.leader_epoch, ..log };
         self.attempt = Attempt { log, segments, begun, ..Attempt::default() };
-        self.attempt.move_start(start);
+        if is_catching_up { self.skip_to(start) } else { self.attempt.move_start(start) }
+    }
+
+    /// Goes on behind offsets that the source has deleted during the run. No segment may be open.
+    ///
+    /// Records that only this run has stay in it. The next run follows the source's start.
+    pub(super) fn skip_to(&mut self, start: Offset) {
+        let Log { start: first, end, .. } = self.attempt.log;
+        if start <= end {
+            return;
+        }
+        if self.is_purged || first == end || self.first_unsaved >= Some(end) {
+            return self.attempt.move_start(start);
+        }
+        let cause = deleted_unsaved(self.name(), &(end..start));
+        self.attempt.add_loss(Loss { offsets: end..start, cause });
+        self.attempt.log.missed = Some(end..start);
+        self.attempt.go_on_at(start);
+    }
+
+    /// Gives up the attempt, since the cleaner has overtaken it.
+    pub(super) fn begin_again(&mut self) {
+        self.renewal.get_or_insert(Renewal::Overtaken);
+        self.step = Step::Anew;
+        self.attempt.open = None;
+    }
+
+    /// Returns the end of the saved log, if a new log replaces it.
+    fn seam(&self) -> Option<Offset> {
+        self.saved
+            .as_ref()
+            .filter(|saved| saved.since_run != self.attempt.log.since_run)
+            .map(|saved| saved.end)
     }
 
     pub(super) fn fail(&mut self, cause: String) {
@@ -153,12 +229,18 @@ impl Lane {
             let is_compacted = *is_thinned || name.base > expected && !is_lost;
             let overlaps = name.base < expected
                 && (self.attempt.log.last_batch.is_some() || self.attempt.open.is_some());
-            if overlaps || is_compacted && !self.takes_compaction() {
+            if overlaps
+                || is_compacted && !self.takes_compaction(if *is_thinned { name.end } else { name.base })
+            {
                 return Ok(false);
             }
+            // The history changes from the saved log to this one there, and needs no read if a segment begins.
+            let seam = self
+                .seam()
+                .filter(|seam| (expected..=name.base).contains(seam) && expected > self.attempt.log.start);
             if let Some(open) = &mut self.attempt.open {
                 let is_full = open.draft.bytes + (unwritten.len() + len) as u64 > self.segment_bytes;
-                if is_full || is_lost || !OpenSegment::reaches(open.name.base, name.end) {
+                if is_full || is_lost || seam.is_some() || !OpenSegment::reaches(open.name.base, name.end) {
                     open.draft.write(&batches.bytes[unwritten.clone()])?;
                     unwritten.start = unwritten.end;
                     self.end_segment(publisher)?;
@@ -167,7 +249,7 @@ impl Lane {
             let base = if is_lost || !OpenSegment::reaches(expected, name.end) {
                 name.base
             } else {
-                expected.min(name.base)
+                seam.unwrap_or(expected.min(name.base))
             };
             let open = match &mut self.attempt.open {
                 Some(open) => open,
@@ -181,8 +263,11 @@ impl Lane {
         Ok(true)
     }
 
-    /// Notes compacted offsets. Returns whether the records before them are recent enough to stay.
-    fn takes_compaction(&mut self) -> bool {
+    /// Notes compacted offsets below `end`. Returns whether the records before them are recent enough to stay.
+    fn takes_compaction(&mut self, end: Offset) -> bool {
+        if self.first_unsaved < Some(end) && self.empty.succession == Some(Succession::Same) {
+            self.empty.succession = Some(Succession::Compacted);
+        }
         self.attempt.has_met_compaction = true;
         self.attempt
             .begun
@@ -209,19 +294,18 @@ impl Lane {
     /// Chooses the next step, after all offsets below `end` were read.
     pub(super) fn reach(&mut self, end: Offset) {
         let rest = self.attempt.log.end..end;
-        let is_outdated = !rest.is_empty() && !self.attempt.close_losses(rest) && !self.takes_compaction();
+        let is_outdated = !rest.is_empty() && !self.attempt.close_losses(rest) && !self.takes_compaction(end);
         let Attempt { log, open_losses, has_met_compaction, .. } = &mut self.attempt;
         log.end = log.end.max(end);
         log.faults.extend(open_losses.drain(..).map(|loss| loss.cause));
-        self.step = match (is_outdated, has_met_compaction) {
-            (true, _) => Step::Anew,
-            (false, true) => Step::CatchUp,
-            (false, false) => Step::Done,
-        };
+        self.step = if *has_met_compaction { Step::CatchUp } else { Step::Done };
+        if is_outdated {
+            self.begin_again();
+        }
     }
 
-    /// Falls back to the saved log if a new one is not complete. Returns the faults that no earlier run has reported.
-    pub(super) fn conclude(&mut self) -> Vec<String> {
+    /// Falls back to the saved log if a new one is not complete.
+    pub(super) fn conclude(&mut self) -> Shortfall {
         let Attempt { log, segments, .. } = &mut self.attempt;
         if self.step == Step::Failed {
             // The epoch must not vouch for a log that was never compared.
@@ -231,15 +315,30 @@ impl Lane {
                 segments.clear();
             }
         }
+        let number = self.empty.since_run;
+        if log.since_run == number {
+            log.succession = self.empty.succession;
+        }
         let saved = self.saved.take().unwrap_or_default();
-        let losses =
-            log.losses.iter().filter(|loss| saved.losses.iter().all(|known| known.offsets != loss.offsets));
-        let missed = log.missed.iter().filter(|_| log.missed != saved.missed).map(|Range { start, end }| {
-            let name = path_of(&self.view.partition.name);
-            format!("{name}: retention has deleted the offsets {start}..{end} before they were saved")
-        });
-        losses.map(|loss| loss.cause.clone()).chain(missed).chain(log.faults.clone()).collect()
+        log.missed = log.missed.take().or(saved.missed);
+        let is_new = |loss: &&Loss| saved.losses.iter().all(|known| known.offsets != loss.offsets);
+        let new_losses: Vec<_> = log.losses.iter().filter(is_new).collect();
+        let has_lost_saved = new_losses.iter().any(|loss| loss.offsets.start < saved.end);
+        log.readable_run = if has_lost_saved || !log.faults.is_empty() {
+            saved.readable_run.or((saved.start < saved.end).then_some(number - 1))
+        } else {
+            saved.readable_run.filter(|_| !log.losses.is_empty())
+        };
+        Shortfall {
+            deleted: self.first_unsaved.map(|first| first..log.start).filter(|offsets| !offsets.is_empty()),
+            losses: new_losses.into_iter().map(|loss| loss.cause.clone()).collect(),
+        }
     }
+}
+
+/// Returns the message for offsets that retention or `DeleteRecords` has taken from a run.
+pub(super) fn deleted_unsaved(name: &TopicPartition, Range { start, end }: &Range<Offset>) -> String {
+    format!("{}: retention has deleted the offsets {start}..{end} before they were saved", path_of(name))
 }
 
 impl Attempt {
@@ -252,19 +351,21 @@ impl Attempt {
     }
 
     /// Follows the source's log start. Otherwise a restore would bring deleted records back.
-    pub(super) fn move_start(&mut self, start: Offset) {
-        if start > self.end() {
-            self.log.missed = Some(self.end()..start);
-            self.log.end = start;
-            self.open = None;
+    fn move_start(&mut self, start: Offset) {
+        if start >= self.log.end {
+            self.go_on_at(start);
         }
-        if start == self.log.end && self.open.is_none() {
-            self.log.last_batch = None;
-            // No saved record is left, and the markers of their transactions may be among the deleted offsets.
-            self.log.open_transactions = self.log.has_transactions.then(Vec::new);
+        if start > self.log.start {
+            self.log.losses.retain(|loss| loss.offsets.end > start);
         }
         self.log.start = start;
-        self.log.losses.retain(|loss| loss.offsets.end >= start);
+    }
+
+    /// Ends the log at the source's start. The markers of open transactions may be among the deleted offsets.
+    fn go_on_at(&mut self, start: Offset) {
+        self.log.end = start;
+        self.log.last_batch = None;
+        self.log.open_transactions = self.log.has_transactions.then(Vec::new);
     }
 
     /// Notes a gap of a source whose log ends at `end`. Only those before the end are for good.

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use crate::format::batch::{Batch, Decoder, Limits};
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
 use crate::log::backup::inventory::SavedSegment;
@@ -11,8 +10,9 @@ use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Log;
+use crate::log::backup::transactions::events_in;
 use crate::log::side_by_side::Crew;
-use crate::log::transactions::events::{TxnEvent, TxnEvents};
+use crate::log::transactions::events::TxnEvents;
 use crate::reader::plan::count;
 use crate::units::{Offset, TopicPartition};
 
@@ -48,8 +48,11 @@ impl Leftovers {
             |name: &SegmentName| if name.has_transactions { count(&(name.base..name.end)) } else { 0 };
         observer.begin("taking over", listed.iter().map(|(_, name, _)| to_read(name)).sum());
         let read = |(partition, name, file): &(String, SegmentName, Document)| {
-            let events =
-                if name.has_transactions { events_in(store, file)? } else { Some(TxnEvents::default()) };
+            let events = if name.has_transactions {
+                events_in(store, file, name.base)?
+            } else {
+                Some(TxnEvents::default())
+            };
             observer.advance(to_read(name));
             let segment = SavedSegment { run, name: *name, bytes: file.bytes, aborted: Vec::new() };
             Ok((partition.clone(), events.map(|events| (segment, events))))
@@ -81,20 +84,4 @@ impl Leftovers {
             tracing::warn!("{error}");
         }
     }
-}
-
-/// `None` if the file is gone or damaged. Its records are fetched again then.
-fn events_in(store: &Store, file: &Document) -> Result<Option<TxnEvents>, LogError> {
-    let bytes = match store.get_checked(file) {
-        Err(LogError::NotASource { .. }) => return Ok(None),
-        other => other?,
-    };
-    let mut events = TxnEvents::default();
-    let mut decoder = Decoder::default();
-    let mut rest = &bytes[..];
-    while let Ok(batch) = Batch::peek(rest) {
-        TxnEvent::of(&batch, &mut decoder, &Limits::default()).inspect(|event| events.add(*event));
-        rest = &rest[batch.bytes.len()..];
-    }
-    Ok(rest.is_empty().then_some(events))
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crate::log::LogError;
 use crate::log::backup::manifest::Run;
+use crate::log::backup::opening::with_way_out;
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::{FormerTopic, Topics};
-use crate::log::side_by_side::Crew;
 
 pub(crate) struct Listing {
     pub(crate) runs: Vec<Run>,
@@ -18,17 +18,11 @@ pub(crate) struct Listing {
 
 pub(crate) fn list(store: &Arc<Store>) -> Result<Listing, LogError> {
     let all = Runs::open_existing(store)?;
-    let mut runs = Vec::new();
     let mut errors = Vec::new();
-    Crew::FOR_REQUESTS.each(
-        &Vec::from_iter(all.kept()),
-        |number| all.get(*number),
-        |run| {
-            runs.extend(run.map_err(|error| errors.push(error)));
-            Ok::<(), LogError>(())
-        },
-    )?;
-    let Topics { former, .. } =
-        store.read(&all.newest.contents.topics).map_err(|error| errors.push(error)).unwrap_or_default();
+    let runs =
+        all.read(all.numbers()).filter_map(|run| run.map_err(|error| errors.push(error)).ok()).collect();
+    let topics = all.newest.as_ref().map(|newest| store.read(&newest.contents.topics)).transpose();
+    let topics = topics.map_err(|error| errors.push(with_way_out(&all, error)));
+    let Topics { former, .. } = topics.ok().flatten().unwrap_or_default();
     Ok(Listing { runs, former, errors })
 }

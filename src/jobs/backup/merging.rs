@@ -6,7 +6,7 @@ use super::draft::DraftRun;
 use super::segment::{OpenSegment, Publisher};
 use crate::log::LogError;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
-use crate::log::backup::store::Store;
+use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::topics::Log;
 use crate::log::side_by_side::Crew;
 
@@ -15,7 +15,9 @@ const MERGED_SEGMENTS: usize = 64;
 
 impl DraftRun<'_> {
     pub(super) fn merge_small_segments(&mut self) -> anyhow::Result<()> {
-        let Some(previous) = self.previous else { return Ok(()) };
+        if self.previous.is_none() {
+            return Ok(());
+        }
         let mut due: Vec<(LogId, &mut Log)> = Vec::new();
         // A user who has chosen the size of segments gets that size.
         for (name, topic) in self
@@ -31,21 +33,24 @@ impl DraftRun<'_> {
             return Ok(());
         }
         let needed: Starts = due.iter().map(|(id, log)| (id.clone(), log.start)).collect();
-        let earlier = Inventory::read(self.store, &previous.contents.inventories, &needed)?;
+        let earlier = Inventory::read(self.store, &self.inventories, &needed)?;
         Publisher::run(self.store, self.number, |publisher| {
             for (id, log) in due {
                 let all = [earlier.of(&id), self.new_segments.of(&id)].concat();
                 let parts = adjacent_end(&all, std::mem::take(&mut log.small_segments).min(MERGED_SEGMENTS));
                 let [first, _, ..] = parts else { continue };
                 let mut merged = publisher.begin(first.name.base)?;
-                match join(self.store, &id, parts, &mut merged) {
+                match or_damage(join(self.store, &id, parts, &mut merged))? {
                     // No later run must take it for the next segment, so it is linked to none.
                     Ok(()) => {
                         let aborted = parts.iter().flat_map(|part| &part.aborted).copied().collect();
                         self.new_segments
                             .add(&id, SavedSegment { aborted, ..publisher.finish(merged, &id, 0)? });
                     }
-                    Err(error) => self.faults.push(format!("{error}; --anew saves a topic again")),
+                    Err(damage) => {
+                        self.observer.warn(damage);
+                        log.lacks_files = true;
+                    }
                 }
             }
             Ok(())

@@ -8,24 +8,36 @@
 //! | `run` | the steps of a run, and its commit |
 //! | `draft` | the run while it is made |
 //! | `topics` | decides what becomes of each topic |
+//! | `groups` | reads the groups while coordinators may change |
+//! | `mending` | checks the backup's files, and makes up for lost ones |
+//! | `partitions` | prepares the partitions, and adds them to the run |
+//! | `compaction` | finds saved records that the cleaner has removed |
+//! | `streams` | tells the purges of Kafka Streams from losses |
 //! | `waves` | reads the partitions, some at a time |
 //! | `lane` | one partition: where it goes on, and what it lacks |
 //! | `batches` | the reader's work with each batch |
 //! | `segment` | writes segments, and publishes them in the background |
 //! | `leftovers` | the segments of an attempt that has died |
 //! | `merging` | joins small segments |
-//! | `removal` | `--keep` |
+//! | `expiry`, `removal` | chooses the runs that `--keep` removes; deletes their files |
+//! | `pruning` | `--prune` |
 //! | `listing` | `--list` |
 
 mod batches;
+mod compaction;
 pub(crate) mod draft;
+mod expiry;
 mod groups;
 mod lane;
 mod leftovers;
 pub(crate) mod listing;
+mod mending;
 mod merging;
+mod partitions;
+pub(crate) mod pruning;
 mod removal;
 pub(crate) mod run;
 mod segment;
+mod streams;
 mod topics;
 mod waves;

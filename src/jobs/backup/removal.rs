@@ -1,66 +1,118 @@
-//! `--keep`: removes old runs by a commit, and deletes their files after a grace period for their readers.
+//! Deletes the files of removed runs, after a grace period for their readers.
 
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::expiry::before;
 use crate::log::LogError;
-use crate::log::append::now;
-use crate::log::backup::check::needed_files;
+use crate::log::backup::clock::RunTimes;
+use crate::log::backup::inventory::Inventory;
+use crate::log::backup::kept::Kept;
 use crate::log::backup::manifest::{Removal, Run};
 use crate::log::backup::names;
 use crate::log::backup::runs::Runs;
-use crate::log::backup::store::Store;
+use crate::log::backup::store::{Store, or_damage};
+use crate::log::backup::survey::Survey;
 use crate::log::side_by_side::Crew;
 use crate::units::Timestamp;
 
-/// Sets the first run that stays. Only one removal waits at a time, since each takes a listing of most of the backup.
-pub(super) fn plan(runs: &Runs, run: &mut Run, keep: Duration, grace: Duration) -> Result<(), LogError> {
-    run.first_run = runs.first_after(ago(keep))?;
-    run.removal.take_if(|removal| grace.is_zero() || removal.below <= runs.oldest_file);
-    if run.removal.is_none() && run.first_run > runs.oldest_file {
-        let needed = if run.first_run == run.number {
-            run.contents.clone()
-        } else {
-            runs.get(run.first_run)?.contents
-        };
-        run.removal = Some(Removal { below: run.first_run, since_ms: now(), needed });
-    }
-    Ok(())
+/// The files that only removed runs need, and those of their failed attempts.
+#[derive(Debug, Default)]
+pub(crate) struct Obsolete {
+    manifests: Vec<String>,
+    others: Vec<String>,
+    pub(crate) bytes: u64,
 }
 
-/// Deletes the files that only removed runs need, and those of their failed attempts. Returns their number.
-///
-/// A file in the directory of a removed run is needed later only if the first run that stays needs it.
-pub(super) fn delete_due(store: &Store, run: &Run, grace: Duration) -> Result<usize, LogError> {
-    let Some(removal) = run.removal.as_ref().filter(|removal| removal.since_ms <= ago(grace)) else {
-        return Ok(0);
+/// Returns the removal that an earlier run has begun, unless it is done.
+pub(super) fn waiting(runs: &Runs) -> Option<Removal> {
+    runs.newest.as_ref()?.removal.clone().filter(|removal| has_files(runs, &removal.kept()))
+}
+
+/// Whether runs that are not kept still have files.
+pub(super) fn has_files(runs: &Runs, kept: &Kept) -> bool {
+    runs.listed.manifests.iter().any(|run| !kept.contains(*run))
+}
+
+/// Whether the grace period of a removal has surely passed.
+pub(super) fn is_over(removal: &Removal, now: &RunTimes, grace: Duration) -> bool {
+    grace.is_zero() || removal.since_ms <= before(now.at_least(), grace)
+}
+
+/// Returns the removal for the manifest of a run. Only one waits at a time, since each takes a listing of most of the backup.
+pub(super) fn next(runs: &Runs, run: &Run, grace: Duration) -> Result<Option<Removal>, LogError> {
+    // The grace period begins with the commit.
+    let now = Timestamp(run.times.at_most().0.saturating_add_unsigned(run.summary.duration_ms));
+    // A removal whose own documents are lost could never finish, so a new one takes its place.
+    let is_stuck = |removal: &Removal| {
+        is_over(removal, &run.times, grace) && matches!(or_damage(needed_files(runs, removal)), Ok(Err(_)))
     };
-    let mut needed: HashSet<_> =
-        needed_files(store, &removal.needed)?.into_iter().map(|file| file.path).collect();
-    needed.insert(names::manifest_copy(removal.below));
-    let manifests: Vec<_> = store
-        .manifests()?
-        .into_iter()
-        .filter(|number| *number < removal.below)
-        .map(names::manifest)
-        .collect();
-    let mut others = Vec::new();
-    store.list(names::DATA, &mut |key, _| {
-        match names::run_of(key) {
-            Some(number) if number > removal.below => return ControlFlow::Break(()),
-            Some(_) if !needed.contains(key) => others.push(key.to_owned()),
-            _ => {}
-        }
-        ControlFlow::Continue(())
-    })?;
-    // A late reader tells a removed run from a damaged one by its manifest.
-    for keys in [&manifests, &others] {
-        Crew::FOR_REQUESTS.each(keys, |key| store.delete(key), |deleted| deleted)?;
+    match waiting(runs).filter(|removal| !grace.is_zero() && !is_stuck(removal)) {
+        // A clock that was ahead must not make it wait for ever.
+        Some(removal) => Ok(Some(Removal { since_ms: removal.since_ms.min(now), ..removal })),
+        None if has_files(runs, &run.kept) => Ok(or_damage(of(runs, run, &run.kept, now))?.ok()),
+        None => Ok(None),
     }
-    Ok(manifests.len() + others.len())
 }
 
-fn ago(time: Duration) -> Timestamp {
-    Timestamp(now().0.saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)))
+/// Returns the removal of all runs but the `kept` ones. `newest` need not be committed yet.
+pub(super) fn of(runs: &Runs, newest: &Run, kept: &Kept, since_ms: Timestamp) -> Result<Removal, LogError> {
+    let below = kept.first_run;
+    let needed = if below == newest.number { newest.contents.clone() } else { runs.get(below)?.contents };
+    Ok(Removal { below, spared: kept.spared.clone(), since_ms, needed })
+}
+
+/// Returns the reason why no file may be deleted.
+pub(super) fn obstacle(survey: &Survey, kept: &Kept) -> Option<String> {
+    let (run, damage) = survey.unreadable_runs.iter().rfind(|(run, _)| kept.contains(**run))?;
+    Some(format!("no file is deleted while run {run} is kept, since its files are unknown: {damage}"))
+}
+
+impl Obsolete {
+    /// A file in the directory of a removed run is needed later only if a spared run or the run `below` needs it.
+    pub(super) fn find(runs: &Runs, removal: &Removal) -> Result<Self, LogError> {
+        let store = &runs.store;
+        let kept = removal.kept();
+        let needed = needed_files(runs, removal)?;
+        let removed = store.run_files()?.manifests.into_iter().filter(|run| !kept.contains(*run));
+        let mut obsolete = Self { manifests: removed.map(names::manifest).collect(), ..Self::default() };
+        store.list(names::DATA, &mut |key, bytes| {
+            match names::run_of(key) {
+                Some(number) if number > removal.below => return ControlFlow::Break(()),
+                Some(_) if !needed.contains(&names::hash_of(key)) => {
+                    obsolete.others.push(key.to_owned());
+                    obsolete.bytes += bytes;
+                }
+                _ => {}
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(obsolete)
+    }
+
+    pub(crate) const fn count(&self) -> usize {
+        self.manifests.len() + self.others.len()
+    }
+
+    pub(super) fn delete(&self, store: &Store) -> Result<(), LogError> {
+        // A late reader tells a removed run from a damaged one by its manifest.
+        for keys in [&self.manifests, &self.others] {
+            Crew::FOR_REQUESTS.each(keys, |key| store.delete(key), |deleted| deleted)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the hashes of the paths that stay. Two paths with one hash only keep a file for longer.
+fn needed_files(runs: &Runs, removal: &Removal) -> Result<HashSet<u64>, LogError> {
+    let mut needed = HashSet::new();
+    for run in removal.kept().up_to(removal.below) {
+        let contents = if run == removal.below { removal.needed.clone() } else { runs.get(run)?.contents };
+        let segments = Inventory::of_run(&runs.store, &contents)?;
+        let documents = contents.documents().flat_map(|document| [document.clone(), document.copy()]);
+        needed.extend(segments.files().chain(documents).map(|file| names::hash_of(&file.path)));
+        needed.insert(names::hash_of(&names::manifest_copy(run)));
+    }
+    Ok(needed)
 }

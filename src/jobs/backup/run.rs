@@ -3,24 +3,27 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 
 use super::draft::{DraftRun, Request};
 use super::leftovers::Leftovers;
-use super::removal;
+use super::removal::{self, Obsolete};
+use super::{expiry, mending, pruning};
 use crate::decode::places::Export;
 use crate::format::names::BACKUP_MARK;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
+use crate::log::LogError;
 use crate::log::append::now;
+use crate::log::backup::clock::RunTimes;
 use crate::log::backup::directory::SINGLE_WRITER_ADVICE;
 use crate::log::backup::inventory::{Inventory, starts};
 use crate::log::backup::manifest::{Contents, Document, Run, Summary};
-use crate::log::backup::names::{self, RunNumber};
+use crate::log::backup::names;
 use crate::log::backup::runs::{MARK_TEXT, Runs};
-use crate::log::backup::store::{Published, Store};
+use crate::log::backup::store::{Published, Store, or_damage};
+use crate::log::backup::survey::Survey;
 use crate::log::backup::topics::Topics;
-use crate::units::Timestamp;
 
 /// The most faults in a manifest.
 const MAX_FAULTS: usize = 20;
@@ -30,7 +33,9 @@ pub(crate) struct Outcome {
     pub(crate) run: Run,
     /// All reasons why it is incomplete.
     pub(crate) faults: Vec<String>,
-    pub(crate) removed_runs: RunNumber,
+    /// Whether a fault has stopped `--keep` and `--forget`.
+    pub(crate) is_removal_stopped: bool,
+    pub(crate) removed_runs: usize,
     pub(crate) deleted_files: usize,
 }
 
@@ -42,46 +47,89 @@ pub(crate) fn take(
 ) -> anyhow::Result<Outcome> {
     let begun = now();
     let runs = Runs::open(store)?;
-    let previous = runs.as_ref().map(|runs| &runs.newest);
-    let cluster_id = cluster_id(fs, previous)?;
-    let number = previous.map_or(1, |previous| previous.number + 1);
-    let topics =
-        previous.map(|previous| store.read(&previous.contents.topics)).transpose()?.unwrap_or_default();
+    let number = runs.last + 1;
+    let explain = |error| {
+        if store.has_reached(number) { store.overtaken(number).into() } else { with_remedy(&runs, error) }
+    };
+    let (previous, topics) = newest_readable(&runs, request, observer).map_err(explain)?.unzip();
+    let times = RunTimes::new(number, begun, runs.newest.as_ref().map(|newest| &newest.times));
+    if times.own() < times.previous() {
+        observer
+            .warn(format!("the clock is behind the time of run {}, so one of the two is wrong", runs.last));
+    }
+    let contents = previous.as_ref().map(|previous| &previous.contents);
     let mut draft = DraftRun {
         fs,
         store,
         request,
         observer,
         number,
-        previous,
-        topics,
+        previous: previous.as_ref(),
+        topics: topics.unwrap_or_default(),
+        inventories: contents.map(|contents| contents.inventories.clone()).unwrap_or_default(),
+        schemas: contents.and_then(|contents| contents.schemas.clone()),
         new_segments: Inventory::default(),
+        // The runs in between may have given up files of the previous one.
+        anew: request.anew || previous.as_ref().is_some_and(|previous| previous.number < runs.last),
+        first_young_run: request
+            .keep
+            .map_or(Ok(0), |keep| expiry::first_young_run(&runs, &times, keep, observer))?,
         faults: Vec::new(),
+        losses: Vec::new(),
     };
     let leftovers = Leftovers::find(store, number, observer)?;
-    let explain = |error| if store.has_reached(number) { store.overtaken(number).into() } else { error };
-    let (contents, summary) = draft.write(&leftovers).map_err(explain)?;
-    let first_run = previous.map_or(1, |previous| previous.first_run);
-    let mut run = Run {
-        number,
-        attempt: format!("{:016x}", fastrand::u64(..)),
-        time_ms: draft.time_after_previous(begun),
-        cluster_id,
-        first_run,
-        contents,
-        removal: previous.and_then(|previous| previous.removal.clone()),
-        summary: Summary { duration_ms: now().0.abs_diff(begun.0), ..summary },
-    };
-    let keep = request.keep.filter(|_| draft.faults.is_empty());
-    if let Some((runs, keep)) = runs.as_ref().zip(keep) {
-        removal::plan(runs, &mut run, keep, request.grace).map_err(|error| explain(error.into()))?;
-    }
-    store.commit(&run)?;
+    let (run, survey) = draft.make(&runs, times, &leftovers).map_err(explain)?;
+    store.commit(&run).map_err(|error| with_remedy(&runs, error.into()))?;
     leftovers.remove_drafts(store);
-    let deleted = keep.map_or(Ok(0), |_| removal::delete_due(store, &run, request.grace));
-    let deleted_files =
-        deleted.with_context(|| format!("run {number} is committed, but old files can't be deleted"))?;
-    Ok(Outcome { removed_runs: run.first_run - first_run, run, faults: draft.faults, deleted_files })
+    let deleted = draft.delete_due(&runs, &run, survey.as_ref());
+    Ok(Outcome {
+        deleted_files: deleted
+            .with_context(|| format!("run {number} is committed, but old files can't be deleted"))?,
+        removed_runs: runs.numbers().filter(|earlier| !run.kept.contains(*earlier)).count(),
+        is_removal_stopped: !draft.faults.is_empty(),
+        faults: [draft.faults, draft.losses].concat(),
+        run,
+    })
+}
+
+/// Returns the run from which the next one goes on.
+fn newest_readable(
+    runs: &Runs,
+    request: &Request,
+    observer: Observer<'_>,
+) -> anyhow::Result<Option<(Run, Topics)>> {
+    for number in runs.numbers().rev() {
+        let read = runs.get(number).and_then(|run| Ok((runs.store.read(&run.contents.topics)?, run)));
+        match or_damage(read)? {
+            Ok((topics, run)) => return Ok(Some((run, topics))),
+            Err(damage) if runs.newest.is_none() && !request.anew => {
+                bail!(
+                    "{damage}. No manifest tells the backup's cluster; if SOURCE is the right one, add --anew"
+                )
+            }
+            Err(damage) if number == runs.last => {
+                observer.warn(format!("run {number} can't be read, so all topics are taken anew: {damage}"));
+            }
+            Err(_) => {}
+        }
+    }
+    Ok(None)
+}
+
+/// A run removes nothing before its commit, so it can't make room for itself.
+fn with_remedy(runs: &Runs, error: anyhow::Error) -> anyhow::Error {
+    let store = &runs.store;
+    match error.downcast_ref::<LogError>() {
+        Some(full @ LogError::Io { path, .. })
+            if pruning::is_full(full) && path.starts_with(&store.root) && runs.last > 1 =>
+        {
+            anyhow!(
+                "{full}. `topicfs backup --prune --keep TIME --grace 0s {}` shows how much space older runs take",
+                store.root.display()
+            )
+        }
+        _ => error,
+    }
 }
 
 fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Option<String>> {
@@ -98,28 +146,83 @@ fn cluster_id(fs: &Fs, previous: Option<&Run>) -> anyhow::Result<Option<String>>
 }
 
 impl DraftRun<'_> {
-    /// Writes all files but the manifest.
-    fn write(&mut self, leftovers: &Leftovers) -> anyhow::Result<(Contents, Summary)> {
+    /// Writes all files but the manifest, and returns that. There is a survey if the backup's files were checked.
+    fn make(
+        &mut self,
+        runs: &Runs,
+        times: RunTimes,
+        leftovers: &Leftovers,
+    ) -> anyhow::Result<(Run, Option<Survey>)> {
+        let cluster_id = cluster_id(self.fs, runs.newest.as_ref())?;
+        let mut survey = self.survey(runs, &times)?;
+        let (contents, summary) = self.write(runs, survey.as_mut(), leftovers)?;
+        let check = survey.as_ref().map(|survey| survey.check(runs, times.own())).transpose()?;
+        let incomplete = runs.newest.as_ref().filter(|newest| !newest.summary.faults.is_empty());
+        let mut run = Run {
+            number: self.number,
+            attempt: format!("{:016x}", fastrand::u64(..)),
+            cluster_id,
+            kept: runs.kept.clone(),
+            incomplete_before: incomplete.map_or(0, |newest| newest.incomplete_before + 1),
+            check: check.or_else(|| self.previous?.check.clone()),
+            contents,
+            removal: removal::waiting(runs),
+            summary: Summary { duration_ms: now().0.abs_diff(times.own().0), ..summary },
+            times,
+        };
+        if self.removes_runs() {
+            run.kept = expiry::kept_runs(runs, &run, &self.topics, self.first_young_run)?;
+            run.removal = removal::next(runs, &run, self.request.grace)?;
+        }
+        Ok((run, survey))
+    }
+
+    const fn removes_runs(&self) -> bool {
+        self.request.keep.is_some() && self.faults.is_empty()
+    }
+
+    /// Checks the backup's files if that is due, and before each deletion.
+    fn survey(&self, runs: &Runs, now: &RunTimes) -> Result<Option<Survey>, LogError> {
+        let grace = self.request.grace;
+        let is_over =
+            grace.is_zero() || removal::waiting(runs).is_some_and(|one| removal::is_over(&one, now, grace));
+        let is_due = self.anew || self.removes_runs() && is_over || mending::is_check_due(runs, now.own());
+        is_due.then(|| Survey::of(runs)).transpose()
+    }
+
+    fn write(
+        &mut self,
+        runs: &Runs,
+        mut survey: Option<&mut Survey>,
+        leftovers: &Leftovers,
+    ) -> anyhow::Result<(Contents, Summary)> {
         let before = self.topics.clone();
         let taken = self.choose_topics()?;
         self.claim_place()?;
+        survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
         self.take_partitions(&taken, leftovers)?;
-        let new_segments = self.new_segments.files().count();
+        let new_segments = self.new_segments.segment_count();
         let new_bytes = self.new_segments.files().map(|file| file.bytes).sum();
         self.merge_small_segments()?;
         let schemas = self.save_schemas()?;
         if self.faults.is_empty() {
             self.forget();
         }
+        self.report_unmended();
         let previous = self.previous.map(|previous| &previous.contents);
-        let lists = previous.map(|previous| previous.inventories.clone()).unwrap_or_default();
+        let lost = match &survey {
+            Some(survey) => self.report_lost(runs, survey)?,
+            None => previous.and_then(|previous| previous.lost.clone()),
+        };
         let inventories = std::mem::take(&mut self.new_segments).save(
             self.store,
             self.number,
-            lists,
+            self.inventories.clone(),
             &starts(self.topics.all()),
         )?;
-        let topics = match previous.filter(|_| self.topics == before) {
+        let topics = match previous
+            .filter(|previous| self.topics == before && !self.is_flawed(&previous.topics, survey.as_deref()))
+        {
             Some(previous) => previous.topics.clone(),
             None => self.store.write(self.number, "topics", &self.topics)?,
         };
@@ -131,16 +234,34 @@ impl DraftRun<'_> {
             groups: self.topics.groups().len(),
             new_segments,
             new_bytes,
-            faults: self.faults.iter().take(MAX_FAULTS).cloned().collect(),
+            faults: self.faults.iter().chain(&self.losses).take(MAX_FAULTS).cloned().collect(),
         };
-        Ok((Contents { topics, inventories, schemas }, summary))
+        Ok((Contents { topics, inventories, schemas, lost }, summary))
+    }
+
+    /// Deletes the files whose grace period is over, after the commit. Returns their number.
+    fn delete_due(&self, runs: &Runs, run: &Run, survey: Option<&Survey>) -> Result<usize, LogError> {
+        if !self.removes_runs() {
+            return Ok(0);
+        }
+        // The manifest now has their decisions.
+        runs.listed.prunings.iter().try_for_each(|pruning| self.store.delete(&pruning.key()))?;
+        let Some(survey) = survey else { return Ok(0) };
+        if let Some(obstacle) = removal::obstacle(survey, &run.kept) {
+            self.observer.warn(obstacle);
+            return Ok(0);
+        }
+        let due =
+            run.removal.as_ref().filter(|removal| removal::is_over(removal, &run.times, self.request.grace));
+        let obsolete = due.map(|removal| Obsolete::find(runs, removal)).transpose()?.unwrap_or_default();
+        obsolete.delete(self.store).map(|()| obsolete.count())
     }
 
     /// Marks an empty place as a backup, and proves that it refuses a name which is taken. Commits rely on that.
     fn claim_place(&self) -> anyhow::Result<()> {
         let store = self.store;
         let root = store.root.display();
-        if self.previous.is_none() {
+        if self.number == 1 {
             let mut other = None;
             store.list("", &mut |key, _| {
                 other = (!key.contains(names::DRAFT)).then(|| key.to_owned());
@@ -153,16 +274,21 @@ impl DraftRun<'_> {
             }
         }
         let mark = || store.put(self.number, BACKUP_MARK, MARK_TEXT.as_bytes());
-        ensure!(
-            mark()? == Published::Taken || mark()? == Published::Taken,
-            "{root}: the server ignores If-None-Match. {SINGLE_WRITER_ADVICE}"
-        );
+        if mark()? == Published::Created {
+            ensure!(
+                mark()? == Published::Taken,
+                "{root}: the server ignores If-None-Match. {SINGLE_WRITER_ADVICE}"
+            );
+            if self.number > 1 {
+                self.observer.warn(format!("the file {BACKUP_MARK} was missing, and is written again"));
+            }
+        }
         Ok(())
     }
 
     /// Returns the document with the registry's schemas. A registry's own topic is saved like any other.
     fn save_schemas(&mut self) -> anyhow::Result<Option<Document>> {
-        let earlier = self.previous.and_then(|previous| previous.contents.schemas.clone());
+        let earlier = self.schemas.clone();
         let places = self.fs.options.schema_places(&self.fs.source);
         if places.folder.is_some() {
             self.observer.warn("the folder of -o schemas is not saved");
@@ -186,15 +312,5 @@ impl DraftRun<'_> {
             return Ok(earlier);
         }
         Ok(Some(self.store.write(self.number, "schemas", &export)?))
-    }
-
-    /// Runs are found by a binary search, so their times must grow.
-    fn time_after_previous(&self, time: Timestamp) -> Timestamp {
-        let Some(previous) = self.previous.filter(|previous| previous.time_ms >= time) else { return time };
-        self.observer.warn(format!(
-            "the clock is behind the time of run {}, so as_of may choose other runs than you mean",
-            previous.number
-        ));
-        Timestamp(previous.time_ms.0 + 1)
     }
 }

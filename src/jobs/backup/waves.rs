@@ -6,19 +6,14 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::ops::Range;
-use std::time::Duration;
 
 use super::batches::{Batches, Collecting};
 use super::draft::DraftRun;
-use super::lane::{Attempt, Beginning, Lane, Step};
+use super::lane::{Beginning, Lane, Step};
 use super::leftovers::Leftovers;
 use super::segment::Publisher;
-use crate::client::Cluster;
-use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::{Observer, path_of};
-use crate::log::backup::names::link_of;
-use crate::log::backup::topics::Log;
 use crate::log::gap::{Cause, Gap};
 use crate::log::side_by_side::Crew;
 use crate::reader::piece::{Piece, Progress, Turn};
@@ -28,15 +23,12 @@ use crate::reader::stretch;
 use crate::units::Offset;
 use crate::view::scope::Isolation;
 
-/// A segment has no offset index, so a look-up may read all of it.
-const SEGMENT_BYTES: u64 = 16 << 20;
 /// The expected size of a wave's unfinished segments. At twice as much, they are ended early.
 const WAVE_BYTES: u64 = 256 << 20;
 /// Each partition of a wave has an open file.
 const WAVE_PARTITIONS: usize = 512;
 /// How often a partition is read while its cleaner keeps overtaking the backup.
 const MAX_PASSES: usize = 10;
-const DEFAULT_TOMBSTONE_MS: u64 = 86_400_000;
 
 /// The partitions of a run while they are read.
 struct Waves<'a> {
@@ -58,93 +50,44 @@ struct Waiting {
     lane: usize,
     plan: Plan,
     beginnings: Vec<Beginning>,
+    /// Whether the beginnings are only compared, and all records are read.
+    is_renewed: bool,
 }
 
-impl DraftRun<'_> {
-    pub(super) fn take_partitions(&mut self, topics: &[String], leftovers: &Leftovers) -> anyhow::Result<()> {
-        let mut lanes = self.lanes(topics)?;
-        Publisher::run(self.store, self.number, |publisher| {
-            let Self { fs, observer, .. } = *self;
-            let is_dropped = vec![false; lanes.len()];
-            let mut waves = Waves {
-                fs,
-                observer,
-                publisher,
-                lanes: &mut lanes,
-                is_dropped,
-                open_bytes: 0,
-                read: (256, 1),
-                warnings: BTreeSet::new(),
-            };
-            (0..MAX_PASSES).try_for_each(|_| waves.pass(leftovers))
-        })?;
-        for mut lane in lanes {
-            if !matches!(lane.step, Step::Done | Step::Failed) {
-                lane.fail(format!(
-                    "{}: its batches have changed during each of {MAX_PASSES} readings",
-                    path_of(lane.name())
-                ));
-            }
-            self.faults.extend(lane.conclude());
-            let id = lane.id();
-            lane.attempt.segments.drain(..).for_each(|segment| self.new_segments.add(&id, segment));
-            let topic = self.topics.current.entry(lane.name().topic.clone()).or_default();
-            topic.logs.insert(lane.name().partition, lane.attempt.log);
-        }
-        Ok(())
+/// Reads all partitions, and returns when their segments are durable.
+pub(super) fn read(draft: &DraftRun<'_>, lanes: &mut [Lane], leftovers: &Leftovers) -> anyhow::Result<()> {
+    Publisher::run(draft.store, draft.number, |publisher| {
+        let DraftRun { fs, observer, .. } = *draft;
+        let is_dropped = vec![false; lanes.len()];
+        let mut waves = Waves {
+            fs,
+            observer,
+            publisher,
+            lanes,
+            is_dropped,
+            open_bytes: 0,
+            read: (256, 1),
+            warnings: BTreeSet::new(),
+        };
+        (0..MAX_PASSES).try_for_each(|_| waves.pass(leftovers))
+    })?;
+    for lane in lanes.iter_mut().filter(|lane| !matches!(lane.step, Step::Done | Step::Failed)) {
+        lane.fail(format!(
+            "{}: its batches have changed during each of {MAX_PASSES} readings",
+            path_of(lane.name())
+        ));
     }
-
-    fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {
-        let call = self.fs.call();
-        let cluster = Vec::from_iter(self.fs.source.cluster_ids()).concat();
-        let metadata = self.fs.source.services().brokers.map(Cluster::last_metadata);
-        let mut lanes = Vec::new();
-        for name in topics {
-            let gaps = [call.tree().mixed_topics(name), gaps::absent_partitions(&call, name)];
-            self.faults.extend(gaps.iter().flatten().map(ToString::to_string));
-            let topic = self.topics.current.entry(name.clone()).or_default();
-            let link = link_of(&format!("{cluster} {}", topic.id.as_deref().unwrap_or_default()));
-            let segment_bytes = self.fs.options.chosen_for(name).segment_bytes.unwrap_or(SEGMENT_BYTES);
-            let tombstone_ms = topic
-                .description
-                .configs
-                .as_ref()
-                .and_then(|all| all.get("delete.retention.ms")?.parse().ok());
-            for view in call.views_of(name)? {
-                let own = &view.partition.name;
-                // Without an id, a topic that is created again can't be told by its epochs.
-                let leader = metadata
-                    .as_ref()
-                    .filter(|_| topic.id.is_some())
-                    .and_then(|all| all.partition(own)?.leader_epoch);
-                let empty = Log {
-                    since_run: self.number,
-                    link,
-                    leader_epoch: leader.map(|epoch| epoch.0),
-                    ..Log::default()
-                };
-                lanes.push(Lane {
-                    saved: topic.logs.remove(&own.partition),
-                    attempt: Attempt::of(empty.clone()),
-                    empty,
-                    segment_bytes,
-                    tombstone_time: Duration::from_millis(tombstone_ms.unwrap_or(DEFAULT_TOMBSTONE_MS)),
-                    step: if self.request.anew { Step::Anew } else { Step::GoOn },
-                    view,
-                });
-            }
-            for (partition, log) in &mut topic.logs {
-                log.faults = vec![format!("{name}/{partition}: the source no longer holds this partition")];
-                self.faults.extend_from_slice(&log.faults);
-            }
-        }
-        Ok(lanes)
-    }
+    Ok(())
 }
 
 impl Waiting {
-    /// The offsets that will probably be read, with the last saved batch.
+    /// The offsets that will probably be read.
     fn offsets(&self) -> Range<Offset> {
+        if self.is_renewed { self.plan.offsets.clone() } else { self.new_offsets() }
+    }
+
+    /// The offsets from the last saved batch on.
+    fn new_offsets(&self) -> Range<Offset> {
         let from = self
             .beginnings
             .first()
@@ -169,6 +112,7 @@ impl Waves<'_> {
                 Ok(plan) => queue.push_back(Waiting {
                     lane,
                     beginnings: self.lanes[lane].beginnings(&plan.offsets, leftovers),
+                    is_renewed: self.lanes[lane].renewal.is_some() && self.lanes[lane].step == Step::GoOn,
                     plan,
                 }),
                 Err(gap) => self.lanes[lane].fail(gap.problem.cause),
@@ -205,7 +149,7 @@ impl Waves<'_> {
                 .is_some_and(|(log, _)| !self.lanes[waiting.lane].is_current(log, &waiting.plan.offsets))
         };
         stretch::prepare(
-            wave.iter().filter(needs_check).map(|waiting| (&waiting.plan.snapshot, waiting.offsets())),
+            wave.iter().filter(needs_check).map(|waiting| (&waiting.plan.snapshot, waiting.new_offsets())),
         )?;
         let questions: Vec<_> =
             wave.iter().map(|one| (&self.lanes[one.lane], &one.beginnings, &one.plan.offsets)).collect();
@@ -266,12 +210,14 @@ impl Receiver<Batches> for Waves<'_> {
         let lane = &mut self.lanes[piece.lane];
         self.open_bytes -= open_bytes(lane);
         if !lane.add(&mut output, self.publisher)? {
-            lane.step = Step::Anew;
-            lane.attempt.open = None;
+            lane.begin_again();
             self.is_dropped[piece.lane] = true;
             return Ok(());
         }
-        deleted.inspect(|deleted| lane.attempt.move_start(Offset(deleted.end)));
+        if let Some(deleted) = deleted {
+            lane.end_segment(self.publisher)?;
+            lane.skip_to(Offset(deleted.end));
+        }
         if !piece.is_open() || self.open_bytes > 2 * WAVE_BYTES {
             lane.end_segment(self.publisher)?;
             lane.note_last_record(&output);

@@ -128,9 +128,7 @@ impl Restore<'_> {
     /// See [`RestoreState::variant`].
     fn variant(&self, TopicPlan { source, extent, .. }: &TopicPlan, new_ids: &NewIds) -> String {
         let catalog = &self.source.source;
-        let origin = catalog
-            .backup()
-            .map_or_else(|| catalog.spec.clone(), |run| format!("run of {}", run.stamp.time_ms.0));
+        let origin = catalog.backup().map_or_else(|| catalog.spec.clone(), |run| run.identity());
         let ids = new_ids.iter().map(|(old, new)| format!("{old}={new}"));
         let to = self.request.to.map(|to| format!("to {}", to.0));
         let parts = [origin, source.topic.clone()]

@@ -93,7 +93,7 @@ impl<'a> Restore<'a> {
         names.retain(|name| selection.has(name));
         if let Some(run) = self.source.source.backup() {
             for former in run.topics.former.iter().filter(|former| selection.has(&former.name)) {
-                let address = run.address_of(former.last_run);
+                let address = run.runs.address_of(former.last_run.number);
                 self.observer.warn(format!(
                     "an earlier topic {} is not restored; its last state is in the SOURCE {address}",
                     former.name

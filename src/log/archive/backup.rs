@@ -1,9 +1,10 @@
-//! Shows a run of a backup as the data directory `BACKUP/run-N`, so that all readers work on it.
+//! Shows a run of a backup as the data directory `BACKUP/run-N`, or all runs as `BACKUP/history`, so that all readers work on it.
 //!
 //! The segments are the backup's files. Checkpoints, topic ids, time indexes and notes are made from the run's documents.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -13,12 +14,12 @@ use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::{checkpoint, partition_metadata};
 use crate::log::LogError;
 use crate::log::archive::object::{Object, Remote};
-use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, starts};
 use crate::log::backup::manifest::Document;
-use crate::log::backup::names::{manifest, shown_run};
-use crate::log::backup::runs::OpenRun;
+use crate::log::backup::names::manifest;
+use crate::log::backup::opening::OpenRun;
+use crate::log::backup::shown::{ShownLogs, ShownSegment};
 use crate::log::backup::topics::{Log, SMALL_SEGMENT_BYTES, Topic};
-use crate::log::files::attached::stored::StoredFile;
+use crate::log::files::attached::stored::{InTar, StoredFile};
 use crate::log::files::attached::tree::{Content, File, Member, Tree, hash};
 use crate::log::files::attached::{self, Archive};
 use crate::log::files::{self, ReadAt};
@@ -47,6 +48,8 @@ pub(super) struct MadeFile(pub(super) Vec<u8>);
 struct SegmentContent {
     run: Arc<OpenRun>,
     file: Document,
+    /// The part of the file that is shown.
+    positions: Range<u64>,
     object: Option<Arc<Object>>,
     /// The first position at which a read has found no bytes.
     lost_from: OnceLock<u64>,
@@ -55,6 +58,7 @@ struct SegmentContent {
 /// Adds the run's transactions to `transactions`.
 pub(super) fn open(
     run: &Arc<OpenRun>,
+    ShownLogs { logs, warnings }: ShownLogs,
     remote: Option<&Arc<Remote>>,
     transactions: &mut SavedTransactions,
 ) -> Result<Archive, LogError> {
@@ -65,16 +69,21 @@ pub(super) fn open(
             store.fault(&run.holder.contents.topics.path, format!("{name} is not the name of a topic"))
         );
     }
-    let inventory = Inventory::read(store, &run.holder.contents.inventories, &starts(topics.iter()))?;
     let real = files::real(&store.root);
     let mut directory =
         Directory { run, remote, tree: Tree::new(hash((&real, remote.map(|remote| remote.id)))) };
-    for (name, topic) in topics {
-        directory.add_topic(name, topic, &inventory);
+    let name = run.name();
+    for (partition, log) in logs {
+        let folder = PathBuf::from(partition.to_string());
+        directory.add_segments(&folder, log.segments);
+        transactions
+            .0
+            .extend(log.outcomes.map(|outcomes| (real.join(&name).join(&folder), Arc::new(outcomes))));
     }
-    directory.add_top().map_err(|error| store.fault("", error.to_string()))?;
-    let name = shown_run(run.stamp.number);
-    transactions.add(&real.join(&name), topics, &inventory);
+    for (name, topic) in topics {
+        directory.add_topic(name, topic);
+    }
+    directory.add_top(warnings).map_err(|error| store.fault("", error.to_string()))?;
     let tree = Arc::new(directory.tree);
     Ok(Archive {
         root: store.root.join(&name),
@@ -91,26 +100,17 @@ impl SavedTransactions {
     pub(crate) fn of(&self, directory: &Path) -> Option<Arc<TransactionOutcomes>> {
         if self.0.is_empty() { None } else { self.0.get(&files::real(directory)).cloned() }
     }
-
-    fn add(&mut self, root: &Path, topics: &BTreeMap<String, Topic>, inventory: &Inventory) {
-        for (name, topic) in topics {
-            for (partition, log) in &topic.logs {
-                if let Some(outcomes) = log.outcomes(inventory.of(&LogId::new(name, *partition, log))) {
-                    self.0.insert(root.join(format!("{name}-{partition}")), Arc::new(outcomes));
-                }
-            }
-        }
-    }
 }
 
 impl Directory<'_> {
-    fn add_top(&mut self) -> serde_json::Result<()> {
+    fn add_top(&mut self, mut warnings: BTreeMap<String, Vec<String>>) -> serde_json::Result<()> {
         let OpenRun { topics, holder, .. } = &**self.run;
         let mut starts = BTreeMap::new();
         let mut ends = BTreeMap::new();
         let mut notes = Notes::default();
         for (name, topic) in &topics.current {
-            notes.topics.insert(name.clone(), note(name, topic));
+            let warnings = warnings.remove(name).unwrap_or_default();
+            notes.topics.insert(name.clone(), TopicNote { warnings, ..note(name, topic) });
             for (partition, log) in &topic.logs {
                 let partition = TopicPartition { topic: name.clone(), partition: *partition };
                 starts.insert(partition.clone(), log.start);
@@ -129,11 +129,9 @@ impl Directory<'_> {
         Ok(())
     }
 
-    fn add_topic(&mut self, name: &str, topic: &Topic, inventory: &Inventory) {
+    fn add_topic(&mut self, name: &str, topic: &Topic) {
         for (partition, log) in &topic.logs {
             let folder = PathBuf::from(format!("{name}-{partition}"));
-            let id = LogId::new(name, *partition, log);
-            self.add_segments(&folder, &id, inventory.of(&id));
             // The empty last segment tells the end without a read.
             self.add_made(file_in(&folder, log.end, FileType::Log), "");
             // An index without its log tells readers that the markers of open transactions may be lost here.
@@ -148,32 +146,48 @@ impl Directory<'_> {
         }
     }
 
-    fn add_segments(&mut self, folder: &Path, log: &LogId, segments: &[SavedSegment]) {
+    fn add_segments(&mut self, folder: &Path, segments: BTreeMap<Offset, ShownSegment>) {
         let store = &self.run.runs.store;
         let mut previous: Option<Arc<Object>> = None;
-        for segment @ SavedSegment { name, bytes: len, .. } in segments {
-            let file = log.file(segment);
-            let (timestamp, offset) = name.newest;
+        for (base, segment) in segments {
+            let (file, positions, (timestamp, offset)) = match segment {
+                ShownSegment::Stored { file, positions, newest } => (file, positions, newest),
+                ShownSegment::Made(bytes) => {
+                    self.add_made(file_in(folder, base, FileType::Log), bytes);
+                    continue;
+                }
+            };
             let modified = system_time(timestamp);
             // A local file that has changed must not find its old measurements in the cache.
             let stat =
                 self.remote.is_none().then(|| files::stat(&store.root.join(&file.path)).ok()).flatten();
             let number = hash((&store.root, &file.path, stat.map(|stat| (stat.len(), stat.state.changed))));
             let object = self.remote.zip(store.remote.as_ref()).map(|(remote, place)| {
-                let listed = ListedObject { key: place.key(&file.path), len: *len, etag: None, modified };
+                let listed =
+                    ListedObject { key: place.key(&file.path), len: file.bytes, etag: None, modified };
                 Object::new(listed, number, remote.clone())
             });
             if let (Some(previous), Some(object)) = (&previous, &object) {
                 previous.set_next(object);
             }
             previous.clone_from(&object);
-            let content =
-                Arc::new(SegmentContent { run: self.run.clone(), file, object, lost_from: OnceLock::new() });
-            let member = Member::File(File { number, len: *len, stored_len: *len, modified, content });
-            self.tree.add_unlimited(&file_in(folder, name.base, FileType::Log), member);
-            let entry = TimeEntry { timestamp, offset }.encode(name.base);
-            if let Some(entry) = entry.filter(|_| *len > SMALL_SEGMENT_BYTES && timestamp > Timestamp(0)) {
-                self.add_made(file_in(folder, name.base, FileType::TimeIndex), entry);
+            let len = positions.end - positions.start;
+            let is_whole = len == file.bytes;
+            let number = if is_whole { number } else { hash((number, &positions)) };
+            let content = Arc::new(SegmentContent {
+                run: self.run.clone(),
+                file,
+                positions,
+                object,
+                lost_from: OnceLock::new(),
+            });
+            let member = Member::File(File { number, len, stored_len: len, modified, content });
+            self.tree.add_unlimited(&file_in(folder, base, FileType::Log), member);
+            let entry = TimeEntry { timestamp, offset }.encode(base);
+            if let Some(entry) =
+                entry.filter(|_| is_whole && len > SMALL_SEGMENT_BYTES && timestamp > Timestamp(0))
+            {
+                self.add_made(file_in(folder, base, FileType::TimeIndex), entry);
             }
         }
     }
@@ -265,7 +279,8 @@ impl SegmentContent {
 
 impl ReadAt for SegmentContent {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let left = usize::try_from(self.file.bytes.saturating_sub(position)).unwrap_or(usize::MAX);
+        let position = position.saturating_add(self.positions.start);
+        let left = usize::try_from(self.positions.end.saturating_sub(position)).unwrap_or(usize::MAX);
         let len = left.min(buffer.len());
         let buffer = &mut buffer[..len];
         if len > 0 && self.lost_from.get().is_none_or(|from| position < *from) {
@@ -286,7 +301,20 @@ impl Content for SegmentContent {
         self.lost_from.get().map(|_| format!("{} is missing or cut", self.path().display()))
     }
 
-    fn stored(&self, _path: &Path) -> io::Result<Option<StoredFile>> {
-        self.run.runs.store.stored(&self.file).map_err(io::Error::other)
+    /// A part of a file is described like the member of a tar file.
+    fn stored(&self, shown: &Path) -> io::Result<Option<StoredFile>> {
+        let bytes = self.positions.end - self.positions.start;
+        let whole = match self.run.runs.store.stored(&self.file).map_err(io::Error::other)? {
+            Some(whole) if whole.bytes != bytes => whole,
+            other => return Ok(other),
+        };
+        let path = whole.path.join(files::name_of(shown));
+        let (file, start) = match whole.tar {
+            None => (whole, 0),
+            Some(place) if place.parts == [(0, whole.bytes)] => (place.file, place.start),
+            Some(_) => return Ok(None),
+        };
+        let place = InTar { file, start: start + self.positions.start, parts: vec![(0, bytes)] };
+        Ok(Some(StoredFile { path, bytes, version: None, tar: Some(Box::new(place)) }))
     }
 }

@@ -29,8 +29,9 @@ use crate::log::archive::object::Remote;
 use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
 use crate::log::backup::manifest::Document;
-use crate::log::backup::names::parse_shown_run;
-use crate::log::backup::runs::{OpenRun, Runs, Wanted};
+use crate::log::backup::names::RUNS;
+use crate::log::backup::opening::{OpenRun, Wanted};
+use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{RemoteStore, Store};
 use crate::log::cache::DiskCache;
 use crate::log::cache::room::Room;
@@ -154,16 +155,20 @@ impl Archives {
         }
         // A backup may have millions of objects, and is read without a listing.
         self.attach_files(path, access, Some(BACKUP_MARK))?;
-        if !files::is_file(&path.join(BACKUP_MARK)) {
+        let has_runs = || {
+            files::exists(&path.join(RUNS))
+                && access.store(path).and_then(|store| store.is_backup()).unwrap_or(false)
+        };
+        if !files::is_file(&path.join(BACKUP_MARK)) && !has_runs() {
             return Ok(part);
         }
         self.attach_run(access.store(path)?, access.as_of.map_or(Wanted::Newest, Wanted::AsOf), access)
     }
 
-    /// Opens `BACKUP/run-N`, if `path` is or lies in such a run.
+    /// Opens `BACKUP/run-N` or `BACKUP/history`, if `path` is or lies in it.
     fn attach_named_run(&mut self, path: &Path, access: &Access) -> Result<bool, LogError> {
-        let named = path.ancestors().find_map(|run| run.parent().zip(parse_shown_run(files::name_of(run))));
-        let Some((root, number)) = named.filter(|_| !files::exists(path)) else { return Ok(false) };
+        let named = path.ancestors().find_map(|run| run.parent().zip(Wanted::parse(files::name_of(run))));
+        let Some((root, wanted)) = named.filter(|_| !files::exists(path)) else { return Ok(false) };
         if !is_bucket(root) || root.ancestors().any(is_called_tar) {
             self.attach_files(root, access, None)?;
         }
@@ -174,7 +179,7 @@ impl Archives {
         if access.as_of.is_some() {
             return Err(store.fault("", "both as_of and the path choose a run; leave one of them out"));
         }
-        self.attach_run(store, Wanted::Number(number), access).map(|_| true)
+        self.attach_run(store, wanted, access).map(|_| true)
     }
 
     fn attach_run(&mut self, store: Store, wanted: Wanted, access: &Access) -> Result<String, LogError> {
@@ -182,8 +187,9 @@ impl Archives {
             .remote
             .as_ref()
             .map(|remote| Arc::new(Remote::new(remote.bucket.clone(), cache_in(&access.room))));
-        let run = Arc::new(Runs::open_existing(&Arc::new(store))?.choose(wanted)?);
-        let archive = backup::open(&run, remote.as_ref(), &mut self.transactions)?.attach();
+        let (run, logs) = OpenRun::new(Runs::open_existing(&Arc::new(store))?, wanted)?;
+        let run = Arc::new(run);
+        let archive = backup::open(&run, logs, remote.as_ref(), &mut self.transactions)?.attach();
         problems_of(&archive).iter().for_each(|problem| tracing::warn!("{}", problem.cause));
         match remote {
             Some(remote) => self.buckets.push((archive, remote)),
@@ -194,7 +200,7 @@ impl Archives {
                 run.holder.contents.schemas.clone().map(|file| (run.runs.store.clone(), file));
         }
         self.backups.push(run.clone());
-        Ok(run.address_of(run.stamp))
+        Ok(run.address())
     }
 
     fn attach_files(

@@ -5,12 +5,11 @@ use std::convert::Infallible;
 
 use crate::format::names::BACKUP_MARK;
 use crate::log::LogError;
-use crate::log::backup::inventory::{Inventory, starts};
-use crate::log::backup::manifest::{Contents, Document, Run};
+use crate::log::backup::inventory::Inventory;
+use crate::log::backup::manifest::{Document, Run};
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::Store;
-use crate::log::backup::topics::Topics;
 use crate::log::problem::{Kind, Problem};
 use crate::log::side_by_side::Crew;
 
@@ -23,10 +22,10 @@ pub(crate) fn check(runs: &Runs) -> Vec<Problem> {
     let mut errors = Vec::new();
     let mut problems = Vec::new();
     if store.get(BACKUP_MARK).ok().flatten().as_deref() != Some(MARK_TEXT.as_bytes()) {
-        errors.push(store.fault(BACKUP_MARK, "it was changed"));
+        errors.push(store.fault(BACKUP_MARK, "it is missing or was changed"));
     }
     let mut previous = None;
-    for number in runs.kept() {
+    for number in runs.numbers() {
         let run = check_manifest(store, number, &mut problems);
         if let Some(run) = &run {
             let files = new_files(store, run, previous.as_ref()).unwrap_or_else(|error| {
@@ -50,22 +49,19 @@ pub(crate) fn check(runs: &Runs) -> Vec<Problem> {
     problems
 }
 
-/// Returns the documents and the segments that a run needs.
-pub(crate) fn needed_files(store: &Store, contents: &Contents) -> Result<BTreeSet<Document>, LogError> {
-    let topics: Topics = store.read(&contents.topics)?;
-    let segments = Inventory::read(store, &contents.inventories, &starts(topics.all()))?;
-    Ok(segments.files().chain(contents.documents().cloned()).collect())
-}
-
 /// Returns the files of a run that the run before it doesn't have.
 fn new_files(store: &Store, run: &Run, previous: Option<&Run>) -> Result<BTreeSet<Document>, LogError> {
-    if previous.is_none() {
-        return needed_files(store, &run.contents);
-    }
-    let is_new = |file: &Document| names::run_of(&file.path) == Some(run.number);
-    let list = run.contents.inventories.last().filter(|list| is_new(list));
-    let segments: Inventory = list.map(|list| store.read(list)).transpose()?.unwrap_or_default();
-    Ok(segments.files().chain(run.contents.documents().cloned()).filter(is_new).collect())
+    let segments = match previous.filter(|previous| previous.number + 1 == run.number) {
+        Some(_) => Inventory::added_by(store, run)?,
+        None => Inventory::of_run(store, &run.contents)?,
+    };
+    let known = previous.map(documents_of).unwrap_or_default();
+    Ok(documents_of(run).difference(&known).cloned().chain(segments.files()).collect())
+}
+
+fn documents_of(run: &Run) -> BTreeSet<Document> {
+    let copies = run.contents.documents().filter(|_| run.check.is_some()).map(Document::copy);
+    run.contents.documents().cloned().chain(copies).collect()
 }
 
 fn check_manifest(store: &Store, number: RunNumber, problems: &mut Vec<Problem>) -> Option<Run> {

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Serialize};
 
 use crate::log::LogError;
-use crate::log::backup::manifest::Document;
+use crate::log::backup::manifest::{Contents, Document, Run};
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
-use crate::log::backup::topics::{Log, Topic};
+use crate::log::backup::topics::{Log, Topic, Topics};
 use crate::log::side_by_side::Crew;
 use crate::log::transactions::outcomes::Aborted;
 use crate::units::{Offset, PartitionId};
@@ -56,8 +56,13 @@ impl LogId {
         Self(format!("{topic}-{partition}@{}", log.since_run))
     }
 
+    /// Returns the name of the partition's directory.
+    pub(crate) fn partition(&self) -> &str {
+        self.0.rsplit_once('@').map_or("", |(partition, _)| partition)
+    }
+
     pub(crate) fn file(&self, segment: &SavedSegment) -> Document {
-        let partition = self.0.rsplit_once('@').map_or("", |(partition, _)| partition);
+        let partition = self.partition();
         let path = format!("{}/{partition}/{}", names::directory(segment.run), segment.name);
         Document { path, bytes: segment.bytes, crc32c: segment.name.crc32c }
     }
@@ -72,6 +77,29 @@ impl Inventory {
         Ok(all)
     }
 
+    /// Reads the segments of a run's current and former topics.
+    pub(crate) fn of_run(store: &Store, contents: &Contents) -> Result<Self, LogError> {
+        let topics: Topics = store.read(&contents.topics)?;
+        Self::read(store, &contents.inventories, &starts(topics.all()))
+    }
+
+    /// Reads the segments that a run has written.
+    pub(super) fn added_by(store: &Store, run: &Run) -> Result<Self, LogError> {
+        let list =
+            run.contents.inventories.last().filter(|list| names::run_of(&list.path) == Some(run.number));
+        let mut added: Self = list.map(|list| store.read(list)).transpose()?.unwrap_or_default();
+        added.retain(|_, segment| segment.run == run.number);
+        Ok(added)
+    }
+
+    pub(crate) fn retain(&mut self, mut is_wanted: impl FnMut(&LogId, &SavedSegment) -> bool) {
+        self.0.retain(|log, segments| {
+            segments.retain(|segment| is_wanted(log, segment));
+            segments.shrink_to_fit();
+            !segments.is_empty()
+        });
+    }
+
     /// Adds a segment. It replaces those from its base offset on, which were merged into it.
     pub(crate) fn add(&mut self, log: &LogId, segment: SavedSegment) {
         let segments = self.0.entry(log.clone()).or_default();
@@ -79,7 +107,7 @@ impl Inventory {
         segments.push(segment);
     }
 
-    fn append(&mut self, later: Self) {
+    pub(crate) fn append(&mut self, later: Self) {
         for (log, segments) in later.0 {
             segments.into_iter().for_each(|segment| self.add(&log, segment));
         }
@@ -98,8 +126,16 @@ impl Inventory {
         self.0.get(log).map_or(&[], Vec::as_slice)
     }
 
+    pub(crate) fn segment_count(&self) -> usize {
+        self.0.values().map(Vec::len).sum()
+    }
+
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (&LogId, &SavedSegment)> {
+        self.0.iter().flat_map(|(log, segments)| segments.iter().map(move |segment| (log, segment)))
+    }
+
     pub(crate) fn files(&self) -> impl Iterator<Item = Document> {
-        self.0.iter().flat_map(|(log, segments)| segments.iter().map(|segment| log.file(segment)))
+        self.segments().map(|(log, segment)| log.file(segment))
     }
 
     fn estimated_bytes(&self) -> u64 {

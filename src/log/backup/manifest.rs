@@ -1,10 +1,14 @@
 //! The manifest of a run. It is small, and names the documents that have the rest.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::format::crc32c::crc32c;
-use crate::log::backup::names::RunNumber;
+use crate::log::backup::clock::RunTimes;
+use crate::log::backup::kept::Kept;
+use crate::log::backup::names::{self, RunNumber};
 use crate::log::notes::check_version;
 use crate::units::Timestamp;
 
@@ -17,11 +21,17 @@ pub(crate) struct Run {
     /// Random digits. A writer recognises its own manifest by its bytes, so two writers must never write the same ones.
     #[serde(default)]
     pub(crate) attempt: String,
-    /// When the run began. It is later than that of the run before.
-    pub(crate) time_ms: Timestamp,
+    #[serde(flatten)]
+    pub(crate) times: RunTimes,
     pub(crate) cluster_id: Option<String>,
-    /// The runs before this one are removed, even if their files are still there.
-    pub(crate) first_run: RunNumber,
+    /// The other runs are removed, even if their files are still there.
+    #[serde(flatten)]
+    pub(crate) kept: Kept,
+    /// So many runs right before this one are incomplete, at least.
+    #[serde(default)]
+    pub(crate) incomplete_before: RunNumber,
+    /// `None` for a writer that has neither checked files nor copied documents.
+    pub(crate) check: Option<Check>,
     pub(crate) contents: Contents,
     pub(crate) removal: Option<Removal>,
     pub(crate) summary: Summary,
@@ -35,6 +45,19 @@ pub(crate) struct Contents {
     pub(crate) inventories: Vec<Document>,
     /// The schemas of a registry.
     pub(crate) schemas: Option<Document>,
+    /// The paths of the segments that the last check has missed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lost: Option<Document>,
+}
+
+/// The last comparison of a backup's listing with the files that its runs need.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Check {
+    pub(crate) time_ms: Timestamp,
+    /// The size of the listing.
+    pub(crate) files: usize,
+    /// The runs that lack a file.
+    pub(crate) damaged_runs: Vec<Range<RunNumber>>,
 }
 
 /// A file of the backup, and what it must contain.
@@ -50,8 +73,11 @@ pub(crate) struct Document {
 pub(crate) struct Removal {
     /// The first run that stays.
     pub(crate) below: RunNumber,
+    /// See [`Kept::spared`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) spared: Vec<RunNumber>,
     pub(crate) since_ms: Timestamp,
-    /// The documents of that run. A writer that has stalled must not read them from its manifest, which another may have replaced.
+    /// The documents of the run `below`. A writer that has stalled must not read them from its manifest, which another may have replaced.
     pub(crate) needed: Contents,
 }
 
@@ -99,6 +125,24 @@ impl Run {
 
 impl Contents {
     pub(crate) fn documents(&self) -> impl Iterator<Item = &Document> {
-        self.inventories.iter().chain(&self.schemas).chain([&self.topics])
+        self.inventories.iter().chain(&self.schemas).chain(&self.lost).chain([&self.topics])
+    }
+}
+
+impl Document {
+    pub(crate) fn copy(&self) -> Self {
+        Self { path: names::document_copy(&self.path), ..*self }
+    }
+}
+
+impl Check {
+    pub(crate) fn is_damaged(&self, run: RunNumber) -> bool {
+        self.damaged_runs.iter().any(|runs| runs.contains(&run))
+    }
+}
+
+impl Removal {
+    pub(crate) fn kept(&self) -> Kept {
+        Kept { first_run: self.below, spared: self.spared.clone() }
     }
 }

@@ -7,18 +7,30 @@
 //! |---|---|
 //! | `names` | the paths in a backup, and the facts in a segment's name |
 //! | `manifest`, `topics` | the JSON of a run, and of its topics |
-//! | `store` | reads and writes files in a directory or a bucket |
+//! | `clock`, `kept` | the times of a run; the runs that are not removed |
+//! | `store`, `directory` | reads and writes files in a directory or a bucket |
+//! | `documents` | stores each JSON document twice |
 //! | `runs` | finds, reads and commits manifests |
 //! | `inventory` | the lists of segments that runs share |
 //! | `transactions` | the aborted and the open transactions of a log |
+//! | `opening`, `shown` | chooses a run for a reader; the logs that it sees |
+//! | `history` | all kept runs as one source |
+//! | `survey` | finds missing files by a listing |
 //! | `check` | compares all files with their checksums |
 
 pub(crate) mod check;
+pub(crate) mod clock;
 pub(crate) mod directory;
+mod documents;
+mod history;
 pub(crate) mod inventory;
+pub(crate) mod kept;
 pub(crate) mod manifest;
 pub(crate) mod names;
+pub(crate) mod opening;
 pub(crate) mod runs;
+pub(in crate::log) mod shown;
 pub(crate) mod store;
+pub(crate) mod survey;
 pub(crate) mod topics;
-mod transactions;
+pub(crate) mod transactions;

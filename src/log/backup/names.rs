@@ -2,8 +2,10 @@
 //!
 //! ```text
 //! runs/00000042.json                        the manifest of run 42
+//! runs/pruned.TIME.30.7                     an empty file: of the runs below 30, only run 7 stays
 //! data/00000042/manifest.json               its copy, which shows the loss of the newest manifest
 //! data/00000042/topics.RANDOM.json          a document
+//! data/00000042/copy-of-topics.RANDOM.json  its copy
 //! data/00000042/orders-0/BASE.FACTS.log     a segment
 //! ```
 
@@ -21,6 +23,8 @@ pub(crate) type RunNumber = u32;
 
 pub(crate) const RUNS: &str = "runs";
 pub(crate) const DATA: &str = "data";
+/// The name under which all runs are shown as one data directory. The backup has no such file.
+pub(crate) const HISTORY: &str = "history";
 /// Begins the name of a local file that is being written.
 pub(crate) const DRAFT: &str = ".draft-";
 
@@ -61,6 +65,24 @@ pub(crate) fn new_document(run: RunNumber, kind: &str) -> String {
     format!("{}/{kind}.{:016x}.json", directory(run), random())
 }
 
+pub(crate) fn document_copy(path: &str) -> String {
+    let (directory, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+    format!("{directory}copy-of-{name}")
+}
+
+pub(crate) fn pruning(time: Timestamp, first_run: RunNumber, spared: &[RunNumber]) -> String {
+    let spared: String = spared.iter().map(|run| format!(".{run}")).collect();
+    format!("{RUNS}/pruned.{}.{first_run}{spared}", time.0)
+}
+
+/// The reverse of [`pruning`].
+pub(super) fn parse_pruning(key: &str) -> Option<(Timestamp, RunNumber, Vec<RunNumber>)> {
+    let mut parts = key.strip_prefix(RUNS)?.strip_prefix("/pruned.")?.split('.');
+    let time = Timestamp(parts.next()?.parse().ok()?);
+    let first_run = parts.next()?.parse().ok()?;
+    Some((time, first_run, parts.map(|run| run.parse().ok()).collect::<Option<_>>()?))
+}
+
 /// Returns the run whose manifest this is, or in whose directory the file lies.
 pub(crate) fn run_of(key: &str) -> Option<RunNumber> {
     let digits = match key.split_once('/')? {
@@ -86,9 +108,13 @@ pub(crate) fn random() -> u64 {
 
 /// Returns the link for a text. It is the same on all machines.
 pub(crate) fn link_of(text: &str) -> u32 {
+    hash_of(text) as u32
+}
+
+pub(crate) fn hash_of(text: &str) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(text.as_bytes());
-    hasher.finish() as u32
+    hasher.finish()
 }
 
 impl SegmentName {

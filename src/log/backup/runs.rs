@@ -1,183 +1,164 @@
 //! Finds, reads and commits the manifests of a backup. The newest one says which runs there are.
 
-use std::ops::{ControlFlow, RangeInclusive};
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::format::names::BACKUP_MARK;
 use crate::log::LogError;
+use crate::log::backup::kept::{Kept, Pruning};
 use crate::log::backup::manifest::Run;
 use crate::log::backup::names::{self, RunNumber};
-use crate::log::backup::store::{Published, Store};
-use crate::log::backup::topics::{Stamp, Topics};
-use crate::units::Timestamp;
+use crate::log::backup::store::{Published, Store, or_damage};
+use crate::log::backup::topics::Stamp;
+use crate::log::side_by_side::Crew;
 
 /// The content of [`BACKUP_MARK`].
 pub(crate) const MARK_TEXT: &str =
     "This is a backup of Kafka topics. `topicfs backup --list` shows its runs.\n";
 
-/// A backup with at least one run.
+/// The runs of a backup.
 #[derive(Debug)]
 pub(crate) struct Runs {
     pub(crate) store: Arc<Store>,
-    pub(crate) newest: Run,
-    /// The first manifest that is not deleted. Its run may be removed.
-    pub(crate) oldest_file: RunNumber,
+    /// The last run that was committed; 0 if there is none.
+    pub(crate) last: RunNumber,
+    /// The newest manifest that can be read.
+    pub(crate) newest: Option<Run>,
+    pub(crate) kept: Kept,
+    pub(crate) listed: RunFiles,
 }
 
-/// The run that the user wants to read.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Wanted {
-    Newest,
-    Number(RunNumber),
-    AsOf(Timestamp),
-}
-
-/// A run that is open for reading.
-#[derive(Debug)]
-pub(crate) struct OpenRun {
-    pub(crate) runs: Runs,
-    pub(crate) stamp: Stamp,
-    /// The run that has the files. For a removed run it is the newest one.
-    pub(crate) holder: Run,
-    pub(crate) topics: Topics,
+/// The files in `runs/`.
+#[derive(Debug, Default)]
+pub(crate) struct RunFiles {
+    /// In order. The first ones may be of removed runs.
+    pub(crate) manifests: Vec<RunNumber>,
+    pub(crate) prunings: Vec<Pruning>,
 }
 
 impl Runs {
-    /// Reads the newest manifest. `None` if no run was committed yet.
-    pub(crate) fn open(store: &Arc<Store>) -> Result<Option<Self>, LogError> {
-        let numbers = store.manifests()?;
-        let mut last = numbers.last().copied().unwrap_or(0);
+    pub(crate) fn open(store: &Arc<Store>) -> Result<Self, LogError> {
+        let listed = store.run_files()?;
+        let mut last =
+            listed.manifests.last().map_or_else(|| store.last_manifest_copy(), |last| Ok(*last))?;
         // A run may have been committed since the listing, or its manifest may be lost.
         while store.get(&names::manifest_copy(last + 1))?.is_some() {
             last += 1;
         }
-        if last == 0 {
-            return Ok(None);
-        }
-        let oldest_file = numbers.first().copied().unwrap_or(last);
-        Ok(Some(Self { store: store.clone(), newest: store.run(last)?, oldest_file }))
+        let earlier = listed.manifests.iter().copied().filter(|number| *number < last);
+        let mut candidates = earlier.chain((last > 0).then_some(last)).rev();
+        let newest =
+            candidates.find_map(|number| store.run(number).map(Result::ok).transpose()).transpose()?;
+        // A copy of a backup may have a pruning without the runs that it keeps.
+        let prunings = listed.prunings.iter().filter(|pruning| pruning.kept.first_run <= last);
+        let decisions = newest.iter().map(|run| &run.kept).chain(prunings.map(|pruning| &pruning.kept));
+        let kept = decisions.fold(Kept::ALL, |kept, other| kept.and(other));
+        Ok(Self { store: store.clone(), last, newest, kept, listed })
     }
 
     /// Like [`Self::open`], for a reader.
     pub(crate) fn open_existing(store: &Arc<Store>) -> Result<Self, LogError> {
         match Self::open(store)? {
-            Some(runs) => Ok(runs),
-            None if store.is_backup()? => Err(store.fault("", "no run of this backup has finished yet")),
-            None => Err(store.fault("", format!("this is no backup: it has no file {BACKUP_MARK}"))),
+            runs if runs.last > 0 => Ok(runs),
+            _ if store.is_backup()? => Err(store.fault("", "no run of this backup has finished yet")),
+            _ => Err(store.fault("", format!("this is no backup: it has no file {BACKUP_MARK}"))),
         }
     }
 
-    pub(crate) const fn kept(&self) -> RangeInclusive<RunNumber> {
-        self.newest.first_run..=self.newest.number
+    /// Returns the kept runs, the oldest first.
+    pub(crate) fn numbers(&self) -> impl DoubleEndedIterator<Item = RunNumber> {
+        self.kept.up_to(self.last)
     }
 
     pub(crate) fn get(&self, number: RunNumber) -> Result<Run, LogError> {
-        if number == self.newest.number { Ok(self.newest.clone()) } else { self.store.run(number) }
+        match self.newest.as_ref().filter(|newest| newest.number == number) {
+            Some(newest) => Ok(newest.clone()),
+            None => self.store.run(number)?,
+        }
     }
 
-    /// Returns the first kept run that began after a time, or else the number of the next run.
-    pub(crate) fn first_after(&self, time: Timestamp) -> Result<RunNumber, LogError> {
-        let mut low = self.newest.first_run;
-        let mut high = self.newest.number + 1;
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.get(middle)?.time_ms > time {
-                high = middle;
-            } else {
-                low = middle + 1;
+    /// Reads manifests in this order. It reads further ahead the longer the caller goes on.
+    pub(crate) fn read(
+        &self,
+        mut numbers: impl Iterator<Item = RunNumber>,
+    ) -> impl Iterator<Item = Result<Run, LogError>> {
+        let mut ready = VecDeque::new();
+        let mut ahead = 1;
+        std::iter::from_fn(move || {
+            if ready.is_empty() {
+                ahead = (4 * ahead).min(Crew::FOR_REQUESTS.waiting);
+                let next: Vec<_> = numbers.by_ref().take(ahead).collect();
+                let add = |run| {
+                    ready.push_back(run);
+                    Ok::<(), Infallible>(())
+                };
+                let Ok(()) = Crew::FOR_REQUESTS.each(&next, |number| self.get(*number), add);
             }
-        }
-        Ok(low)
-    }
-
-    pub(crate) fn choose(self, wanted: Wanted) -> Result<OpenRun, LogError> {
-        let number = match wanted {
-            Wanted::Newest => self.newest.number,
-            Wanted::Number(number) => number,
-            Wanted::AsOf(time) => self.first_after(time)?.saturating_sub(1),
-        };
-        if !self.kept().contains(&number) {
-            return self.choose_removed(wanted);
-        }
-        let holder = self.get(number)?;
-        let topics = self.store.read(&holder.contents.topics)?;
-        Ok(OpenRun { runs: self, stamp: holder.stamp(), holder, topics })
-    }
-
-    /// Of a removed run, only those topics are left whose last state it had.
-    fn choose_removed(self, wanted: Wanted) -> Result<OpenRun, LogError> {
-        let Topics { mut former, .. } = self.store.read(&self.newest.contents.topics)?;
-        let is_wanted = |stamp: &Stamp| match wanted {
-            Wanted::Newest => false,
-            Wanted::Number(number) => stamp.number == number,
-            Wanted::AsOf(time) => stamp.time_ms <= time,
-        };
-        let Some(stamp) = former.iter().map(|former| former.last_run).rfind(is_wanted) else {
-            let which = if matches!(wanted, Wanted::AsOf(_)) { "run as old as as_of" } else { "such run" };
-            return Err(self
-                .store
-                .fault("", format!("the backup has no {which}; `topicfs backup --list` shows its runs")));
-        };
-        former.retain(|former| former.last_run == stamp);
-        tracing::warn!(
-            "run {} was removed. Only the topics whose last state it had are left of it",
-            stamp.number
-        );
-        let current = former.into_iter().map(|former| (former.name, former.topic)).collect();
-        Ok(OpenRun {
-            holder: self.newest.clone(),
-            runs: self,
-            stamp,
-            topics: Topics { current, ..Topics::default() },
+            ready.pop_front()
         })
     }
-}
 
-impl OpenRun {
     /// Returns the SOURCE that names a run of this backup.
-    pub(crate) fn address_of(&self, run: Stamp) -> String {
-        self.runs.store.root.join(names::shown_run(run.number)).display().to_string()
+    pub(crate) fn address_of(&self, run: RunNumber) -> String {
+        self.store.root.join(names::shown_run(run)).display().to_string()
     }
 }
 
 impl Run {
-    pub(crate) const fn stamp(&self) -> Stamp {
-        Stamp { number: self.number, time_ms: self.time_ms }
+    pub(crate) fn stamp(&self) -> Stamp {
+        Stamp { number: self.number, time_ms: self.times.own() }
     }
 }
 
 impl Store {
+    /// Whether the place has the mark, or else a manifest.
     pub(crate) fn is_backup(&self) -> Result<bool, LogError> {
-        Ok(self.get(BACKUP_MARK)?.is_some())
+        if self.get(BACKUP_MARK)?.is_some() {
+            return Ok(true);
+        }
+        self.run_files()?.manifests.pop().map_or(Ok(false), |last| Ok(self.run(last)?.is_ok()))
     }
 
-    /// Returns the numbers of all manifests, in order.
-    pub(crate) fn manifests(&self) -> Result<Vec<RunNumber>, LogError> {
-        let mut numbers = Vec::new();
+    pub(crate) fn run_files(&self) -> Result<RunFiles, LogError> {
+        let mut files = RunFiles::default();
         self.list(names::RUNS, &mut |key, _| {
-            numbers.extend(names::run_of(key));
+            files.manifests.extend(names::run_of(key));
+            files.prunings.extend(Pruning::parse(key));
             ControlFlow::Continue(())
         })?;
-        numbers.sort_unstable();
-        Ok(numbers)
+        files.manifests.sort_unstable();
+        Ok(files)
     }
 
-    /// Reads a manifest. Its copy stands in for it, with a warning.
-    fn run(&self, number: RunNumber) -> Result<Run, LogError> {
+    /// Finds the last run of a backup whose only manifest is lost. 0 if there is none.
+    fn last_manifest_copy(&self) -> Result<RunNumber, LogError> {
+        let mut last = 0;
+        self.list(names::DATA, &mut |key, _| {
+            let run = names::run_of(key).filter(|run| names::manifest_copy(*run) == key);
+            last = last.max(run.unwrap_or(0));
+            ControlFlow::Continue(())
+        })?;
+        Ok(last)
+    }
+
+    /// Reads a manifest. Its copy stands in for it, with a warning. The inner error says that both are damaged.
+    fn run(&self, number: RunNumber) -> Result<Result<Run, LogError>, LogError> {
         let key = names::manifest(number);
         let bytes = self.get(&key)?;
         if let Some(bytes) = &bytes {
             Run::check_not_newer(bytes).map_err(|reason| self.fault(&key, reason))?;
         }
-        self.decode(&key, bytes).or_else(|error| {
+        or_damage(self.decode(&key, bytes).or_else(|error| {
             let copy = names::manifest_copy(number);
             let Ok(run) = self.decode(&copy, self.get(&copy)?) else { return Err(error) };
-            tracing::warn!("{error}; its copy {copy} is used");
+            self.warn_of_copy(&error, &copy);
             Ok(run)
-        })
+        }))
     }
 
-    pub(super) fn decode(&self, key: &str, bytes: Option<Vec<u8>>) -> Result<Run, LogError> {
+    pub(crate) fn decode(&self, key: &str, bytes: Option<Vec<u8>>) -> Result<Run, LogError> {
         let bytes = bytes.ok_or_else(|| self.fault(key, "this manifest is missing"))?;
         let run = Run::decode(&bytes).map_err(|reason| self.fault(key, reason))?;
         if Some(run.number) != names::run_of(key) {
@@ -197,10 +178,11 @@ impl Store {
             published?;
         }
         // While a writer has stalled, others may have used its number, and deleted that manifest again.
-        let later = self.manifests()?.pop().filter(|newest| *newest > run.number);
-        let first_run =
-            later.map(|newest| self.run(newest)).transpose()?.map_or(0, |newest| newest.first_run);
-        if !is_ours || first_run > run.number {
+        let RunFiles { mut manifests, prunings } = self.run_files()?;
+        let later = manifests.pop().filter(|newest| *newest > run.number);
+        let later = later.map(|newest| self.run(newest)?).transpose()?;
+        let is_pruned = prunings.iter().any(|pruning| !pruning.kept.contains(run.number));
+        if !is_ours || later.is_some_and(|newest| is_pruned || !newest.kept.contains(run.number)) {
             return Err(self.overtaken(run.number));
         }
         if let Err(error) = self.put(run.number, &names::manifest_copy(run.number), text.as_bytes()) {
@@ -211,7 +193,7 @@ impl Store {
 
     /// Whether this run or a later one is committed. Its writer removes the files of the others, which then fail in any way.
     pub(crate) fn has_reached(&self, run: RunNumber) -> bool {
-        self.manifests().is_ok_and(|all| all.last() >= Some(&run))
+        self.run_files().is_ok_and(|all| all.manifests.last() >= Some(&run))
     }
 
     pub(crate) fn overtaken(&self, run: RunNumber) -> LogError {

@@ -2,14 +2,14 @@
 //!
 //! A file appears whole or not at all, and never replaces another. Local files and directories are the user's alone.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use parking_lot::Mutex;
 use tempfile::TempPath;
 
 use crate::format::crc32c::{Crc32c, crc32c};
@@ -33,6 +33,8 @@ pub(crate) struct Store {
     pub(crate) root: PathBuf,
     pub(crate) remote: Option<RemoteStore>,
     pub(crate) writers: Writers,
+    /// The copies that have stood in for a file.
+    used_copies: Mutex<HashSet<String>>,
 }
 
 #[derive(Debug)]
@@ -68,7 +70,7 @@ type Visit<'a> = &'a mut dyn FnMut(&str, u64) -> ControlFlow<()>;
 
 impl Store {
     pub(crate) fn new(root: PathBuf, remote: Option<RemoteStore>) -> Self {
-        Self { root, remote, writers: Writers::default() }
+        Self { root, remote, writers: Writers::default(), used_copies: Mutex::default() }
     }
 
     fn directory(&self) -> Directory<'_> {
@@ -79,6 +81,18 @@ impl Store {
     pub(crate) fn fault(&self, key: &str, reason: impl Into<String>) -> LogError {
         let path = if key.is_empty() { self.root.clone() } else { self.root.join(key) };
         LogError::NotASource { path, reason: reason.into() }
+    }
+
+    /// Warns once for each copy.
+    pub(super) fn warn_of_copy(&self, damage: &LogError, copy: &str) {
+        if self.used_copies.lock().insert(copy.to_owned()) {
+            tracing::warn!("{damage}; its copy {copy} is used");
+        }
+    }
+
+    /// Whether a read has found a document damaged, and has used its copy.
+    pub(crate) fn has_used_copy(&self, document: &Document) -> bool {
+        self.used_copies.lock().contains(&document.copy().path)
     }
 
     /// Returns a whole file; `None` if there is none.
@@ -122,11 +136,6 @@ impl Store {
             Some(bytes) => return Ok(bytes),
         };
         Err(self.fault(&file.path, reason))
-    }
-
-    pub(crate) fn read<T: DeserializeOwned>(&self, document: &Document) -> Result<T, LogError> {
-        serde_json::from_slice(&self.get_checked(document)?)
-            .map_err(|error| self.fault(&document.path, error.to_string()))
     }
 
     /// Visits all files below a directory in the order of their names, until `visit` breaks.
@@ -198,19 +207,6 @@ impl Store {
         self.publish(draft, key)
     }
 
-    /// Writes a document under a name that nobody else uses.
-    pub(crate) fn write(
-        &self,
-        run: RunNumber,
-        kind: &str,
-        content: &impl Serialize,
-    ) -> Result<Document, LogError> {
-        let path = names::new_document(run, kind);
-        let bytes = serde_json::to_vec(content).map_err(|error| self.fault(&path, error.to_string()))?;
-        self.put(run, &path, &bytes)?;
-        Ok(Document { path, bytes: bytes.len() as u64, crc32c: crc32c(&bytes) })
-    }
-
     /// Deletes a file if it is there, and the directories that this leaves empty.
     pub(crate) fn delete(&self, key: &str) -> Result<(), LogError> {
         let path = self.root.join(key);
@@ -260,6 +256,14 @@ impl Draft {
     fn rename(self, directory: Directory<'_>, key: &str) -> io::Result<()> {
         let temporary = self.temporary.ok_or(ErrorKind::InvalidInput)?;
         directory.publish((self.file, temporary), self.bytes, &directory.root.join(key))
+    }
+}
+
+/// Keeps the error of a missing or changed file, and returns any other. A store that doesn't answer proves no loss.
+pub(crate) fn or_damage<T>(result: Result<T, LogError>) -> Result<Result<T, LogError>, LogError> {
+    match result {
+        Err(damage @ LogError::NotASource { .. }) => Ok(Err(damage)),
+        other => other.map(Ok),
     }
 }
 

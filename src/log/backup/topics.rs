@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,9 @@ use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
 
 /// A segment below this size costs a reader more in requests than in bytes.
 pub(crate) const SMALL_SEGMENT_BYTES: u64 = 256 << 10;
+
+/// Kafka's default for [`Topic::tombstone_time`].
+pub(crate) const DEFAULT_TOMBSTONE_TIME: Duration = Duration::from_secs(24 * 3600);
 
 /// The offsets that groups have committed in one topic, by group.
 pub(crate) type Commits = BTreeMap<String, BTreeMap<PartitionId, Commit>>;
@@ -83,6 +87,33 @@ pub(crate) struct Log {
     /// The last offsets that the source has deleted before any run saved them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) missed: Option<Range<Offset>>,
+    /// Kafka Streams has deleted records below this offset after processing them, and before any run saw them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) purged_below: Option<Offset>,
+    /// How the log goes on from the one before `since_run`. `None` if there was none, or its writer hasn't told.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) succession: Option<Succession>,
+    /// The last run at which the log had no record that the cleaner had removed. `None` if the topic is not compacted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) clean_run: Option<RunNumber>,
+    /// Whether the backup has lost some of its segments. The next run takes the partition anew.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_files: bool,
+    /// The last run in which the partition can be read without a fault, if this is none. That run is never removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) readable_run: Option<RunNumber>,
+}
+
+/// The relation of a log that was taken anew to the log before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Succession {
+    /// An offset means the same record in both.
+    Same,
+    /// The same, but the cleaner has removed records that no run has seen.
+    Compacted,
+    /// The source was truncated or replaced.
+    Diverged,
 }
 
 /// The last batch that was read of a partition. The source has to go on from it.
@@ -111,8 +142,32 @@ impl Topics {
         self.current.iter().chain(self.former.iter().map(|former| (&former.name, &former.topic)))
     }
 
+    /// Returns the logs of the current and the former topics.
+    pub(crate) fn logs_mut(&mut self) -> impl Iterator<Item = (&String, PartitionId, &mut Log)> {
+        let former = self.former.iter_mut().map(|former| (&former.name, &mut former.topic));
+        let topics = self.current.iter_mut().chain(former);
+        topics.flat_map(|(name, topic)| {
+            topic.logs.iter_mut().map(move |(partition, log)| (name, *partition, log))
+        })
+    }
+
     pub(crate) fn groups(&self) -> BTreeSet<&String> {
         self.current.values().flat_map(|topic| topic.commits.keys()).collect()
+    }
+}
+
+impl Topic {
+    /// Returns `delete.retention.ms`, for which the cleaner keeps tombstones and markers.
+    pub(crate) fn tombstone_time(&self) -> Option<Duration> {
+        self.config("delete.retention.ms")?.parse().ok().map(Duration::from_millis)
+    }
+
+    pub(crate) fn may_be_compacted(&self) -> bool {
+        self.config("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
+    }
+
+    fn config(&self, name: &str) -> Option<&String> {
+        self.description.configs.as_ref()?.get(name)
     }
 }
 

@@ -2,9 +2,13 @@
 //!
 //! A segment's entry in the inventory lists the transactions that its markers abort. The log has those that are open at its end.
 
+use crate::format::batch::{Batch, Decoder, Limits};
+use crate::log::LogError;
 use crate::log::backup::inventory::SavedSegment;
+use crate::log::backup::manifest::Document;
+use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::topics::Log;
-use crate::log::transactions::events::TxnEvents;
+use crate::log::transactions::events::{TxnEvent, TxnEvents};
 use crate::log::transactions::outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 use crate::units::{Offset, Timestamp};
 
@@ -38,7 +42,7 @@ impl Log {
     }
 
     /// `None` if the writer of some transactions has not noted them.
-    fn open_at_end(&self) -> Option<TransactionOutcomes> {
+    pub(super) fn open_at_end(&self) -> Option<TransactionOutcomes> {
         let open = self.open_transactions.as_deref().or((!self.has_transactions).then_some(&[]))?;
         let open = open.iter().map(|&(producer, first)| OpenTxn {
             producer,
@@ -48,4 +52,18 @@ impl Log {
         });
         Some(TransactionOutcomes::with(open, Offset(0)))
     }
+}
+
+/// Reads the events of a segment from the offset `from` on. `None` if the file is gone or damaged.
+pub(crate) fn events_in(store: &Store, file: &Document, from: Offset) -> Result<Option<TxnEvents>, LogError> {
+    let Ok(bytes) = or_damage(store.get_checked(file))? else { return Ok(None) };
+    let mut events = TxnEvents::default();
+    let mut decoder = Decoder::default();
+    let mut rest = &bytes[..];
+    while let Ok(batch) = Batch::peek(rest) {
+        let event = TxnEvent::of(&batch, &mut decoder, &Limits::default());
+        event.filter(|event| event.offset >= from).inspect(|event| events.add(*event));
+        rest = &rest[batch.bytes.len()..];
+    }
+    Ok(rest.is_empty().then_some(events))
 }

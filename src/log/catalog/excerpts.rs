@@ -34,8 +34,9 @@ impl Catalog {
     /// Describes the saved schemas of a backup, or else the topic of a registry.
     pub(crate) fn schema_files(&self, topic: &str) -> Result<Option<SchemaFiles>, LogError> {
         if let Some((store, document)) = &self.archives.saved_schemas {
+            let (document, _) = store.get_either(document)?;
             return Ok(store
-                .stored(document)?
+                .stored(&document)?
                 .map(|file| SchemaFiles::Backup { file, crc32c: document.crc32c }));
         }
         let tree = self.tree();

@@ -40,7 +40,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::log::LogError;
-use crate::log::backup::runs::OpenRun;
+use crate::log::backup::opening::OpenRun;
 use crate::log::catalog::{Catalog, Tree};
 use crate::log::coordinators::groups::{Group, GroupType};
 use crate::log::coordinators::next_records::{NextRecords, Positions};

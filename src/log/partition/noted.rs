@@ -35,7 +35,8 @@ impl Partition {
                 let text = format!("the copy of {source} into {topic} has not finished, so records may be missing; `topicfs copy --resume` goes on");
                 Gap::new(Cause::Lost, Problem::of_file(directory, Kind::Unfinished, text))
             });
-            Some(lost.chain(unfinished).collect::<Vec<_>>()).filter(|gaps| !gaps.is_empty())
+            let warnings = note.warnings.iter().map(|text| Gap::at(self.name.topic.as_ref(), Cause::Unexplained, text));
+            Some(lost.chain(unfinished).chain(warnings).collect::<Vec<_>>()).filter(|gaps| !gaps.is_empty())
         });
         gaps.map(Option::unwrap_or_default).unwrap_or_else(|error| {
             vec![Gap::at(

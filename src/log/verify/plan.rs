@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::log::LogError;
 use crate::log::backup::check;
-use crate::log::backup::runs::OpenRun;
+use crate::log::backup::opening::OpenRun;
 use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::real;

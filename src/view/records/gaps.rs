@@ -10,7 +10,7 @@ use crate::log::gap::{Cause, Gap, Warnings};
 use crate::log::problem::Kind;
 use crate::log::segment::Segment;
 use crate::log::source::Bound;
-use crate::units::Offset;
+use crate::units::{Offset, Timestamp};
 use crate::view::error::ViewError;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -75,6 +75,11 @@ impl Snapshot {
         let mut gaps = self.gaps_before(wanted)?;
         gaps.extend(self.gaps_after(wanted)?);
         Ok(gaps)
+    }
+
+    /// Whether the log has no record before an offset. Compaction and markers may put the first one behind the log's start.
+    pub(crate) fn has_nothing_before(&self, offset: Offset) -> Result<bool, LogError> {
+        Ok(offset <= self.start()? || self.first_at(Timestamp(0))?.is_none_or(|first| offset <= first))
     }
 
     /// Returns the gaps that are known before reading.

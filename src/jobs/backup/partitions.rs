@@ -1,0 +1,110 @@
+//! Prepares the partitions of a run, and adds them to it after they are read.
+
+use std::collections::BTreeMap;
+
+use super::draft::DraftRun;
+use super::lane::{Attempt, Lane, Renewal, Shortfall, Step};
+use super::leftovers::Leftovers;
+use super::{compaction, streams, waves};
+use crate::client::Cluster;
+use crate::fs::gaps;
+use crate::jobs::observer::path_of;
+use crate::jobs::selection::some_of;
+use crate::log::backup::names::link_of;
+use crate::log::backup::topics::{DEFAULT_TOMBSTONE_TIME, Log, Succession};
+
+/// A segment has no offset index, so a look-up may read all of it.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+impl DraftRun<'_> {
+    pub(super) fn take_partitions(&mut self, topics: &[String], leftovers: &Leftovers) -> anyhow::Result<()> {
+        let mut lanes = self.lanes(topics)?;
+        // Streams purges every 30 seconds, so its records can't wait behind large topics.
+        lanes.sort_by_key(|lane| !lane.is_purged);
+        compaction::find_outdated(self, &mut lanes);
+        waves::read(self, &mut lanes, leftovers)?;
+        self.report_renewals(&lanes);
+        let mut all_deleted = Vec::new();
+        for mut lane in lanes {
+            let Shortfall { deleted, losses } = lane.conclude();
+            all_deleted.extend(deleted.map(|offsets| (lane.name().clone(), offsets)));
+            self.losses.extend(losses);
+            self.faults.extend_from_slice(&lane.attempt.log.faults);
+            let id = lane.id();
+            lane.attempt.segments.drain(..).for_each(|segment| self.new_segments.add(&id, segment));
+            let topic = self.topics.current.entry(lane.name().topic.clone()).or_default();
+            topic.logs.insert(lane.name().partition, lane.attempt.log);
+        }
+        self.judge_deleted(all_deleted);
+        Ok(())
+    }
+
+    fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {
+        let call = self.fs.call();
+        let cluster = Vec::from_iter(self.fs.source.cluster_ids()).concat();
+        let metadata = self.fs.source.services().brokers.map(Cluster::last_metadata);
+        let mut lanes = Vec::new();
+        for name in topics {
+            let gaps = [call.tree().mixed_topics(name), gaps::absent_partitions(&call, name)];
+            self.faults.extend(gaps.iter().flatten().map(ToString::to_string));
+            let topic = self.topics.current.entry(name.clone()).or_default();
+            let link = link_of(&format!("{cluster} {}", topic.id.as_deref().unwrap_or_default()));
+            let segment_bytes = self.fs.options.chosen_for(name).segment_bytes.unwrap_or(SEGMENT_BYTES);
+            for view in call.views_of(name)? {
+                let own = &view.partition.name;
+                // Without an id, a topic that is created again can't be told by its epochs.
+                let leader = metadata
+                    .as_ref()
+                    .filter(|_| topic.id.is_some())
+                    .and_then(|all| all.partition(own)?.leader_epoch);
+                let saved = topic.logs.remove(&own.partition);
+                let empty = Log {
+                    since_run: self.number,
+                    link,
+                    leader_epoch: leader.map(|epoch| epoch.0),
+                    succession: saved.as_ref().map(|_| Succession::Same),
+                    clean_run: topic.may_be_compacted().then_some(self.number),
+                    ..Log::default()
+                };
+                let lost_files = saved.as_ref().filter(|saved| saved.lacks_files).map(|_| Renewal::LostFiles);
+                lanes.push(Lane {
+                    first_unsaved: saved.as_ref().map(|saved| saved.end),
+                    saved,
+                    attempt: Attempt::of(empty.clone()),
+                    empty,
+                    segment_bytes,
+                    tombstone_time: topic.tombstone_time().unwrap_or(DEFAULT_TOMBSTONE_TIME),
+                    is_purged: streams::is_repartition_topic(name),
+                    renewal: self.anew.then_some(Renewal::Requested).or(lost_files),
+                    step: Step::GoOn,
+                    view,
+                });
+            }
+            for (partition, log) in &mut topic.logs {
+                log.faults = vec![format!("{name}/{partition}: the source no longer holds this partition")];
+                log.readable_run.get_or_insert(self.number - 1);
+                self.faults.extend_from_slice(&log.faults);
+            }
+        }
+        Ok(lanes)
+    }
+
+    fn report_renewals(&self, lanes: &[Lane]) {
+        let mut by_reason: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for lane in lanes.iter().filter(|lane| lane.saved.is_some() && lane.step == Step::Done) {
+            let reason = match lane.renewal {
+                None | Some(Renewal::Requested) => continue,
+                Some(Renewal::LostFiles) => "since the backup has lost segments",
+                Some(Renewal::Outdated) => {
+                    "so that records which compaction has removed leave the backup with the older runs"
+                }
+                Some(Renewal::Overtaken) => "since compaction has removed records that no run has seen",
+            };
+            by_reason.entry(reason).or_default().push(path_of(lane.name()));
+        }
+        for (reason, names) in by_reason {
+            let names: Vec<_> = names.iter().map(String::as_str).collect();
+            self.observer.warn(format!("{}: fetched anew, {reason}", some_of(&names)));
+        }
+    }
+}

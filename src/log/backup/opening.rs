@@ -1,0 +1,217 @@
+//! Chooses the run that a reader wants, and finds its segments.
+
+use std::sync::OnceLock;
+
+use crate::log::LogError;
+use crate::log::backup::history;
+use crate::log::backup::manifest::Run;
+use crate::log::backup::names::{self, RunNumber};
+use crate::log::backup::runs::Runs;
+use crate::log::backup::shown::ShownLogs;
+use crate::log::backup::store::or_damage;
+use crate::log::backup::survey::newest_whole_run;
+use crate::log::backup::topics::{Log, Stamp, Topics};
+use crate::log::gap::{Cause, Gap};
+use crate::units::{Offset, Timestamp, TopicPartition};
+
+/// The run that the user wants to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wanted {
+    Newest,
+    Number(RunNumber),
+    AsOf(Timestamp),
+    /// All kept runs as one.
+    History,
+}
+
+/// A run that is open for reading, or the history up to it.
+#[derive(Debug)]
+pub(crate) struct OpenRun {
+    pub(crate) runs: Runs,
+    pub(crate) stamp: Stamp,
+    /// The run that has the files. For a deleted run it is the newest one.
+    pub(crate) holder: Run,
+    pub(crate) topics: Topics,
+    wanted: Wanted,
+    /// The topics of the oldest kept run, if they can be read.
+    oldest: OnceLock<Option<Topics>>,
+}
+
+impl Wanted {
+    /// Parses the name behind the path of a backup.
+    pub(in crate::log) fn parse(name: &str) -> Option<Self> {
+        if name == names::HISTORY {
+            Some(Self::History)
+        } else {
+            names::parse_shown_run(name).map(Self::Number)
+        }
+    }
+}
+
+impl OpenRun {
+    pub(in crate::log) fn new(runs: Runs, wanted: Wanted) -> Result<(Self, ShownLogs), LogError> {
+        let number = match wanted {
+            Wanted::Newest | Wanted::History => runs.last,
+            Wanted::Number(number) => number,
+            Wanted::AsOf(time) => last_begun_by(&runs, time)?.unwrap_or(0),
+        };
+        let remains = if is_stored(&runs, number)? { None } else { Some(remains_of_deleted(&runs, wanted)?) };
+        let stamp = remains.as_ref().map(|(stamp, _)| *stamp);
+        let read = match remains {
+            Some((_, topics)) => read_run(&runs, runs.last, Some(topics)),
+            None if wanted == Wanted::History => history::read(&runs),
+            None => read_run(&runs, number, None),
+        };
+        let (holder, topics, logs) = read.map_err(|error| with_way_out(&runs, error))?;
+        let stamp = stamp.unwrap_or_else(|| holder.stamp());
+        Ok((Self { runs, stamp, holder, topics, wanted, oldest: OnceLock::new() }, logs))
+    }
+
+    /// Returns the name under which it is shown in its backup.
+    pub(in crate::log) fn name(&self) -> String {
+        if self.wanted == Wanted::History {
+            names::HISTORY.to_owned()
+        } else {
+            names::shown_run(self.stamp.number)
+        }
+    }
+
+    /// Returns the SOURCE that names it.
+    pub(crate) fn address(&self) -> String {
+        self.runs.store.root.join(self.name()).display().to_string()
+    }
+
+    /// Returns a text that stays the same as long as the records do, also after a move of the backup.
+    pub(crate) fn identity(&self) -> String {
+        match self.wanted {
+            Wanted::History => {
+                format!("history of {} runs to {}", self.runs.numbers().count(), self.stamp.time_ms.0)
+            }
+            _ => format!("run of {}", self.stamp.time_ms.0),
+        }
+    }
+
+    /// Whether earlier runs may have records of a partition that this one lacks.
+    pub(crate) fn lacks_older_records(&self, partition: &TopicPartition) -> bool {
+        let Some((first, own)) = self.first_earlier_run().zip(log_in(&self.topics, partition)) else {
+            return false;
+        };
+        let read = || self.runs.store.read(&self.runs.get(first).ok()?.contents.topics).ok();
+        match self.oldest.get_or_init(read).as_ref().and_then(|topics| log_in(topics, partition)) {
+            Some(oldest) => oldest.start < own.start || oldest.since_run != own.since_run,
+            None => own.start > Offset(0) || own.succession.is_some(),
+        }
+    }
+
+    /// Whether earlier runs have a topic that this one lacks.
+    pub(crate) fn lacks_older_topics(&self) -> bool {
+        self.first_earlier_run()
+            .is_some_and(|first| self.topics.former.iter().any(|former| former.last_run.number >= first))
+    }
+
+    /// Returns the warning for a reader who may want the records of earlier runs.
+    pub(crate) fn history_advice(&self) -> Gap {
+        let history = self.runs.store.root.join(names::HISTORY);
+        let text = format!(
+            "only run {} is read, and earlier runs may have older records. The SOURCE {} has those of all runs",
+            self.stamp.number,
+            history.display()
+        );
+        Gap::at(&self.runs.store.root, Cause::Unexplained, text)
+    }
+
+    fn first_earlier_run(&self) -> Option<RunNumber> {
+        self.runs
+            .numbers()
+            .next()
+            .filter(|first| *first < self.stamp.number && self.wanted != Wanted::History)
+    }
+}
+
+/// Adds the newest whole run to the error of a damaged one.
+pub(crate) fn with_way_out(runs: &Runs, error: LogError) -> LogError {
+    let LogError::NotASource { path, mut reason } = error else { return error };
+    if let Ok(Some(whole)) = newest_whole_run(runs) {
+        reason += &format!(". The newest run with all its files is the SOURCE {}", runs.address_of(whole));
+    }
+    LogError::NotASource { path, reason }
+}
+
+fn log_in<'a>(topics: &'a Topics, partition: &TopicPartition) -> Option<&'a Log> {
+    topics.current.get(&partition.topic)?.logs.get(&partition.partition)
+}
+
+/// `topics` replaces those of the run.
+fn read_run(
+    runs: &Runs,
+    number: RunNumber,
+    topics: Option<Topics>,
+) -> Result<(Run, Topics, ShownLogs), LogError> {
+    let run = runs.get(number)?;
+    let topics = topics.map_or_else(|| runs.store.read(&run.contents.topics), Ok)?;
+    let logs = ShownLogs::of_run(&runs.store, &run.contents, &topics)?;
+    Ok((run, topics, logs))
+}
+
+/// Whether a run is kept, or waits for the end of its grace period.
+fn is_stored(runs: &Runs, number: RunNumber) -> Result<bool, LogError> {
+    if runs.kept.contains(number) {
+        return Ok(number <= runs.last);
+    }
+    // A writer that came too late leaves a manifest without a copy.
+    let is_waiting =
+        runs.listed.manifests.contains(&number) && runs.store.get(&names::manifest_copy(number))?.is_some();
+    if is_waiting {
+        tracing::warn!("run {number} was removed. Its files stay only until the end of the grace period");
+    }
+    Ok(is_waiting)
+}
+
+/// Of a deleted run, only those topics are left whose last state it had.
+fn remains_of_deleted(runs: &Runs, wanted: Wanted) -> Result<(Stamp, Topics), LogError> {
+    let Topics { mut former, .. } = runs.store.read(&runs.get(runs.last)?.contents.topics)?;
+    let is_wanted = |stamp: &Stamp| match wanted {
+        Wanted::Newest | Wanted::History => false,
+        Wanted::Number(number) => stamp.number == number,
+        Wanted::AsOf(time) => stamp.time_ms <= time,
+    };
+    let Some(stamp) = former.iter().map(|former| former.last_run).rfind(is_wanted) else {
+        let which = if matches!(wanted, Wanted::AsOf(_)) { "run as old as as_of" } else { "such run" };
+        return Err(runs
+            .store
+            .fault("", format!("the backup has no {which}; `topicfs backup --list` shows its runs")));
+    };
+    former.retain(|former| former.last_run == stamp);
+    tracing::warn!(
+        "run {} was removed. Only the topics whose last state it had are left of it",
+        stamp.number
+    );
+    let current = former.into_iter().map(|former| (former.name, former.topic)).collect();
+    Ok((stamp, Topics { current, ..Topics::default() }))
+}
+
+/// Returns the last kept run that began by a time.
+fn last_begun_by(runs: &Runs, time: Timestamp) -> Result<Option<RunNumber>, LogError> {
+    let numbers: Vec<_> = runs.numbers().collect();
+    let unordered = runs.newest.as_ref().and_then(|newest| newest.times.last_unordered_run);
+    let is_surely_later = |number: RunNumber| {
+        Some(number) > unordered && runs.get(number).is_ok_and(|run| run.times.ordered_ms > time)
+    };
+    let candidates = numbers.partition_point(|number| !is_surely_later(*number));
+    let mut next_time = Timestamp(jiff::Timestamp::now().as_millisecond());
+    for run in runs.read(numbers[..candidates].iter().rev().copied()) {
+        let Ok(run) = or_damage(run)?.inspect_err(|damage| tracing::warn!("as_of skips a run: {damage}"))
+        else {
+            continue;
+        };
+        let own = run.times.own();
+        // If the run before is also later than the run after, it is the one with the wrong clock.
+        let is_behind = own < run.times.previous() && run.times.previous() <= next_time;
+        match (own <= time, is_behind) {
+            (true, false) => return Ok(Some(run.number)),
+            (true, true) => tracing::warn!("as_of skips run {}, whose clock was behind", run.number),
+            (false, _) => next_time = own,
+        }
+    }
+    Ok(None)
+}

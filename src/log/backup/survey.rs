@@ -1,0 +1,222 @@
+//! Compares the listing of a backup with the files that its kept runs need. It reads no segment.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+
+use crate::log::LogError;
+use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, starts};
+use crate::log::backup::manifest::{Check, Document, Run};
+use crate::log::backup::names::{self, RunNumber};
+use crate::log::backup::runs::Runs;
+use crate::log::backup::store::{Store, or_damage};
+use crate::log::backup::topics::Topics;
+use crate::log::files::attached::tree::hash;
+use crate::log::side_by_side::Crew;
+use crate::units::Timestamp;
+
+/// The files that a backup lacks. A file with a wrong size counts as missing.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    listing: Listing,
+    /// By their paths.
+    pub(crate) lost_segments: BTreeMap<String, (LogId, SavedSegment)>,
+    /// The runs whose files are unknown, each with the reason.
+    pub(crate) unreadable_runs: BTreeMap<RunNumber, String>,
+    /// The paths of documents, manifests and their copies that can be written again.
+    pub(crate) missing: BTreeMap<String, Replaceable>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Replaceable {
+    Document(Document),
+    /// The copy of a document whose writer made none.
+    FirstCopy(Document),
+    /// A manifest or its copy, with the path of the other one.
+    Manifest(String),
+}
+
+/// The files in `data/`. A backup may have millions, so only hashes are kept.
+#[derive(Debug, Default)]
+struct Listing {
+    /// Of path and size, in order.
+    hashes: Vec<u64>,
+    manifest_copies: BTreeSet<RunNumber>,
+}
+
+/// The segments of a run that are compared.
+#[derive(Clone, Copy)]
+enum Segments {
+    All,
+    /// The run before has the others.
+    Added,
+}
+
+impl Survey {
+    pub(crate) fn of(runs: &Runs) -> Result<Self, LogError> {
+        let survey = Self::of_listing(runs)?;
+        if survey.lost_segments.is_empty() && survey.unreadable_runs.is_empty() && survey.missing.is_empty() {
+            return Ok(survey);
+        }
+        // Files that a `--prune` has just deleted are no loss.
+        let now = Runs::open(&runs.store)?;
+        if now.kept == runs.kept || now.last != runs.last { Ok(survey) } else { Self::of(&now) }
+    }
+
+    fn of_listing(runs: &Runs) -> Result<Self, LogError> {
+        let listing = Listing::of(&runs.store)?;
+        let mut survey = Self::default();
+        let mut previous = None;
+        Crew::FOR_REQUESTS.each(
+            &Vec::from_iter(runs.numbers()),
+            |number| (*number, listing.compare(runs, *number, Segments::Added)),
+            |(number, mut found)| {
+                if found.is_ok() && previous != Some(number - 1) {
+                    found = listing.compare(runs, number, Segments::All);
+                }
+                match or_damage(found)? {
+                    Ok(own) => {
+                        previous = Some(number);
+                        survey.lost_segments.extend(own.lost_segments);
+                        survey.missing.extend(own.missing);
+                    }
+                    Err(damage) => _ = survey.unreadable_runs.insert(number, damage.to_string()),
+                }
+                Ok::<(), LogError>(())
+            },
+        )?;
+        Ok(Self { listing, ..survey })
+    }
+
+    /// Adds the lost ones among these segments, which may be those of a run that can't be read as a whole.
+    pub(crate) fn compare_segments(&mut self, inventory: &Inventory) {
+        self.lost_segments.extend(self.listing.lost_segments(inventory));
+    }
+
+    /// Returns the result for a manifest.
+    pub(crate) fn check(&self, runs: &Runs, time_ms: Timestamp) -> Result<Check, LogError> {
+        Ok(Check { time_ms, files: self.listing.hashes.len(), damaged_runs: self.damaged_runs(runs)? })
+    }
+
+    /// Returns the runs that can't be read, or whose current topics lack a segment.
+    fn damaged_runs(&self, runs: &Runs) -> Result<Vec<Range<RunNumber>>, LogError> {
+        let writers: BTreeSet<_> = self.lost_segments.values().map(|(_, segment)| segment.run).collect();
+        let readable: Vec<_> = runs.numbers().filter(|run| !self.unreadable_runs.contains_key(run)).collect();
+        let mut damaged: BTreeSet<_> = self.unreadable_runs.keys().copied().collect();
+        let mut next = 0;
+        // A segment is needed from its run on, and never again after a run without it. So a binary search finds the last one.
+        let mut searched_below = 0;
+        while let Some(writer) = writers.range(searched_below..).next() {
+            next = next.max(readable.partition_point(|run| run < writer));
+            let Some(&first) = readable.get(next) else { break };
+            let mut failure = None;
+            let count = readable[next..].partition_point(|run| {
+                self.needs_lost_segment(runs, *run, first)
+                    .map_err(|error| failure = Some(error))
+                    .unwrap_or(false)
+            });
+            failure.map_or(Ok(()), Err)?;
+            damaged.extend(&readable[next..next + count]);
+            next += count;
+            searched_below = first + 1;
+        }
+        Ok(ranges_of(&Vec::from_iter(damaged)))
+    }
+
+    /// Counts only the segments that the runs up to `last_writer` have written.
+    fn needs_lost_segment(
+        &self,
+        runs: &Runs,
+        run: RunNumber,
+        last_writer: RunNumber,
+    ) -> Result<bool, LogError> {
+        let read = runs.get(run).and_then(|run| {
+            let topics: Topics = runs.store.read(&run.contents.topics)?;
+            Inventory::read(&runs.store, &run.contents.inventories, &starts(topics.current.iter()))
+        });
+        let Ok(inventory) = or_damage(read)? else { return Ok(true) };
+        let mut older = inventory.segments().filter(|(_, segment)| segment.run <= last_writer);
+        Ok(older.any(|(log, segment)| self.lost_segments.contains_key(&log.file(segment).path)))
+    }
+}
+
+/// Returns the newest run that has all its files.
+pub(super) fn newest_whole_run(runs: &Runs) -> Result<Option<RunNumber>, LogError> {
+    let listing = Listing::of(&runs.store)?;
+    let mut below = RunNumber::MAX;
+    for number in runs.numbers().rev() {
+        if number < below
+            && let Ok(found) = or_damage(listing.compare(runs, number, Segments::All))?
+        {
+            let Some(writer) = found.lost_segments.values().map(|(_, segment)| segment.run).min() else {
+                return Ok(Some(number));
+            };
+            below = writer;
+        }
+    }
+    Ok(None)
+}
+
+/// Joins the neighbours among numbers that are in order.
+pub(crate) fn ranges_of(runs: &[RunNumber]) -> Vec<Range<RunNumber>> {
+    runs.chunk_by(|one, next| one + 1 == *next).map(|chunk| chunk[0]..chunk[chunk.len() - 1] + 1).collect()
+}
+
+impl Listing {
+    fn of(store: &Store) -> Result<Self, LogError> {
+        let mut listing = Self::default();
+        store.list(names::DATA, &mut |key, bytes| {
+            listing.hashes.push(hash((key, bytes)));
+            listing
+                .manifest_copies
+                .extend(names::run_of(key).filter(|run| names::manifest_copy(*run) == key));
+            ControlFlow::Continue(())
+        })?;
+        listing.hashes.sort_unstable();
+        Ok(listing)
+    }
+
+    fn has(&self, file: &Document) -> bool {
+        self.hashes.binary_search(&hash((file.path.as_str(), file.bytes))).is_ok()
+    }
+
+    /// Returns the files that one run lacks.
+    fn compare(&self, runs: &Runs, number: RunNumber, segments: Segments) -> Result<Survey, LogError> {
+        let run = runs.get(number)?;
+        let mut missing = self.missing_documents(&runs.store, &run)?;
+        let manifest = names::manifest(number);
+        let copy = names::manifest_copy(number);
+        if runs.listed.manifests.binary_search(&number).is_err() {
+            missing.insert(manifest, Replaceable::Manifest(copy));
+        } else if !self.manifest_copies.contains(&number) {
+            missing.insert(copy, Replaceable::Manifest(manifest));
+        }
+        let inventory = match segments {
+            Segments::All => Inventory::of_run(&runs.store, &run.contents)?,
+            Segments::Added => Inventory::added_by(&runs.store, &run)?,
+        };
+        Ok(Survey { lost_segments: self.lost_segments(&inventory), missing, ..Survey::default() })
+    }
+
+    fn lost_segments(&self, inventory: &Inventory) -> BTreeMap<String, (LogId, SavedSegment)> {
+        let lost = inventory.segments().filter(|(log, segment)| !self.has(&log.file(segment)));
+        lost.map(|(log, segment)| (log.file(segment).path, (log.clone(), segment.clone()))).collect()
+    }
+
+    fn missing_documents(&self, store: &Store, run: &Run) -> Result<BTreeMap<String, Replaceable>, LogError> {
+        let mut missing = BTreeMap::new();
+        for document in run.contents.documents() {
+            let copy = document.copy();
+            let (path, replaceable) = match (self.has(document), self.has(&copy)) {
+                (true, true) => continue,
+                (false, true) => (document.path.clone(), Replaceable::Document(document.clone())),
+                (true, false) if run.check.is_none() => (copy.path, Replaceable::FirstCopy(document.clone())),
+                (true, false) => (copy.path, Replaceable::Document(document.clone())),
+                (false, false) => {
+                    return Err(store.fault(&document.path, "this file of the backup is missing or cut"));
+                }
+            };
+            missing.insert(path, replaceable);
+        }
+        Ok(missing)
+    }
+}
