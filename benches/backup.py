@@ -32,7 +32,10 @@ RECORDS = 5_000_000
 TOPICS = ["lz4-1", "lz4-24", "zstd-24", "lz4-1000"]
 # Only its memory is of interest. A broker has an open file for each partition, so this topic exists only during its row.
 WIDEST = "lz4-10000"
-EARLIER_RUNS = 1000
+# After 150 runs, each run still checks the files in a bucket.
+EARLIER_RUNS = [1, 150, 1000]
+HISTORY_RUNS = [365, 3650]
+HISTORY_PARTITIONS = 24
 PROGRAM = shlex.quote(os.path.abspath(TOPICFS) if "/" in TOPICFS else TOPICFS)
 BACKUP = f"{PROGRAM} backup -o cache_dir=$PWD/cache"
 
@@ -111,7 +114,7 @@ def restore(one: Round) -> dict[str, Cost]:
 def nothing_new(one: Round) -> dict[str, Cost]:
     """The backups stay for later rounds. Both the cluster and the bucket are far away."""
     costs = {}
-    for runs in (1, EARLIER_RUNS):
+    for runs in EARLIER_RUNS:
         name = f"after-{runs}"
         if not (one.scratch.parent / name).exists():
             one.run(f"for run in $(seq {runs}); do {BACKUP} {SOURCE} ../{name} {one.topic}; done")
@@ -133,6 +136,22 @@ def measure_widest(one: Round) -> None:
         print(f"widest    {job:9} {cost.seconds:5.2f} s  {cost.peak_mb} MB", flush=True)
     one.check(f"{PROGRAM} cat b '{name}/*/log'")
     delete_copies()
+
+
+def measure_history(one: Round) -> None:
+    """Each run adds a segment to each partition. Only the smaller backup is uploaded."""
+    append = f"seq -f '%g\tv' 500 | {PROGRAM} append --create --partitions {HISTORY_PARTITIONS} d t/append.tsv"
+    for before, runs in zip([0, *HISTORY_RUNS], HISTORY_RUNS):
+        one.run(f"mkdir -p d; for run in $(seq {runs - before}); do {append}; {BACKUP} -o segment.bytes=16MiB d b; done")
+        places = {"directory": "b"}
+        if before == 0:
+            prefix = f"bench/{uuid.uuid4()}"
+            one.run(f"rclone copy --transfers 8 --no-check-dest --s3-no-head b {shlex.quote(remote(NEAR, prefix))}")
+            places["bucket at 40 ms"] = f"{one.endpoint()} s3://{prefix}"
+        for kind, place in places.items():
+            for job, words in (("first record", f"cat -o cache=off {place}/history t/0/by-offset/0"), ("prune", f"backup --prune --keep 1s {place}")):
+                cost = one.run(f"{PROGRAM} {words}")
+                print(f"history   {runs:4} runs  {kind:15}  {job:12} {cost.seconds:5.2f} s  {cost.peak_mb} MB", flush=True)
 
 
 def create(directory: Path, topic: str) -> None:
@@ -175,6 +194,9 @@ def main(path: str, rounds: str = "3", *patterns: str) -> None:
         for name, topic in rows:
             if is_chosen(f"{name} {topic}"):
                 measure(directory, int(rounds), name, jobs[name], topic)
+        if is_chosen("history"):
+            with tempfile.TemporaryDirectory(dir=directory) as scratch:
+                measure_history(Round("t", True, Path(scratch)))
         if is_chosen("widest"):
             create(directory, TOPICS[0])
             with tempfile.TemporaryDirectory(dir=directory) as scratch:

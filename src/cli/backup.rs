@@ -122,7 +122,7 @@ fn print_plan(args: &BackupArgs, plan: &Plan) {
             "kept_runs": plan.kept_runs(),
             "removed_runs": plan.removed_runs(),
             "deleted_files": plan.due.count(),
-            "deleted_bytes": plan.due.bytes,
+            "deleted_bytes": plan.due.bytes(),
             "waiting_bytes": plan.waiting_bytes,
         });
         return result_bytes(format!("{line}\n"));
@@ -132,7 +132,7 @@ fn print_plan(args: &BackupArgs, plan: &Plan) {
         numbers(&plan.kept_runs()),
         numbers(&plan.removed_runs()),
         counted(plan.due.count(), "file"),
-        human(plan.due.bytes)
+        human(plan.due.bytes())
     );
     if plan.waiting_bytes > 0 {
         text += &format!(

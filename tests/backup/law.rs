@@ -18,21 +18,21 @@ use crate::common::size::scaled;
 /// The last one is compacted.
 const PARTITIONS: usize = 3;
 
-fn session_of(cluster: &SimulatedCluster) -> Session {
+pub(super) fn session_of(cluster: &SimulatedCluster) -> Session {
     Session::new().with("S", cluster.spec())
 }
 
-fn visible(log: &Log) -> Vec<ShownRecord> {
+pub(super) fn visible(log: &Log) -> Vec<ShownRecord> {
     log.records().filter(|record| record.offset >= log.start).cloned().collect()
 }
 
 /// Returns the last record of each key that is not deleted.
-fn table(records: &[ShownRecord]) -> Vec<&ShownRecord> {
+pub(super) fn table(records: &[ShownRecord]) -> Vec<&ShownRecord> {
     let last: BTreeMap<_, _> = records.iter().map(|record| (&record.key, record)).collect();
     last.into_values().filter(|record| record.value.is_some()).collect()
 }
 
-fn append(log: &mut Log, numbers: &mut Numbers) {
+pub(super) fn append(log: &mut Log, numbers: &mut Numbers) {
     let offsets = log.end..=log.end + numbers.below(4) as i64;
     let record = |offset| ShownRecord {
         value: (numbers.below(4) > 0).then(|| numbers.bytes(30)),
@@ -42,7 +42,7 @@ fn append(log: &mut Log, numbers: &mut Numbers) {
     log.append(offsets.map(record).collect());
 }
 
-fn change(log: &mut Log, is_compacted: bool, numbers: &mut Numbers) {
+pub(super) fn change(log: &mut Log, is_compacted: bool, numbers: &mut Numbers) {
     let ends = log.batch_ends();
     let some_end = ends.get(numbers.below(ends.len().max(1))).copied().unwrap_or(log.end);
     match numbers.below(10) {
@@ -66,6 +66,8 @@ fn check(seed: u64) {
     let mut runs: Vec<Vec<Vec<ShownRecord>>> = Vec::new();
     let mut saved_ends = [i64::MAX; PARTITIONS];
     let mut first_kept = 1;
+    let mut newest_complete = 0;
+    let mut spared = 0;
     for _ in 0..12 {
         cluster.with(|state| {
             for _ in 0..numbers.below(25) {
@@ -94,13 +96,17 @@ fn check(seed: u64) {
             session.run(&format!("rm b/runs/{number:08}.json b/data/{number:08}/manifest.json"));
             continue;
         }
-        if kind == 0 && status == 0 {
+        if status == 0 {
+            newest_complete = number;
+        }
+        if kind == 0 {
             first_kept = number;
+            spared = newest_complete;
         }
         saved_ends = cluster.with(|state| std::array::from_fn(|partition| state.logs[partition].end));
         runs.push(cluster.with(|state| state.logs.iter().map(visible).collect()));
     }
-    for (number, logs) in (1..).zip(&runs).skip(first_kept - 1) {
+    for (number, logs) in (1..).zip(&runs).filter(|(number, _)| *number >= first_kept || *number == spared) {
         for (partition, expected) in logs.iter().enumerate() {
             let mut got = session.records(&format!("b/run-{number} t/{partition}/log.jsonl"));
             assert_eq!(table(&got), table(expected), "seed {seed}, run {number}, partition {partition}");
@@ -176,4 +182,29 @@ fn a_run_fetches_only_new_records_and_its_partitions_share_their_requests() {
     }
     assert_eq!(session.run("find . -path './cache/*' -type f -size +0"), "");
     assert_eq!(session.run("topicfs cat b 't/*/log'").lines().count(), WIDE * 24);
+}
+
+#[test]
+fn a_run_that_retention_overtakes_keeps_what_it_has_fetched_and_names_the_rest() {
+    let cluster = SimulatedCluster::start(1, 0);
+    let session = session_of(&cluster);
+    cluster.fill(0, 0..400, 100_000);
+    cluster.with(|state| state.fetch_max_bytes = 1 << 20);
+    cluster.with(|state| state.retention = Some((20 << 20, 390)));
+    let (status, _, said) = session.command("topicfs backup $S b").outcome();
+    let offsets = |source| -> Vec<i64> {
+        let lines = session.run(&format!("topicfs cat {source} t/0/log | cut -d' ' -f2"));
+        lines.lines().map(|line| line.parse().unwrap()).collect()
+    };
+    let saved = offsets("b");
+    let lost = saved.len() as i64 - 10;
+    assert!(
+        status == 1 && lost > 0 && said.contains(&format!("the offsets {lost}..390 before")),
+        "{lost}: {said}"
+    );
+    assert_eq!(saved, Vec::from_iter((0..lost).chain(390..400)));
+    session.says(1, "topicfs cat -o on_damage=error b t", "the backup lacks records");
+    session.run("topicfs backup $S b");
+    assert_eq!(session.records("b t/0/log.jsonl").len(), 10);
+    assert_eq!(offsets("b/history"), saved);
 }

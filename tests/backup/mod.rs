@@ -5,6 +5,11 @@
 //! | `sources` | backups of real and of damaged data directories |
 //! | `law` | each run shows a changing cluster as it was |
 //! | `runs` | topics that come and go; `--keep` and `--forget` |
+//! | `year` | hundreds of runs under retention, compaction, kills, lost files and wrong clocks |
+//! | `losses`, `pruning` | files that a backup loses; `--prune`, clocks and space |
+//! | `history` | all runs as one source |
+//! | `stores` | shares, gateways and servers with other habits than MinIO |
+//! | `lived_in` | a real cluster with applications at work |
 //! | `crashes`, `buckets` | writers that die, stall or compete; the same with S3 |
 //! | `format` | the files of the first version; `verify` |
 //! | `notes` | the notes that `copy` leaves in a directory |
@@ -14,11 +19,17 @@ mod buckets;
 mod crashes;
 mod drill;
 mod format;
+mod history;
 mod law;
+mod lived_in;
+mod losses;
 mod notes;
+mod pruning;
 mod restore;
 mod runs;
 mod sources;
+mod stores;
+mod year;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -32,8 +43,11 @@ use crate::common::shown::{self, ShownRecord};
 use crate::common::store::Store;
 
 /// `add TOPIC FIRST LAST` appends numbers to the data directory `d`. `holds FIRST LAST WORD..` checks that `topicfs cat` prints them.
+/// `expire OFFSET` moves the start of `t`. `at HOURS COMMAND..` runs a command with a clock that is so far ahead, such as +5 or -5.
 const FUNCTIONS: &str = r#"set -e -o pipefail
     add() { mkdir -p d; seq $2 $3 | topicfs append --create d $1 2>/dev/null; }
+    expire() { printf '0\n1\nt 0 %s\n' $1 > d/log-start-offset-checkpoint; }
+    at() { DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 faketime -m -f "$1h" "${@:2}"; }
     holds() { topicfs cat -o "on_damage=error,cache_dir=$PWD/cache" "${@:3}" | diff - <(seq $1 $2); }"#;
 
 /// A directory in which bash scripts run, and their variables.

@@ -5,9 +5,9 @@ use serde_json::Value;
 use super::Session;
 
 /// Removes `t` from `d`, as a broker does.
-const DELETE: &str = "rm -r d/t-0 d/*-checkpoint";
+pub(super) const DELETE: &str = "rm -r d/t-0 d/*-checkpoint";
 
-fn listed(session: &Session, member: &str) -> Vec<Value> {
+pub(super) fn listed(session: &Session, member: &str) -> Vec<Value> {
     let lines = session.run("topicfs backup --list --json $B");
     lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()[member].take()).collect()
 }

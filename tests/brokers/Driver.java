@@ -60,6 +60,8 @@
 //   join BOOT GROUP PROTOCOL TOPIC COUNT  starts a member of a group (PROTOCOL: classic, consumer, share or streams). It reads at least COUNT
 //                                       records, commits, and stays in the group
 //   leave                               stops all members
+//   open-bank BOOT STATE_DIRECTORY      starts the applications of Bank.java
+//   close-bank                          stops them
 //   describe BOOT TYPE GROUP OPTION..   returns the output of kafka-TYPE-groups --describe (TYPE: consumer, share or streams)
 //
 // Logins. FILE is a client's file with its bootstrap.servers.
@@ -130,7 +132,9 @@ public class Driver {
             case "format" -> format(w[1], w[2]);
             case "start" -> start(w[1], w[2]);
             case "stop" -> stop(w[1]);
-            case "idle" -> String.valueOf(servers.isEmpty() && Member.all.isEmpty() && Witness.all.isEmpty() && Load.all.isEmpty());
+            case "idle" -> String.valueOf(servers.isEmpty() && Member.all.isEmpty() && Witness.all.isEmpty() && Load.all.isEmpty() && Bank.streams == null);
+            case "open-bank" -> Bank.open(w[1], w[2]);
+            case "close-bank" -> Bank.close();
             case "create" -> create(w[1], w[2], w[3], Arrays.copyOfRange(w, 4, w.length));
             case "records" -> records(w[1], w[2], w[3]);
             case "produce" -> produce(w[1], w[2], Integer.parseInt(w[3]));

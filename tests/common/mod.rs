@@ -23,6 +23,7 @@ pub mod fixtures;
 pub mod growing;
 pub mod kafka;
 pub mod keyed;
+pub mod lived_in;
 pub mod logs;
 pub mod lookers;
 pub mod memory;

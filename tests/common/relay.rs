@@ -26,6 +26,7 @@ struct Shared {
     held: Mutex<Held>,
     released: Condvar,
     answers_to_lose: Mutex<usize>,
+    hides_groups: Mutex<bool>,
 }
 
 impl Relay {
@@ -33,8 +34,13 @@ impl Relay {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address").to_string();
         let (target, held) = (Mutex::new(target.to_owned()), Mutex::new(Held::Nothing));
-        let shared =
-            Arc::new(Shared { target, held, released: Condvar::new(), answers_to_lose: Mutex::new(0) });
+        let shared = Arc::new(Shared {
+            target,
+            held,
+            released: Condvar::new(),
+            answers_to_lose: Mutex::new(0),
+            hides_groups: Mutex::new(false),
+        });
         let serving = shared.clone();
         std::thread::spawn(move || {
             for client in listener.incoming() {
@@ -56,6 +62,11 @@ impl Relay {
         std::mem::replace(&mut self.shared.answers_to_lose.lock(), count)
     }
 
+    /// Makes the broker list no groups from now on, as in the middle of a handover.
+    pub fn hide_groups(&self) {
+        *self.shared.hides_groups.lock() = true;
+    }
+
     /// Leads new connections to another address. Returns the former one.
     pub fn redirect(&self, target: &str) -> String {
         std::mem::replace(&mut self.shared.target.lock(), target.to_owned())
@@ -71,7 +82,11 @@ impl Shared {
             let request = read_frame(client)?;
             self.wait_while_held(&request);
             broker.write_all(&request)?;
-            let answer = read_frame(&broker)?;
+            let mut answer = read_frame(&broker)?;
+            if has_key(&request, ApiKey::ListGroups) && *self.hides_groups.lock() {
+                // The length and the correlation id; no tags, throttle or error; an empty array without tags.
+                answer = [&13_u32.to_be_bytes(), &answer[4..8], &[0; 7], &[1, 0]].concat();
+            }
             self.wait_while_held(&request);
             if has_key(&request, ApiKey::Produce)
                 && let count @ 1.. = &mut *self.answers_to_lose.lock()

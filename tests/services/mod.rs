@@ -7,4 +7,4 @@ mod registries;
 mod request_size;
 mod retries;
 mod second_broker;
-mod web;
+pub mod web;

@@ -4,6 +4,7 @@ use crate::fs::coordinators::answers;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{ByOffset, OffsetExpr, with_groups_replaced};
 use crate::fs::names::node::{AllItem, CoordinatorNode, GroupFile, Item, Node};
+use crate::fs::names::suggest::in_history;
 use crate::fs::names::table;
 use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
@@ -44,7 +45,10 @@ impl Fs {
                 };
                 let snapshot = call.snapshot(&key).ok()?;
                 match (snapshot.start().ok()?, snapshot.end().ok()?) {
-                    (start, _) if offset < start => format!("the log begins at offset {start}"),
+                    (start, _) if offset < start => {
+                        let history = in_history(self, &key.topic).map(|advice| format!("; {advice}"));
+                        format!("the log begins at offset {start}{}", history.unwrap_or_default())
+                    }
                     (_, end) if offset >= end => format!("the log ends before offset {end}"),
                     _ => "this offset has no visible record: it is a transaction's marker, or was compacted, aborted or damaged".to_owned(),
                 }

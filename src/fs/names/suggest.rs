@@ -27,9 +27,15 @@ impl Fs {
     pub fn suggest(&self, path: &str) -> Option<String> {
         let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
         let meant = as_on_disk(self, &names).or_else(|| below_the_only_partition(self, &names));
+        let older = || match names[..] {
+            [topic, _, "by-time" | "by-key", _, ..] | [topic, "by-time" | "by-key", _, ..] => {
+                in_history(self, topic)
+            }
+            _ => None,
+        };
         match meant {
             Some(meant) => Some(did_you_mean(&meant)),
-            None => in_earlier_run(self, &names).or_else(|| nearest(self, &names)),
+            None => in_earlier_run(self, &names).or_else(older).or_else(|| nearest(self, &names)),
         }
     }
 }
@@ -40,6 +46,13 @@ fn in_earlier_run(fs: &Fs, names: &[&str]) -> Option<String> {
     let topic = names.first().filter(|topic| !run.topics.current.contains_key(**topic))?;
     let former = run.topics.former.iter().rfind(|former| former.name == *topic)?;
     Some(format!("its last state is in the SOURCE {}", run.runs.address_of(former.last_run.number)))
+}
+
+/// Names the history of a backup, which may have a record or a period that one run lacks.
+pub(super) fn in_history(fs: &Fs, topic: &str) -> Option<String> {
+    let run = fs.source.backup()?;
+    let has_more = fs.source.tree().numbered(topic).any(|partition| run.lacks_older_records(&partition.name));
+    has_more.then(|| run.history_advice().problem.cause)
 }
 
 /// Turns `orders-0/log` into `orders/0/log`, since data directories use the first form.

@@ -33,21 +33,30 @@ pub(super) struct BatchFacts {
 impl Batches {
     /// Removes the records before `start` from the first batch. `None` if it has none, or can't be cut.
     pub(super) fn cut_before(&mut self, start: Offset) -> Option<()> {
-        let first = self.facts.first_mut().filter(|first| first.name.base < start)?;
-        let mut shorter = Vec::new();
-        recut::cut(
-            &Batch::peek(&self.bytes[..first.len]).ok()?,
-            &(start..first.name.end),
-            &self.limits,
-            &mut shorter,
-        )?;
-        let batch = Batch::peek(&shorter).ok()?;
-        let event = first.event.map(|event| TxnEvent { offset: start, ..event });
-        let old = std::mem::replace(
-            first,
-            BatchFacts::new(&batch, start, batch.header.record_count?.into(), event),
-        );
-        self.bytes.splice(..old.len, shorter);
+        self.facts.first().filter(|first| first.name.base < start && start < first.name.end)?;
+        self.divide_at(start)?;
+        self.bytes.drain(..self.facts.remove(0).len);
+        Some(())
+    }
+
+    /// Makes two of the batch that has records before `offset` and from it on. `None` if there is none, or it can't be cut.
+    pub(super) fn divide_at(&mut self, offset: Offset) -> Option<()> {
+        let index =
+            self.facts.iter().position(|batch| batch.name.base < offset && offset < batch.name.end)?;
+        let BatchFacts { len, name, event, .. } = self.facts[index];
+        let position: usize = self.facts[..index].iter().map(|batch| batch.len).sum();
+        let whole = Batch::peek(&self.bytes[position..]).ok()?;
+        let mut bytes = Vec::new();
+        let mut parts = Vec::new();
+        for offsets in [name.base..offset, offset..name.end] {
+            let start = bytes.len();
+            recut::cut(&whole, &offsets, &self.limits, &mut bytes)?;
+            let part = Batch::peek(&bytes[start..]).ok()?;
+            let event = event.map(|event| TxnEvent { offset: offsets.start, ..event });
+            parts.push(BatchFacts::new(&part, offsets.start, part.header.record_count?.into(), event));
+        }
+        self.bytes.splice(position..position + len, bytes);
+        self.facts.splice(index..=index, parts);
         Some(())
     }
 

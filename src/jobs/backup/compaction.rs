@@ -9,6 +9,7 @@ use super::batches::{Batches, Collecting};
 use super::draft::DraftRun;
 use super::lane::{Lane, Renewal};
 use crate::jobs::observer::Observer;
+use crate::log::backup::topics::Topic;
 use crate::log::gap::{Cause, Gap};
 use crate::reader::piece::{Piece, Turn};
 use crate::reader::plan::{self, Wanted, count};
@@ -57,8 +58,16 @@ fn compare(draft: &DraftRun<'_>, lanes: &[&mut Lane]) -> Vec<Finding> {
     let mut pieces = Vec::new();
     for (index, plan) in plan::plan(draft.fs, &wanted).into_iter().enumerate() {
         let (Ok(plan), Some(saved)) = (plan, &lanes[index].saved) else { continue };
-        if plan.gaps.iter().all(|gap| !gap.is_fault()) {
-            let offsets = plan.offsets.start..plan.offsets.end.min(saved.end);
+        if plan.gaps.iter().any(Gap::is_fault) {
+            continue;
+        }
+        let offsets = plan.offsets.start..plan.offsets.end.min(saved.end);
+        let is_compacted =
+            draft.topics.current.get(&lanes[index].name().topic).is_some_and(Topic::is_compacted);
+        // The first saved segment may have erased values before the log's start.
+        if is_compacted && offsets.start > Offset(0) && !offsets.is_empty() {
+            comparison.findings[index] = Finding::Compacted;
+        } else {
             comparison.findings[index] = Finding::WholeBelow(offsets.start);
             pieces.extend((!offsets.is_empty()).then(|| plan.window(index, offsets)));
         }

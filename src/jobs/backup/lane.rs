@@ -202,12 +202,10 @@ impl Lane {
         self.attempt.open = None;
     }
 
-    /// Returns the end of the saved log, if a new log replaces it.
+    /// Returns the end of the saved log, if a new log with the same records replaces it.
     fn seam(&self) -> Option<Offset> {
-        self.saved
-            .as_ref()
-            .filter(|saved| saved.since_run != self.attempt.log.since_run)
-            .map(|saved| saved.end)
+        let saved = self.saved.as_ref().filter(|saved| saved.since_run != self.attempt.log.since_run)?;
+        (self.empty.succession != Some(Succession::Diverged)).then_some(saved.end)
     }
 
     pub(super) fn fail(&mut self, cause: String) {
@@ -220,6 +218,9 @@ impl Lane {
         // Some services cut their batches anew for each fetch. The last saved record was compared, so the log goes on behind it.
         if self.attempt.log.last_batch.is_some_and(|last| last.record_crc.is_some()) {
             batches.cut_before(self.attempt.end());
+        }
+        if let Some(seam) = self.seam() {
+            batches.divide_at(seam);
         }
         // Batches are written together, up to the end of a segment.
         let mut unwritten = 0..0;

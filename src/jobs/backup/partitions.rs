@@ -28,6 +28,9 @@ impl DraftRun<'_> {
         for mut lane in lanes {
             let Shortfall { deleted, losses } = lane.conclude();
             all_deleted.extend(deleted.map(|offsets| (lane.name().clone(), offsets)));
+            if let Some(known) = lane.attempt.log.losses.first().filter(|_| losses.is_empty()) {
+                self.observer.warn(format!("{} still lacks records: {}", path_of(lane.name()), known.cause));
+            }
             self.losses.extend(losses);
             self.faults.extend_from_slice(&lane.attempt.log.faults);
             let id = lane.id();

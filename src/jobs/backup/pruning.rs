@@ -71,9 +71,11 @@ impl Plan {
             if grace.is_zero() { kept.clone() } else { due.fold(Kept::ALL, |all, one| all.and(&one.kept)) };
         let find = |kept: &Kept| Obsolete::find(&runs, &removal::of(&runs, &newest, kept, now.own())?);
         let all = find(&kept)?;
-        let all_bytes = all.bytes;
-        let due = if stored == kept { all } else { or_damage(find(&stored))?.unwrap_or_default() };
-        Ok(Self { kept, waiting_bytes: all_bytes.saturating_sub(due.bytes), due, new, stored, runs })
+        let all_bytes = all.bytes();
+        // The manifest of a removed run may be that of a writer which came too late, so it alone decides nothing.
+        let due =
+            if stored == kept { all } else { or_damage(find(&stored))?.unwrap_or_default().within(&all) };
+        Ok(Self { kept, waiting_bytes: all_bytes - due.bytes(), due, new, stored, runs })
     }
 
     pub(crate) fn removed_runs(&self) -> Vec<RunNumber> {

@@ -1,6 +1,6 @@
 //! Deletes the files of removed runs, after a grace period for their readers.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ use crate::units::Timestamp;
 #[derive(Debug, Default)]
 pub(crate) struct Obsolete {
     manifests: Vec<String>,
-    others: Vec<String>,
-    pub(crate) bytes: u64,
+    /// Each with its size.
+    others: BTreeMap<String, u64>,
 }
 
 /// Returns the removal that an earlier run has begun, unless it is done.
@@ -81,8 +81,7 @@ impl Obsolete {
             match names::run_of(key) {
                 Some(number) if number > removal.below => return ControlFlow::Break(()),
                 Some(_) if !needed.contains(&names::hash_of(key)) => {
-                    obsolete.others.push(key.to_owned());
-                    obsolete.bytes += bytes;
+                    obsolete.others.insert(key.to_owned(), bytes);
                 }
                 _ => {}
             }
@@ -91,14 +90,24 @@ impl Obsolete {
         Ok(obsolete)
     }
 
-    pub(crate) const fn count(&self) -> usize {
+    /// Keeps only the files that `other` has too.
+    pub(super) fn within(mut self, other: &Self) -> Self {
+        self.others.retain(|key, _| other.others.contains_key(key));
+        self
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.others.values().sum()
+    }
+
+    pub(crate) fn count(&self) -> usize {
         self.manifests.len() + self.others.len()
     }
 
     pub(super) fn delete(&self, store: &Store) -> Result<(), LogError> {
         // A late reader tells a removed run from a damaged one by its manifest.
-        for keys in [&self.manifests, &self.others] {
-            Crew::FOR_REQUESTS.each(keys, |key| store.delete(key), |deleted| deleted)?;
+        for keys in [Vec::from_iter(&self.manifests), Vec::from_iter(self.others.keys())] {
+            Crew::FOR_REQUESTS.each(&keys, |key| store.delete(key), |deleted| deleted)?;
         }
         Ok(())
     }

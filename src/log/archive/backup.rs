@@ -58,7 +58,7 @@ struct SegmentContent {
 /// Adds the run's transactions to `transactions`.
 pub(super) fn open(
     run: &Arc<OpenRun>,
-    ShownLogs { logs, warnings }: ShownLogs,
+    ShownLogs { logs, warnings, fault }: ShownLogs,
     remote: Option<&Arc<Remote>>,
     transactions: &mut SavedTransactions,
 ) -> Result<Archive, LogError> {
@@ -83,6 +83,7 @@ pub(super) fn open(
     for (name, topic) in topics {
         directory.add_topic(name, topic);
     }
+    fault.into_iter().for_each(|fault| directory.tree.note(0, 0, fault));
     directory.add_top(warnings).map_err(|error| store.fault("", error.to_string()))?;
     let tree = Arc::new(directory.tree);
     Ok(Archive {
@@ -288,7 +289,11 @@ impl ReadAt for SegmentContent {
                 return Ok(read);
             }
             if self.lost_from.set(position).is_ok() {
-                tracing::warn!("{}: this file of the backup is missing or cut", self.path().display());
+                let way_out = self.run.way_out(&self.file.path);
+                tracing::warn!(
+                    "{}: this file of the backup is missing or cut{way_out}",
+                    self.path().display()
+                );
             }
         }
         buffer.fill(0);

@@ -35,6 +35,7 @@ pub(crate) struct OpenRun {
     wanted: Wanted,
     /// The topics of the oldest kept run, if they can be read.
     oldest: OnceLock<Option<Topics>>,
+    way_out: OnceLock<String>,
 }
 
 impl Wanted {
@@ -64,7 +65,10 @@ impl OpenRun {
         };
         let (holder, topics, logs) = read.map_err(|error| with_way_out(&runs, error))?;
         let stamp = stamp.unwrap_or_else(|| holder.stamp());
-        Ok((Self { runs, stamp, holder, topics, wanted, oldest: OnceLock::new() }, logs))
+        Ok((
+            Self { runs, stamp, holder, topics, wanted, oldest: OnceLock::new(), way_out: OnceLock::new() },
+            logs,
+        ))
     }
 
     /// Returns the name under which it is shown in its backup.
@@ -120,6 +124,16 @@ impl OpenRun {
         Gap::at(&self.runs.store.root, Cause::Unexplained, text)
     }
 
+    /// Returns the end of the message about a lost file. Only a file of the last run is worth a listing of the backup: a copy that
+    /// was made during that run may lack it.
+    pub(in crate::log) fn way_out(&self, path: &str) -> &str {
+        if names::run_of(path) == Some(self.runs.last) {
+            self.way_out.get_or_init(|| way_out(&self.runs))
+        } else {
+            ""
+        }
+    }
+
     fn first_earlier_run(&self) -> Option<RunNumber> {
         self.runs
             .numbers()
@@ -130,11 +144,18 @@ impl OpenRun {
 
 /// Adds the newest whole run to the error of a damaged one.
 pub(crate) fn with_way_out(runs: &Runs, error: LogError) -> LogError {
-    let LogError::NotASource { path, mut reason } = error else { return error };
-    if let Ok(Some(whole)) = newest_whole_run(runs) {
-        reason += &format!(". The newest run with all its files is the SOURCE {}", runs.address_of(whole));
+    match error {
+        LogError::NotASource { path, reason } => {
+            LogError::NotASource { path, reason: reason + &way_out(runs) }
+        }
+        other => other,
     }
-    LogError::NotASource { path, reason }
+}
+
+fn way_out(runs: &Runs) -> String {
+    let sentence =
+        |run| format!(". The newest run with all its files is the SOURCE {}", runs.address_of(run));
+    newest_whole_run(runs).ok().flatten().map(sentence).unwrap_or_default()
 }
 
 fn log_in<'a>(topics: &'a Topics, partition: &TopicPartition) -> Option<&'a Log> {

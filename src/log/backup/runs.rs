@@ -146,11 +146,11 @@ impl Store {
     /// Reads a manifest. Its copy stands in for it, with a warning. The inner error says that both are damaged.
     fn run(&self, number: RunNumber) -> Result<Result<Run, LogError>, LogError> {
         let key = names::manifest(number);
-        let bytes = self.get(&key)?;
-        if let Some(bytes) = &bytes {
+        let bytes = or_damage(self.get(&key))?;
+        if let Ok(Some(bytes)) = &bytes {
             Run::check_not_newer(bytes).map_err(|reason| self.fault(&key, reason))?;
         }
-        or_damage(self.decode(&key, bytes).or_else(|error| {
+        or_damage(bytes.and_then(|bytes| self.decode(&key, bytes)).or_else(|error| {
             let copy = names::manifest_copy(number);
             let Ok(run) = self.decode(&copy, self.get(&copy)?) else { return Err(error) };
             self.warn_of_copy(&error, &copy);
@@ -158,7 +158,7 @@ impl Store {
         }))
     }
 
-    pub(crate) fn decode(&self, key: &str, bytes: Option<Vec<u8>>) -> Result<Run, LogError> {
+    pub(super) fn decode(&self, key: &str, bytes: Option<Vec<u8>>) -> Result<Run, LogError> {
         let bytes = bytes.ok_or_else(|| self.fault(key, "this manifest is missing"))?;
         let run = Run::decode(&bytes).map_err(|reason| self.fault(key, reason))?;
         if Some(run.number) != names::run_of(key) {

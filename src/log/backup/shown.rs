@@ -16,6 +16,8 @@ pub(in crate::log) struct ShownLogs {
     pub(in crate::log) logs: BTreeMap<TopicPartition, ShownLog>,
     /// The texts for each reader of a topic.
     pub(in crate::log) warnings: BTreeMap<String, Vec<String>>,
+    /// The reason why any topic may lack records.
+    pub(in crate::log) fault: Option<String>,
 }
 
 #[derive(Debug, Default)]

@@ -105,7 +105,10 @@ impl Store {
             Some(remote) => remote.bucket.get(&remote.key(key), MAX_FILE_BYTES),
             None => unless_missing(files::read_small(&path, MAX_FILE_BYTES)),
         };
-        bytes.map_err(|error| failed(&path, "read", error))
+        bytes.map_err(|error| match error.raw_os_error() {
+            Some(libc::EIO) => self.fault(key, format!("the disk can't read this file: {error}")),
+            _ => failed(&path, "read", error),
+        })
     }
 
     /// Describes a file for another process. A bucket is not asked.

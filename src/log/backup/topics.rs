@@ -166,6 +166,10 @@ impl Topic {
         self.config("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
     }
 
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.config("cleanup.policy").is_some() && self.may_be_compacted()
+    }
+
     fn config(&self, name: &str) -> Option<&String> {
         self.description.configs.as_ref()?.get(name)
     }

@@ -83,7 +83,8 @@ impl StoredSegment {
     /// The segment must not be empty. Only the last one on a disk is read for this.
     pub(crate) fn of(segment: &Segment) -> Result<Self, LogError> {
         let failed = |source| LogError::Io { path: segment.path.clone(), action: "split", source };
-        let log = StoredFile::of(&segment.path).and_then(|log| log.ok_or(io::ErrorKind::NotFound.into()));
+        let unstored = || io::Error::other("no file has these bytes, so read this partition without splits");
+        let log = StoredFile::of(&segment.path).and_then(|log| log.ok_or_else(unstored));
         let mut log = log.map_err(failed)?;
         if log.is_on_disk() && attached::locate(&segment.path).is_none() {
             if segment.is_active() && !segment.is_fetched() {

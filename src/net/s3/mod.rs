@@ -330,10 +330,11 @@ fn check_range(answer: &Response<Body>, object: &ListedObject, range: &Range<u64
     if etag.zip(object.etag.as_deref()).is_some_and(|(now, listed)| now != listed) {
         return Err(refusal::replaced());
     }
+    // rclone sends a range with the status 200.
+    let is_part = answer.status() == StatusCode::PARTIAL_CONTENT
+        || answer.body().content_length() == Some(range.end - range.start);
     let (bytes, len) = match text(header::CONTENT_RANGE).and_then(|range| range.split_once('/')) {
-        Some((bytes, len)) if answer.status() == StatusCode::PARTIAL_CONTENT => {
-            (bytes.to_owned(), len.parse().ok())
-        }
+        Some((bytes, len)) if is_part => (bytes.to_owned(), len.parse().ok()),
         _ => (format!("bytes 0-{}", object.len.saturating_sub(1)), answer.body().content_length()),
     };
     if len.is_some_and(|len: u64| len != object.len) {

@@ -52,6 +52,8 @@ pub struct State {
     pub cuts_anew: bool,
     /// The topic has no id, and new batches have no leader epoch. So a client can only compare records.
     pub hides_history: bool,
+    /// Once the brokers have sent so many bytes of batches, retention moves the start of partition 0 to this offset.
+    pub retention: Option<(usize, i64)>,
     traffic: Traffic,
     ports: Vec<i32>,
     sessions: fetch::Sessions,
@@ -79,6 +81,7 @@ impl SimulatedCluster {
             is_silent: false,
             cuts_anew: false,
             hides_history: false,
+            retention: None,
             writes: Writes::default(),
             traffic: Traffic::default(),
             ports: Vec::new(),
@@ -142,6 +145,10 @@ impl Shared {
         });
         if state.is_silent {
             return Reply::Silence;
+        }
+        let sent = state.traffic.batch_bytes;
+        if let Some((_, start)) = state.retention.take_if(|(bytes, _)| *bytes <= sent) {
+            state.logs[0].delete_before(start);
         }
         let body = match request.api {
             ApiKey::ApiVersions => request.encode(&answers::api_versions()),

@@ -32,13 +32,13 @@ const MAX_WARNINGS: usize = 10;
 
 /// Returns the newest run that can be read, and the topics of all runs.
 pub(super) fn read(runs: &Runs) -> Result<(Run, Topics, ShownLogs), LogError> {
-    let (newest, mut topics, Collected { topics: histories, inventory, .. }) = Collected::read(runs)?;
+    let (newest, mut topics, collected) = Collected::read(runs)?;
     // Without this list, readers still report each lost file that they meet.
     let lost = newest.contents.lost.as_ref().map(|lost| runs.store.read(lost)).transpose();
     let lost: BTreeSet<String> = or_damage(lost)?.ok().flatten().unwrap_or_default();
-    let mut shown = ShownLogs::default();
+    let mut shown = ShownLogs { fault: collected.fault(), ..ShownLogs::default() };
     let mut partitions = Vec::new();
-    for (name, history) in &histories {
+    for (name, history) in &collected.topics {
         let mut topic = history.last.clone();
         if history.last_run != newest.stamp() {
             topic.taken_by.get_or_insert(history.last_run);
@@ -59,7 +59,7 @@ pub(super) fn read(runs: &Runs) -> Result<(Run, Topics, ShownLogs), LogError> {
                 name,
                 topic: &history.last,
                 all,
-                inventory: &inventory,
+                inventory: &collected.inventory,
                 lost: &lost,
             });
         }

@@ -12,6 +12,7 @@ use crate::log::backup::runs::Runs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{Log, Stamp, Succession, Topic, Topics};
 use crate::log::side_by_side::Crew;
+use crate::units::printable::counted;
 use crate::units::{Offset, PartitionId, TopicPartition};
 
 /// Each result has the topics of a run.
@@ -101,14 +102,14 @@ impl Collected {
             Ok(())
         };
         CREW.each(&Vec::from_iter(runs.numbers()), |number| Change::read(runs, *number), add)?;
-        let fault = collected
-            .faults
-            .last()
-            .map(|last| format!("{} of the runs can't be read: {last}", collected.faults.len()));
         let newest =
-            newest.ok_or_else(|| runs.store.fault(names::HISTORY, fault.clone().unwrap_or_default()))?;
-        topics.source_faults.extend(fault);
+            newest.ok_or_else(|| runs.store.fault(names::HISTORY, collected.fault().unwrap_or_default()))?;
         Ok((newest, topics, collected))
+    }
+
+    /// Names the runs that are left out.
+    pub(super) fn fault(&self) -> Option<String> {
+        Some(format!("the history lacks {}: {}", counted(self.faults.len(), "run"), self.faults.last()?))
     }
 
     fn add_topic(&mut self, name: &str, topic: &Topic, run: Stamp) {

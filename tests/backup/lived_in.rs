@@ -1,0 +1,74 @@
+//! The commands of `docs/backup.md` on a cluster with retention, a cleaner, transactions and Kafka Streams.
+
+use std::process::Stdio;
+
+use super::Session;
+use super::runs::listed;
+use crate::brokers::topics::consume;
+use crate::cli::cookbook::{document, scripts};
+use crate::common::kafka::Kafka;
+use crate::common::lived_in::{BROKERS, GROUPS, LivedIn, REPARTITION_TOPIC};
+use crate::common::mounted::has;
+use crate::common::process::Run;
+
+const RUNS: usize = 20;
+
+/// The runs are three days apart, so that the manual's `--keep` removes some. A directory takes any clock.
+fn take_runs(kafka: &mut Kafka, cluster: &LivedIn, session: &Session, save: &str) {
+    for run in 1..=RUNS {
+        cluster.work();
+        let script = format!("topicfs() {{ at -{} topicfs \"$@\"; }}\n{save}", 73 * (RUNS - run));
+        let mut saving = session.command(&script).stdout(Stdio::piped()).stderr(Stdio::piped()).start();
+        if run % 4 == 0 {
+            kafka.run(&["elect", cluster.boot(), "__consumer_offsets", ["1:2:3", "2:3:1", "3:1:2"][run % 3]]);
+        }
+        let output = saving.output();
+        assert!(output.status.success(), "run {run}: {output:?}");
+        assert_eq!(listed(session, "groups").pop().unwrap(), GROUPS, "run {run}");
+    }
+    assert_eq!(listed(session, "run"), Vec::from_iter(11..=RUNS));
+    session.run("test ! -e b/runs/00000008.json; grep -q purged_below b/data/*20/topics.*");
+}
+
+fn check_restored(kafka: &mut Kafka, boot: &str, session: &Session) {
+    for (source, topic) in [("b", "transfers"), ("b", "clicks"), ("b/history", "transfers")] {
+        let new = format!("{topic}-{}", source.len());
+        session.run(&format!("topicfs restore {source} $OLD {topic} --rename {topic}={new} --no-groups --execute -o retention.bytes=-1"));
+        assert!(consume(kafka, boot, &new) == consume(kafka, boot, topic), "{source} {topic}");
+    }
+    let [newest, all] =
+        ["b", "b/history"].map(|source| session.records(&format!("{source} clicks/0/log.jsonl")));
+    assert!(all.ends_with(&newest) && all.len() > 2 * newest.len() && all[0].offset > 1 << 32);
+    assert!(all.is_sorted_by(|one, next| one.offset + 1 == next.offset));
+    session.says(1, "topicfs grep --committed nowhere b/history", "Kafka Streams has purged");
+}
+
+fn check_handover(kafka: &mut Kafka, cluster: &LivedIn, session: &Session) {
+    kafka.run(&["groups-tool", "--bootstrap-server", cluster.boot(), "--delete", "--group", "at-0"]);
+    BROKERS.iter().for_each(|broker| cluster.brokers.relay(broker).hide_groups());
+    let script = format!("topicfs backup --json kafka://{} b", cluster.brokers.relay("1").address);
+    session.says(0, &script, &format!(r#""groups":{},"#, GROUPS - 1));
+}
+
+#[test]
+#[ignore = "needs a JVM"]
+fn twenty_runs_in_a_row_are_complete_and_remove_old_ones() {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat") && has("faketime")) else { return };
+    let cluster = LivedIn::start(&mut kafka);
+    let boot = cluster.boot();
+    let session = Session::new().with("OLD", format!("kafka://{boot}")).with("BACKUP", "b");
+    let manual = document("docs/backup.md");
+    let blocks = scripts(&manual);
+    take_runs(&mut kafka, &cluster, &session, blocks[1]);
+    kafka.run(&["close-bank"]);
+    check_handover(&mut kafka, &cluster, &session);
+    check_restored(&mut kafka, boot, &session);
+    session.run(blocks.iter().find(|block| block.contains("--prune")).unwrap());
+    assert_eq!(listed(&session, "run"), [18, 19, 20, 21]);
+
+    // Records that Streams has not processed are a loss.
+    kafka.run(&["produce", boot, REPARTITION_TOPIC, "5"]);
+    kafka.run(&["delete-records", boot, REPARTITION_TOPIC, "-1"]);
+    session.says(1, "topicfs backup $OLD b", "no commit shows that Kafka Streams had processed them");
+    cluster.stop(&mut kafka);
+}
