@@ -34,7 +34,7 @@ TOPICS = ["lz4-1", "lz4-24", "zstd-24", "lz4-1000"]
 WIDEST = "lz4-10000"
 # After 150 runs, each run still checks the files in a bucket.
 EARLIER_RUNS = [1, 150, 1000]
-HISTORY_RUNS = [365, 3650]
+HISTORY_RUNS = [100, 1000]
 HISTORY_PARTITIONS = 24
 PROGRAM = shlex.quote(os.path.abspath(TOPICFS) if "/" in TOPICFS else TOPICFS)
 BACKUP = f"{PROGRAM} backup -o cache_dir=$PWD/cache"

@@ -26,7 +26,11 @@ pub(super) fn is_replaced(
     evidence: Evidence,
 ) -> Result<bool, LogError> {
     let offset = Offset(last.offset);
-    let found = if offset < snapshot.start()? { None } else { snapshot.partition.find(offset)? };
+    let found = match (offset >= snapshot.start()?).then(|| snapshot.partition.find(offset)) {
+        // Retention may come between the two requests.
+        Some(Err(LogError::Stale { .. })) if offset < snapshot.partition.log_start()? => None,
+        found => found.transpose()?.flatten(),
+    };
     let Some(found) = found.filter(|found| found.header.first_known() <= offset) else {
         // Retention or compaction has removed the batch, but the log still knows where its epoch has ended.
         let Some(epoch) = last.leader_epoch else { return Ok(false) };

@@ -12,8 +12,8 @@ use crate::common::batches::Plan;
 use crate::common::model::Numbers;
 use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
-use crate::common::simulated::{BROKERS, FIRST_TIME, Fault, Log, SimulatedCluster};
-use crate::common::size::scaled;
+use crate::common::simulated::{BROKERS, FIRST_TIME, Fault, Log, SimulatedCluster, Traffic};
+use crate::common::size::{scaled, some_of};
 
 /// The last one is compacted.
 const PARTITIONS: usize = 3;
@@ -190,7 +190,8 @@ fn a_run_that_retention_overtakes_keeps_what_it_has_fetched_and_names_the_rest()
     let session = session_of(&cluster);
     cluster.fill(0, 0..400, 100_000);
     cluster.with(|state| state.fetch_max_bytes = 1 << 20);
-    cluster.with(|state| state.retention = Some((20 << 20, 390)));
+    cluster
+        .with(|state| state.retention = Some((Traffic { batch_bytes: 20 << 20, ..Traffic::default() }, 390)));
     let (status, _, said) = session.command("topicfs backup $S b").outcome();
     let offsets = |source| -> Vec<i64> {
         let lines = session.run(&format!("topicfs cat {source} t/0/log | cut -d' ' -f2"));
@@ -207,4 +208,35 @@ fn a_run_that_retention_overtakes_keeps_what_it_has_fetched_and_names_the_rest()
     session.run("topicfs backup $S b");
     assert_eq!(session.records("b t/0/log.jsonl").len(), 10);
     assert_eq!(offsets("b/history"), saved);
+}
+
+#[test]
+fn retention_before_any_request_is_a_fault_only_for_records_that_no_run_has() {
+    for (start, flags) in some_of(
+        [5, 7, 10, 3].into_iter().flat_map(|start| ["", "--anew", "--keep 0s"].map(|flags| (start, flags))),
+    ) {
+        for requests in 1.. {
+            let cluster = SimulatedCluster::start(1, 0);
+            let session = session_of(&cluster);
+            cluster.fill(0, 0..5, 0);
+            session.run("topicfs backup $S b");
+            cluster.fill(0, 5..10, 0);
+            cluster.take_traffic();
+            cluster.with(|state| state.retention = Some((Traffic { requests, ..Traffic::default() }, start)));
+            let (status, _, said) = session.command(&format!("topicfs backup $S b {flags}")).outcome();
+            let context = format!("{start} {flags} at request {requests}: {said}");
+            let offsets: Vec<_> =
+                session.records("b t/0/log.jsonl").iter().map(|record| record.offset).collect();
+            let first = offsets.first().copied().unwrap_or(10);
+            assert!(
+                [0, start].contains(&first) && offsets == Vec::from_iter(first..10),
+                "{offsets:?}, {context}"
+            );
+            assert_eq!(status, i32::from(first > 5), "{context}");
+            assert_eq!(said.contains(&format!("the offsets 5..{start} before")), first > 5, "{context}");
+            if cluster.with(|state| state.retention.is_some()) {
+                break;
+            }
+        }
+    }
 }

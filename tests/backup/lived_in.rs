@@ -8,8 +8,9 @@ use crate::brokers::topics::consume;
 use crate::cli::cookbook::{document, scripts};
 use crate::common::kafka::Kafka;
 use crate::common::lived_in::{BROKERS, GROUPS, LivedIn, REPARTITION_TOPIC};
-use crate::common::mounted::has;
+use crate::common::mounted::{has, wait_until};
 use crate::common::process::Run;
+use crate::common::relay::Held;
 
 const RUNS: usize = 20;
 
@@ -28,6 +29,27 @@ fn take_runs(kafka: &mut Kafka, cluster: &LivedIn, session: &Session, save: &str
     }
     assert_eq!(listed(session, "run"), Vec::from_iter(11..=RUNS));
     session.run("test ! -e b/runs/00000008.json; grep -q purged_below b/data/*20/topics.*");
+}
+
+/// Streams purges the planned records while the run waits for them. Their output must be in the run.
+fn check_purge_during_run(kafka: &mut Kafka, cluster: &LivedIn, session: &Session) {
+    let boot = cluster.boot();
+    let relay = cluster.brokers.relay("1");
+    kafka.run(&["create", boot, "app-keys-repartition", "1", "retention.ms=-1"]);
+    kafka.run(&["create", boot, "app-output", "1", "retention.ms=-1"]);
+    kafka.run(&["produce", boot, "app-keys-repartition", "5"]);
+    relay.hold(Held::Fetches);
+    let script = format!("topicfs backup -o cluster_timeout=300s kafka://{} purged 'app-*'", relay.address);
+    let mut saving = session.command(&script).stdout(Stdio::piped()).stderr(Stdio::piped()).start();
+    wait_until("the run fetches", || relay.has_held());
+    kafka.run(&["produce", boot, "app-output", "5"]);
+    kafka.run(&["join", boot, "app", "classic", "app-keys-repartition", "5"]);
+    kafka.run(&["leave"]);
+    kafka.run(&["delete-records", boot, "app-keys-repartition", "5"]);
+    relay.hold(Held::Nothing);
+    let output = saving.output();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(session.records("purged app-output/0/log.jsonl").len(), 5);
 }
 
 fn check_restored(kafka: &mut Kafka, boot: &str, session: &Session) {
@@ -61,6 +83,7 @@ fn twenty_runs_in_a_row_are_complete_and_remove_old_ones() {
     let blocks = scripts(&manual);
     take_runs(&mut kafka, &cluster, &session, blocks[1]);
     kafka.run(&["close-bank"]);
+    check_purge_during_run(&mut kafka, &cluster, &session);
     check_handover(&mut kafka, &cluster, &session);
     check_restored(&mut kafka, boot, &session);
     session.run(blocks.iter().find(|block| block.contains("--prune")).unwrap());

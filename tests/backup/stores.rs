@@ -150,7 +150,7 @@ fn an_upload_heeds_an_answer_that_comes_before_its_end() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let session = session.with("AWS_ENDPOINT_URL", format!("http://{}", listener.local_addr().unwrap()));
     std::thread::spawn(move || {
-        listener.incoming().flatten().for_each(|client| _ = refuse_early(client, &server))
+        listener.incoming().flatten().for_each(|client| _ = refuse_early(client, &server));
     });
     session.says(2, "add t 1 900000; topicfs backup d $B", "the server has no space left");
 }

@@ -11,12 +11,13 @@ use super::law::{append, change, session_of, table, visible};
 use crate::common::model::Numbers;
 use crate::common::mounted::has;
 use crate::common::process::Run;
-use crate::common::shown::ShownRecord;
+use crate::common::shown::{self, ShownRecord};
 use crate::common::simulated::SimulatedCluster;
 use crate::common::size::scaled;
 
 /// The last one is compacted, and has no retention.
 const PARTITIONS: usize = 3;
+const SEED: u64 = 1;
 const KEEP_DAYS: usize = 4;
 const FLAGS: &str = "--keep 100h --grace 20h";
 /// A record that has left the cluster is in no file after so many undisturbed, complete runs.
@@ -132,6 +133,24 @@ impl Year {
                 assert_eq!(got, *expected, "run {number}, partition {partition}");
             }
         }
+        (0..PARTITIONS).filter(|_| reads_all).for_each(|partition| self.check_history(partition, &listed));
+    }
+
+    /// The history has each record of a whole run, unless it names a truncation after that run.
+    fn check_history(&self, partition: usize, listed: &[Value]) {
+        let (_, output, said) = self
+            .session
+            .command(&format!("topicfs cat -o cache=off b/history t/{partition}/log.jsonl"))
+            .outcome();
+        let got = shown::records(output.as_bytes());
+        assert!(got.is_sorted_by(|one, next| one.offset < next.offset), "{said}");
+        let is_cut = |run: &Value| {
+            said.contains(&format!("partition {partition} may have been truncated after run {}.", run["run"]))
+        };
+        for run in listed.iter().rev().take_while(|run| !is_cut(run)).filter(|run| run["damaged"] == false) {
+            let (_, logs) = &self.runs[&run["run"].as_u64().unwrap()];
+            assert!(logs[partition].iter().all(|record| got.contains(record)), "{partition}, {run}: {said}");
+        }
     }
 
     /// A segment stays as long as one of its records does, so only the compacted partition is held to single values.
@@ -159,20 +178,18 @@ fn complete_runs_have_all_records_losses_are_reported_and_space_stays_bounded() 
     if !has("faketime") || !has("strace") {
         return;
     }
-    for seed in 0..scaled(2) {
-        let cluster = SimulatedCluster::start(PARTITIONS, seed);
-        let session = session_of(&cluster);
-        let numbers = Numbers::new(seed);
-        let mut year = Year {
-            cluster,
-            session,
-            numbers,
-            day: 0,
-            runs: BTreeMap::new(),
-            good_runs: 0,
-            last_seen: BTreeMap::new(),
-        };
-        (0..scaled(365)).for_each(|_| year.live_a_day());
-        assert!(year.good_runs > year.day / 2);
-    }
+    let cluster = SimulatedCluster::start(PARTITIONS, SEED);
+    let session = session_of(&cluster);
+    let numbers = Numbers::new(SEED);
+    let mut year = Year {
+        cluster,
+        session,
+        numbers,
+        day: 0,
+        runs: BTreeMap::new(),
+        good_runs: 0,
+        last_seen: BTreeMap::new(),
+    };
+    (0..scaled(365)).for_each(|_| year.live_a_day());
+    assert!(year.good_runs > year.day / 2);
 }

@@ -27,6 +27,7 @@ struct Shared {
     released: Condvar,
     answers_to_lose: Mutex<usize>,
     hides_groups: Mutex<bool>,
+    has_held: Mutex<bool>,
 }
 
 impl Relay {
@@ -40,6 +41,7 @@ impl Relay {
             released: Condvar::new(),
             answers_to_lose: Mutex::new(0),
             hides_groups: Mutex::new(false),
+            has_held: Mutex::new(false),
         });
         let serving = shared.clone();
         std::thread::spawn(move || {
@@ -60,6 +62,11 @@ impl Relay {
     /// Closes the connection in place of each of the next `count` answers to `Produce`. Returns the rest of the former count.
     pub fn lose_answers(&self, count: usize) -> usize {
         std::mem::replace(&mut self.shared.answers_to_lose.lock(), count)
+    }
+
+    /// Whether a request or an answer has ever had to wait.
+    pub fn has_held(&self) -> bool {
+        *self.shared.has_held.lock()
     }
 
     /// Makes the broker list no groups from now on, as in the middle of a handover.
@@ -101,6 +108,7 @@ impl Shared {
     fn wait_while_held(&self, request: &[u8]) {
         let is_fetch = has_key(request, ApiKey::Fetch);
         let is_held = |held: &mut Held| *held == Held::Everything || *held == Held::Fetches && is_fetch;
+        *self.has_held.lock() |= is_held(&mut self.held.lock());
         self.released.wait_while(&mut self.held.lock(), is_held);
     }
 }

@@ -79,7 +79,7 @@ fn room_for(call: &Call<'_>, (key, offsets): &Selection) -> Option<u64> {
         None => offsets.end,
     };
     let (bytes, records) = stored(&log, &(offsets.start..end)).ok()?;
-    let is_plain = looks_uncompressed(&segments, offsets.start..end);
+    let is_plain = looks_uncompressed(segments, offsets.start..end);
     let for_each_record = if is_plain { ROOM_OF_PLAIN_RECORD } else { LARGEST_RECORD_BYTES };
     Some(bytes.saturating_mul(BEST_COMPRESSION).min(records.saturating_mul(for_each_record)))
 }

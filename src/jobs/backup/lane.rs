@@ -175,6 +175,10 @@ impl Lane {
         let (log, segments) = beginning.unwrap_or_else(|| (self.empty_at(start), Vec::new()));
         let log = Log { leader_epoch: self.empty.leader_epoch, ..log };
         self.attempt = Attempt { log, segments, begun, ..Attempt::default() };
+        // The names of leftovers don't tell whether their batches were compacted.
+        if !is_catching_up && !self.attempt.segments.is_empty() && self.seam().is_some() {
+            self.note_unseen_compaction(self.attempt.log.end);
+        }
         if is_catching_up { self.skip_to(start) } else { self.attempt.move_start(start) }
     }
 
@@ -266,13 +270,17 @@ impl Lane {
 
     /// Notes compacted offsets below `end`. Returns whether the records before them are recent enough to stay.
     fn takes_compaction(&mut self, end: Offset) -> bool {
-        if self.first_unsaved < Some(end) && self.empty.succession == Some(Succession::Same) {
-            self.empty.succession = Some(Succession::Compacted);
-        }
+        self.note_unseen_compaction(end);
         self.attempt.has_met_compaction = true;
         self.attempt
             .begun
             .is_some_and(|begun| self.step != Step::CatchUp || begun.elapsed() < self.tombstone_time)
+    }
+
+    fn note_unseen_compaction(&mut self, end: Offset) {
+        if self.first_unsaved < Some(end) && self.empty.succession == Some(Succession::Same) {
+            self.empty.succession = Some(Succession::Compacted);
+        }
     }
 
     pub(super) fn end_segment(&mut self, publisher: &Publisher<'_>) -> anyhow::Result<()> {

@@ -154,8 +154,20 @@ impl DraftRun<'_> {
         leftovers: &Leftovers,
     ) -> anyhow::Result<(Run, Option<Survey>)> {
         let cluster_id = cluster_id(self.fs, runs.newest.as_ref())?;
-        let mut survey = self.survey(runs, &times)?;
-        let (contents, summary) = self.write(runs, survey.as_mut(), leftovers)?;
+        let before = self.topics.clone();
+        let mut survey = Ok(None);
+        // The store and the cluster may both be far away, so they are asked at the same time.
+        let taken = std::thread::scope(|scope| {
+            if self.needs_survey(runs, &times) {
+                scope.spawn(|| survey = Survey::of(runs).map(Some));
+            }
+            let taken = self.choose_topics()?;
+            self.claim_place().map(|()| taken)
+        })?;
+        let mut survey = survey?;
+        survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
+        self.take_partitions(&taken, leftovers)?;
+        let (contents, summary) = self.write_documents(runs, survey.as_ref(), &before)?;
         let check = survey.as_ref().map(|survey| survey.check(runs, times.own())).transpose()?;
         let incomplete = runs.newest.as_ref().filter(|newest| !newest.summary.faults.is_empty());
         let mut run = Run {
@@ -181,26 +193,21 @@ impl DraftRun<'_> {
         self.request.keep.is_some() && self.faults.is_empty()
     }
 
-    /// Checks the backup's files if that is due, and before each deletion.
-    fn survey(&self, runs: &Runs, now: &RunTimes) -> Result<Option<Survey>, LogError> {
+    /// Whether the run checks the backup's files. It does so before each deletion.
+    fn needs_survey(&self, runs: &Runs, now: &RunTimes) -> bool {
         let grace = self.request.grace;
         let is_over =
             grace.is_zero() || removal::waiting(runs).is_some_and(|one| removal::is_over(&one, now, grace));
-        let is_due = self.anew || self.removes_runs() && is_over || mending::is_check_due(runs, now.own());
-        is_due.then(|| Survey::of(runs)).transpose()
+        self.anew || self.removes_runs() && is_over || mending::is_check_due(runs, now.own())
     }
 
-    fn write(
+    /// `before` are the topics of the previous run.
+    fn write_documents(
         &mut self,
         runs: &Runs,
-        mut survey: Option<&mut Survey>,
-        leftovers: &Leftovers,
+        survey: Option<&Survey>,
+        before: &Topics,
     ) -> anyhow::Result<(Contents, Summary)> {
-        let before = self.topics.clone();
-        let taken = self.choose_topics()?;
-        self.claim_place()?;
-        survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
-        self.take_partitions(&taken, leftovers)?;
         let new_segments = self.new_segments.segment_count();
         let new_bytes = self.new_segments.files().map(|file| file.bytes).sum();
         self.merge_small_segments()?;
@@ -210,7 +217,7 @@ impl DraftRun<'_> {
         }
         self.report_unmended();
         let previous = self.previous.map(|previous| &previous.contents);
-        let lost = match &survey {
+        let lost = match survey {
             Some(survey) => self.report_lost(runs, survey)?,
             None => previous.and_then(|previous| previous.lost.clone()),
         };
@@ -221,7 +228,7 @@ impl DraftRun<'_> {
             &starts(self.topics.all()),
         )?;
         let topics = match previous
-            .filter(|previous| self.topics == before && !self.is_flawed(&previous.topics, survey.as_deref()))
+            .filter(|previous| self.topics == *before && !self.is_flawed(&previous.topics, survey))
         {
             Some(previous) => previous.topics.clone(),
             None => self.store.write(self.number, "topics", &self.topics)?,

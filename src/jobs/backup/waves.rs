@@ -29,6 +29,8 @@ const WAVE_BYTES: u64 = 256 << 20;
 const WAVE_PARTITIONS: usize = 512;
 /// How often a partition is read while its cleaner keeps overtaking the backup.
 const MAX_PASSES: usize = 10;
+/// How often all partitions are read on while Kafka Streams keeps purging.
+const MAX_PURGES: usize = 5;
 
 /// The partitions of a run while they are read.
 struct Waves<'a> {
@@ -38,6 +40,8 @@ struct Waves<'a> {
     lanes: &'a mut [Lane],
     /// The lanes of the current wave that want no more turns.
     is_dropped: Vec<bool>,
+    /// Whether Kafka Streams has purged records since they were planned.
+    has_met_purge: bool,
     open_bytes: u64,
     /// The bytes and the offsets that were read. They begin with a guess.
     read: (u64, u64),
@@ -65,11 +69,12 @@ pub(super) fn read(draft: &DraftRun<'_>, lanes: &mut [Lane], leftovers: &Leftove
             publisher,
             lanes,
             is_dropped,
+            has_met_purge: false,
             open_bytes: 0,
             read: (256, 1),
             warnings: BTreeSet::new(),
         };
-        (0..MAX_PASSES).try_for_each(|_| waves.pass(leftovers))
+        waves.read_all(leftovers)
     })?;
     for lane in lanes.iter_mut().filter(|lane| !matches!(lane.step, Step::Done | Step::Failed)) {
         lane.fail(format!(
@@ -97,6 +102,22 @@ impl Waiting {
 }
 
 impl Waves<'_> {
+    /// The output of records that Streams purges during a pass may lie behind the planned ends. So all partitions go on then.
+    fn read_all(&mut self, leftovers: &Leftovers) -> anyhow::Result<()> {
+        for _ in 0..MAX_PURGES {
+            for lane in self.lanes.iter_mut().filter(|lane| lane.step == Step::Done) {
+                lane.step = Step::CatchUp;
+            }
+            (0..MAX_PASSES).try_for_each(|_| self.pass(leftovers))?;
+            if !std::mem::take(&mut self.has_met_purge) {
+                return Ok(());
+            }
+        }
+        self.observer
+            .warn("Kafka Streams has purged records during each reading, so the run may lack their output");
+        Ok(())
+    }
+
     /// Reads all partitions that have a step left, up to the ends that they have now.
     fn pass(&mut self, leftovers: &Leftovers) -> anyhow::Result<()> {
         let is_open = |lane: &usize| !matches!(self.lanes[*lane].step, Step::Done | Step::Failed);
@@ -216,6 +237,7 @@ impl Receiver<Batches> for Waves<'_> {
         }
         if let Some(deleted) = deleted {
             lane.end_segment(self.publisher)?;
+            self.has_met_purge |= lane.is_purged;
             lane.skip_to(Offset(deleted.end));
         }
         if !piece.is_open() || self.open_bytes > 2 * WAVE_BYTES {

@@ -79,7 +79,12 @@ impl Snapshot {
 
     /// Whether the log has no record before an offset. Compaction and markers may put the first one behind the log's start.
     pub(crate) fn has_nothing_before(&self, offset: Offset) -> Result<bool, LogError> {
-        Ok(offset <= self.start()? || self.first_at(Timestamp(0))?.is_none_or(|first| offset <= first))
+        if offset <= self.start()? {
+            return Ok(true);
+        }
+        // An offset far into the log must not cost a download of its start.
+        let is_near = self.segments()?.partition_point(|segment| segment.base <= offset) <= 2;
+        Ok(is_near && self.first_at(Timestamp(0))?.is_none_or(|first| offset <= first))
     }
 
     /// Returns the gaps that are known before reading.

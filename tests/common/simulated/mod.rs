@@ -52,8 +52,8 @@ pub struct State {
     pub cuts_anew: bool,
     /// The topic has no id, and new batches have no leader epoch. So a client can only compare records.
     pub hides_history: bool,
-    /// Once the brokers have sent so many bytes of batches, retention moves the start of partition 0 to this offset.
-    pub retention: Option<(usize, i64)>,
+    /// Once the traffic has reached so many requests and bytes, retention moves the start of partition 0 to this offset.
+    pub retention: Option<(Traffic, i64)>,
     traffic: Traffic,
     ports: Vec<i32>,
     sessions: fetch::Sessions,
@@ -146,8 +146,10 @@ impl Shared {
         if state.is_silent {
             return Reply::Silence;
         }
-        let sent = state.traffic.batch_bytes;
-        if let Some((_, start)) = state.retention.take_if(|(bytes, _)| *bytes <= sent) {
+        let Traffic { requests, batch_bytes, .. } = state.traffic;
+        if let Some((_, start)) =
+            state.retention.take_if(|(due, _)| due.requests <= requests && due.batch_bytes <= batch_bytes)
+        {
             state.logs[0].delete_before(start);
         }
         let body = match request.api {

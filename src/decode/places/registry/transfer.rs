@@ -126,7 +126,11 @@ impl Asking<'_> {
     /// Returns the versions of a subject, but for those that are `known`.
     fn versions_of(&self, subject: &str, known: &BTreeSet<i32>) -> Result<Vec<Version>, Miss> {
         let path = format!("subjects/{}/versions", escaped(subject));
-        let numbers: BTreeSet<i32> = self.json(&format!("{path}?deleted=true"), "")?;
+        let numbers: BTreeSet<i32> = match self.json(&format!("{path}?deleted=true"), "") {
+            // The subject was deleted for good since the listing.
+            Err(Miss::Unknown(_)) if !known.is_empty() => return Ok(Vec::new()),
+            numbers => numbers?,
+        };
         numbers
             .difference(known)
             .map(|number| self.version(&format!("{path}/{number}?deleted=true")))

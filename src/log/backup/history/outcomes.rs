@@ -15,7 +15,7 @@ use crate::log::transactions::outcomes::{Aborted, TransactionOutcomes};
 use crate::units::{Offset, ProducerId};
 
 const UNDECIDED: &str =
-    "no run may have the markers of some transactions, so the history doesn't count them as committed";
+    "the markers of some transactions may be in no run, so the history doesn't count them as committed";
 const DOUBTFUL: &str = "compaction may have removed markers between two runs, so a transaction that was open then may have a wrong outcome";
 
 #[derive(Default)]
