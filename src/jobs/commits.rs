@@ -40,8 +40,9 @@ pub(super) fn read(fs: &Fs) -> GroupOffsets {
             .map(|texts| texts.iter().map(|text| format!("when the backup was taken: {text}")).collect());
         return GroupOffsets { by_topic, faults, warnings, ..GroupOffsets::default() };
     }
-    let deadline = Instant::now() + HANDOVER_TIME;
     let mut offsets = read_once(fs);
+    // The first reading may itself have waited that long for a former coordinator.
+    let deadline = Instant::now() + HANDOVER_TIME;
     let Some(cluster) = fs.source.services().coordinators else { return offsets };
     let mut pauses = Pauses::new();
     while !offsets.faults.is_empty()

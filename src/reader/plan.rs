@@ -39,6 +39,20 @@ pub(crate) struct Plan {
 
 /// Plans all partitions in a few round trips. A partition that can't be read has a gap in the place of its plan.
 pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+    plan_after(fs, wanted, |_| Ok(()))
+}
+
+/// Like [`plan`], but waits for the current ends of a live cluster. Otherwise those of an earlier plan may be used.
+pub(crate) fn plan_anew(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
+    wanted.iter().for_each(|one| one.view.partition.forget_end());
+    plan_after(fs, wanted, |partition| partition.confirm_end(None))
+}
+
+fn plan_after(
+    fs: &Fs,
+    wanted: &[Wanted],
+    wait: fn(&Partition) -> Result<(), LogError>,
+) -> Vec<Result<Plan, Gap>> {
     if wanted.is_empty() {
         return Vec::new();
     }
@@ -56,6 +70,7 @@ pub(crate) fn plan(fs: &Fs, wanted: &[Wanted]) -> Vec<Result<Plan, Gap>> {
     let plan_one = |one: &Wanted| {
         let failed =
             |error: LogError| Gap::at(one.view.partition.origin.path(), Cause::Unreadable, error.to_string());
+        wait(&one.view.partition).map_err(failed)?;
         let mut plan = one.plan(&tree).map_err(failed)?;
         if let Some(run) = fs.source.backup()
             && one.begins_before_log(&plan).map_err(failed)?

@@ -17,7 +17,7 @@ use crate::net::retry::Pauses;
 use crate::units::{LeaderEpoch, TopicPartition};
 
 /// How long the groups are read again while their coordinators change.
-const SETTLING_TIME: Duration = Duration::from_secs(10);
+const SETTLING_TIME: Duration = Duration::from_secs(30);
 
 /// `earlier` are the groups of the previous run.
 pub(super) fn read(fs: &Fs, earlier: &BTreeSet<&String>) -> GroupOffsets {
@@ -31,13 +31,13 @@ pub(super) fn read(fs: &Fs, earlier: &BTreeSet<&String>) -> GroupOffsets {
         if epochs.is_empty() && is_short(&cluster, &groups) {
             groups = commits::read(fs);
         }
-        if !groups.faults.is_empty() {
-            return groups;
-        }
         if epochs_of_coordinators(&cluster) != epochs {
             groups.faults.push("groups may be missing, since their coordinators keep changing".to_owned());
+        } else if groups.faults.is_empty() {
+            add_unlisted(&cluster, earlier, &mut groups);
+        } else {
+            return groups;
         }
-        add_unlisted(&cluster, earlier, &mut groups);
         groups.may_lack_groups |= !groups.faults.is_empty();
         if groups.faults.is_empty() || !pauses.sleep_before(deadline, &"coordinators hand their groups over")
         {

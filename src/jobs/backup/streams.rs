@@ -2,14 +2,15 @@
 //!
 //! Streams deletes the records of a repartition topic once it has committed them. Their effect is in its other topics by then.
 
-use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use super::draft::DraftRun;
 use super::groups;
 use super::lane::deleted_unsaved;
 use crate::log::backup::topics::{Commit, Commits};
+use crate::net::retry::Pauses;
 use crate::units::{Offset, TopicPartition};
 
 /// The last two belong to joins by a foreign key.
@@ -17,6 +18,11 @@ const REPARTITION_SUFFIXES: [&str; 3] =
     ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
 /// Such a join without a name has a number before `-topic`.
 const UNNAMED_JOIN: &str = "-KTABLE-FK-JOIN-SUBSCRIPTION-";
+/// Streams purges as soon as its transaction has ended, but the commit shows only when the marker has reached the coordinator.
+const MARKER_TIME: Duration = Duration::from_secs(15);
+
+/// Offsets that the source has deleted before any run saved them.
+type Deleted = (TopicPartition, Range<Offset>);
 
 pub(super) fn is_repartition_topic(name: &str) -> bool {
     REPARTITION_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
@@ -24,39 +30,58 @@ pub(super) fn is_repartition_topic(name: &str) -> bool {
 }
 
 impl DraftRun<'_> {
-    /// Notes the offsets that the source has deleted before any run saved them.
-    pub(super) fn judge_deleted(&mut self, deleted: Vec<(TopicPartition, Range<Offset>)>) {
+    /// Notes each deletion as a purge or as a loss.
+    pub(super) fn judge_deleted(&mut self, deleted: Vec<Deleted>) {
+        let (mut doubtful, lost): (Vec<_>, Vec<_>) =
+            deleted.into_iter().partition(|(name, _)| is_repartition_topic(&name.topic));
+        doubtful.retain(|deleted| !self.accept_purge(deleted, &BTreeMap::new()));
         // Streams may have committed and purged since the run has read the groups.
-        let fs = self.fs;
-        let later = LazyCell::new(|| groups::read(fs, &BTreeSet::new()).by_topic);
-        for (name, offsets) in deleted {
-            let topic = self.topics.current.entry(name.topic.clone()).or_default();
-            let log = topic.logs.entry(name.partition).or_default();
+        let deadline = Instant::now() + MARKER_TIME;
+        let mut pauses = Pauses::new();
+        while !doubtful.is_empty() && self.fs.source.services().coordinators.is_some() {
+            let later = groups::read(self.fs, &self.topics.groups());
+            doubtful.retain(|deleted| !self.accept_purge(deleted, &later.by_topic));
+            let has_owner =
+                |(name, _): &Deleted| later.members.keys().any(|group| is_owner(group, &name.topic));
+            let may_come = !later.faults.is_empty() || doubtful.iter().any(has_owner);
+            if !may_come || !pauses.sleep_before(deadline, &"a commit of Kafka Streams may be on its way") {
+                break;
+            }
+        }
+        for (name, offsets) in lost.into_iter().chain(doubtful) {
             let mut text = deleted_unsaved(&name, &offsets);
             if is_repartition_topic(&name.topic) {
-                let covering =
-                    |commits| own_commit(&name, commits).filter(|(_, commit)| commit.offset >= offsets.end);
-                if let Some((group, commit)) =
-                    covering(&topic.commits).or_else(|| covering(later.get(&name.topic)?))
-                {
-                    log.purged_below = Some(offsets.end);
-                    let purged = Commit { offset: offsets.end, ..commit };
-                    let saved =
-                        topic.commits.entry(group).or_default().entry(name.partition).or_insert(purged);
-                    saved.offset = saved.offset.max(offsets.end);
-                    continue;
-                }
                 text += ", and no commit shows that Kafka Streams had processed them. Reading its commits takes DESCRIBE on its group";
             }
-            log.missed = Some(offsets);
             self.losses.push(text);
+            let topic = self.topics.current.entry(name.topic).or_default();
+            topic.logs.entry(name.partition).or_default().missed = Some(offsets);
         }
+    }
+
+    /// Notes a purge, if the saved commit or a `later` one has passed the offsets. Returns whether one has.
+    fn accept_purge(&mut self, (name, offsets): &Deleted, later: &BTreeMap<String, Commits>) -> bool {
+        let topic = self.topics.current.entry(name.topic.clone()).or_default();
+        let own = own_commit(name, later.get(&name.topic).unwrap_or(&topic.commits));
+        let Some((group, commit)) = own.filter(|(_, commit)| commit.offset >= offsets.end) else {
+            return false;
+        };
+        topic.logs.entry(name.partition).or_default().purged_below = Some(offsets.end);
+        // After a restore, the group must not begin before the log.
+        let purged = Commit { offset: offsets.end, ..commit };
+        let saved = topic.commits.entry(group).or_default().entry(name.partition).or_insert(purged);
+        saved.offset = saved.offset.max(offsets.end);
+        true
     }
 }
 
-/// Returns the group of the application that owns a topic, and its commit. The topic's name begins with that of the group.
+/// Returns the group of the application that owns a topic, and its commit.
 fn own_commit(name: &TopicPartition, commits: &Commits) -> Option<(String, Commit)> {
-    let is_owner = |group: &str| name.topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-'));
-    let (group, own) = commits.iter().rfind(|(group, _)| is_owner(group))?;
+    let (group, own) = commits.iter().rfind(|(group, _)| is_owner(group, &name.topic))?;
     Some((group.clone(), own.get(&name.partition)?.clone()))
+}
+
+/// The names of an application's topics begin with that of its group.
+fn is_owner(group: &str, topic: &str) -> bool {
+    topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-'))
 }

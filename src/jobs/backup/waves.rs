@@ -126,9 +126,8 @@ impl Waves<'_> {
             .iter()
             .map(|lane| Wanted::all(self.lanes[*lane].view.clone(), Isolation::ReadUncommitted))
             .collect();
-        wanted.iter().for_each(|wanted| wanted.view.partition.forget_end());
         let mut queue = VecDeque::new();
-        for (lane, plan) in open.into_iter().zip(plan::plan(self.fs, &wanted)) {
+        for (lane, plan) in open.into_iter().zip(plan::plan_anew(self.fs, &wanted)) {
             match plan {
                 Ok(plan) => queue.push_back(Waiting {
                     lane,

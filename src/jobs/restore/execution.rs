@@ -147,7 +147,6 @@ impl Restore<'_> {
             plan.topics.iter().filter(|topic| !topic.source.planned_ends.is_empty())
         {
             for view in source.views()? {
-                view.partition.forget_end();
                 ends.push((
                     source.topic.as_str(),
                     source.planned_ends.get(&view.partition.name.partition).copied(),
@@ -157,7 +156,7 @@ impl Restore<'_> {
             }
         }
         let now =
-            plan::plan(&self.source, &wanted).into_iter().map(|planned| Some(planned.ok()?.offsets.end));
+            plan::plan_anew(&self.source, &wanted).into_iter().map(|planned| Some(planned.ok()?.offsets.end));
         let mut grown: Vec<_> = ends
             .into_iter()
             .zip(now)
