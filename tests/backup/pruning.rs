@@ -102,3 +102,12 @@ fn one_wrong_clock_removes_no_run_and_misleads_no_reader() {
         session.says(0, "at +501 topicfs backup d b --keep 5d", "removed 5 runs");
     }
 }
+
+#[test]
+fn a_pruning_in_an_older_copy_removes_no_later_run() {
+    let session = Session::new();
+    session.run(
+        "add t 1 1; topicfs backup d b; touch b/runs/pruned.1.3; topicfs backup d b; topicfs backup d b",
+    );
+    assert_eq!(listed(&session, "run"), [1, 2, 3]);
+}

@@ -7,7 +7,7 @@ use kafka_protocol::records::Compression;
 
 use crate::common::batches::Plan;
 use crate::common::mounted::{Mounted, has};
-use crate::common::script::bash;
+use crate::common::script::{bash, made_by};
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::SimulatedCluster;
 
@@ -96,6 +96,7 @@ fn the_log_of_the_mount_names_each_estimate_that_a_read_has_passed() {
         let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
         let copy = tempfile::NamedTempFile::new().unwrap();
         let (code, _, said) = bash(&mounted.path("t/0"), &format!("{script} > {:?}", copy.path()));
+        assert!(code != 0 || fs::metadata(&copy).unwrap().len() > 0, "{script}");
         assert_eq!(code != 0, script.starts_with("head") && warnings > 0, "{script}: {said}");
         assert_eq!(mounted.log().matches("t/0 is longer than its estimate").count(), warnings, "{script}");
     }
@@ -126,4 +127,17 @@ fn a_copy_that_ignores_errors_of_close_is_whole_or_fails() {
             assert!(is_whole || code != 0 && is_told, "{width}, {script}: {said}");
         }
     }
+}
+
+#[test]
+fn a_compressed_segment_without_an_index_gets_room_too() {
+    if !has("python3") {
+        return;
+    }
+    let data = made_by(
+        "mkdir d; python3 -c 'import random; random.seed(1); [print(random.randbytes(200).hex().zfill(4999)) for _ in range(10000)]' |
+        topicfs append --create -o compression.type=zstd d t; rm d/t-0/*index",
+    );
+    let Some(mounted) = Mounted::new(data.path().join("d")) else { return };
+    assert!(fs::metadata(mounted.path("t/0/log")).unwrap().len() >= 50_000_000);
 }

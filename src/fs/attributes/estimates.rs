@@ -70,12 +70,16 @@ pub(super) fn with_room_for_compression(call: &Call<'_>, node: &Node, estimate: 
     size.clamp(MIN_COPY_BYTES, i64::MAX as u64 / 2).next_multiple_of(PAGE) | PAGE
 }
 
-/// `None` if the records can't be counted cheaply.
+/// `None` if the log can't be read, or is uncompressed and its records can't be counted cheaply.
 fn room_for(call: &Call<'_>, (key, offsets): &Selection) -> Option<u64> {
     let log = call.partition(key).ok()?;
     let segments = log.segments().ok()?;
     let end = match segments.last().filter(|last| !last.is_fetched()) {
-        Some(last) => last.end_within(CHEAP_BYTES).ok()??.next_offset.min(offsets.end),
+        Some(last) => match last.end_within(CHEAP_BYTES).ok().flatten() {
+            Some(end) => end.next_offset.min(offsets.end),
+            None if looks_uncompressed(segments, Offset(0)..last.base.next()) => return None,
+            None => return Some(stored(&log, offsets).ok()?.0.saturating_mul(BEST_COMPRESSION)),
+        },
         None => offsets.end,
     };
     let (bytes, records) = stored(&log, &(offsets.start..end)).ok()?;

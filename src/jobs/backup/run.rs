@@ -248,11 +248,15 @@ impl DraftRun<'_> {
 
     /// Deletes the files whose grace period is over, after the commit. Returns their number.
     fn delete_due(&self, runs: &Runs, run: &Run, survey: Option<&Survey>) -> Result<usize, LogError> {
+        // With `--keep`, the manifest takes over the decisions of `--prune`. A decision about runs that an old copy of the backup
+        // never had must not remove the new runs of those numbers.
+        let prunings = runs.listed.prunings.iter();
+        let mut outdated =
+            prunings.filter(|pruning| self.removes_runs() || pruning.kept.first_run > runs.last);
+        outdated.try_for_each(|pruning| self.store.delete(&pruning.key()))?;
         if !self.removes_runs() {
             return Ok(0);
         }
-        // The manifest now has their decisions.
-        runs.listed.prunings.iter().try_for_each(|pruning| self.store.delete(&pruning.key()))?;
         let Some(survey) = survey else { return Ok(0) };
         if let Some(obstacle) = removal::obstacle(survey, &run.kept) {
             self.observer.warn(obstacle);

@@ -151,7 +151,7 @@ impl Joining<'_> {
         self.holes.extend((!offsets.is_empty()).then(|| Loss { offsets, cause: cause.to_owned() }));
     }
 
-    /// Takes these offsets from a stretch. Those that it lacks become holes.
+    /// Adds the segments that `stretch` has for `offsets`. Lost offsets go to `self.holes`.
     fn fill(&mut self, stretch: &Stretch, offsets: &Range<Offset>) -> Result<(), LogError> {
         if offsets.is_empty() {
             return Ok(());
