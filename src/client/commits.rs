@@ -15,7 +15,6 @@ use super::metadata::BrokerId;
 use super::targets::{Parts, by_topic, missing_part};
 use crate::units::{Offset, TopicPartition};
 
-const GROUP_ID_NOT_FOUND: ErrorCode = ErrorCode(69);
 const COORDINATOR_LOAD_IN_PROGRESS: ErrorCode = ErrorCode(14);
 const UNSTABLE_OFFSET_COMMIT: ErrorCode = ErrorCode(88);
 
@@ -80,7 +79,7 @@ impl Cluster {
         let coordinator = self.repeat(self.deadline(), |attempt| self.find_coordinator(attempt, name))?;
         let group = Group { name: name.to_owned(), kind: String::new(), state: String::new(), coordinator };
         match self.committed(&group) {
-            Err(error) if error.code() == Some(GROUP_ID_NOT_FOUND) => Ok(Vec::new()),
+            Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(Vec::new()),
             committed => committed,
         }
     }

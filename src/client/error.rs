@@ -19,6 +19,7 @@ impl ErrorCode {
     pub(super) const BROKER_NOT_AVAILABLE: Self = Self(8);
     pub(super) const NOT_ENOUGH_REPLICAS: Self = Self(19);
     pub(super) const ILLEGAL_SASL_STATE: Self = Self(34);
+    pub(crate) const GROUP_ID_NOT_FOUND: Self = Self(69);
     /// The client uses this code for a broker of another cluster.
     pub(crate) const INCONSISTENT_CLUSTER_ID: Self = Self(104);
 

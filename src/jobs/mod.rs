@@ -11,6 +11,7 @@
 //! | `bookmark` | remembers how far a command has printed |
 //! | `selection` | the topics that patterns select |
 //! | `descriptions`, `commits` | the configurations and the groups of any source |
+//! | `handover` | reads the groups again if their coordinators change |
 //! | `continuity` | finds out whether a log still goes on from a batch |
 //! | `destination` | opens and creates the topics that are written to |
 //! | `refused_configs` | names the settings of a topic that a cluster refuses |
@@ -25,6 +26,7 @@ pub(crate) mod copy;
 mod descriptions;
 pub(crate) mod destination;
 mod faults;
+mod handover;
 pub(crate) mod observer;
 mod refused_configs;
 pub(crate) mod restore;

@@ -211,3 +211,30 @@ fn a_bucket_has_a_history_too() {
 fn a_backup_of_the_first_version_has_one() {
     first_version().run("topicfs diff b b/history orders; topicfs backup --anew $S/groups/data b; topicfs diff b b/history orders");
 }
+
+#[test]
+fn a_search_without_a_hit_names_it_while_a_run_has_a_forgotten_topic() {
+    let session = Session::new();
+    session
+        .run("add t 1 1; topicfs backup d b; add u 7 7; topicfs backup d b; topicfs backup d b t --forget u");
+    session.says(1, "topicfs grep 7 b", "b/history");
+    session.run("topicfs grep 7 b/history");
+}
+
+#[test]
+fn readers_are_told_if_retention_may_have_hidden_a_truncation() {
+    for has_new_leader in [false, true] {
+        let cluster = SimulatedCluster::start(1, 0);
+        let session = session_of(&cluster);
+        cluster.fill(0, 0..9, 0);
+        session.run("topicfs backup $S b");
+        cluster.with(|state| {
+            if has_new_leader {
+                state.logs[0].elect(1);
+            }
+            state.logs[0].delete_before(9);
+        });
+        let said = session.run("topicfs backup $S b; topicfs cat b/history t 2>&1");
+        assert_eq!(said.contains("before offset 9 that an unclean election"), has_new_leader, "{said}");
+    }
+}

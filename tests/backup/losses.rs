@@ -118,3 +118,26 @@ fn a_copy_stands_in_for_a_file_on_a_bad_sector() {
         session.says(0, &script, "the disk can't read this file");
     }
 }
+
+#[test]
+fn the_segments_of_a_deleted_topic_outlive_their_documents_until_it_is_forgotten() {
+    for lost in ["*inventory*", "*topics*", "*.json"] {
+        let session = Session::new();
+        let run = "topicfs backup d b --keep 0s --grace 0s";
+        session.run(&format!(
+            "{THREE_RUNS}; rm -r d/u-0; sed -i '/^u /d;2s/2/1/' d/*checkpoint; {run}; rm b/data/*/{lost}
+            {run}; {run}; topicfs dump b/data/*/u-0/*.log; holds 10 39 b t"
+        ));
+        session.says(2, "topicfs grep x b/run-3 u || topicfs grep x b/run-4 u", "lost");
+        assert_eq!(session.run(&format!("{run} --forget u >&2; find b -path '*u-0/*'")), "");
+    }
+}
+
+#[test]
+fn prune_deletes_nothing_until_a_run_has_all_its_files() {
+    let session = Session::new();
+    let prune = "topicfs backup --prune --keep 0s --grace 0s --execute b";
+    session.says(2, &format!("{THREE_RUNS}; rm b/data/*1/t-0/*; {prune}"), "Take a new run first");
+    session.run(&format!("topicfs backup d b; {prune}; holds 10 39 b t"));
+    assert_eq!(listed(&session, "run"), [4]);
+}

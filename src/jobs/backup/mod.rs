@@ -8,8 +8,8 @@
 //! | `run` | the steps of a run, and its commit |
 //! | `draft` | the run while it is made |
 //! | `topics` | decides what becomes of each topic |
-//! | `groups` | reads the groups while coordinators may change |
 //! | `mending` | checks the backup's files, and makes up for lost ones |
+//! | `orphans` | keeps the segments whose documents are lost |
 //! | `partitions` | prepares the partitions, and adds them to the run |
 //! | `compaction` | finds saved records that the cleaner has removed |
 //! | `streams` | tells the purges of Kafka Streams from losses |
@@ -27,12 +27,12 @@ mod batches;
 mod compaction;
 pub(crate) mod draft;
 mod expiry;
-mod groups;
 mod lane;
 mod leftovers;
 pub(crate) mod listing;
 mod mending;
 mod merging;
+mod orphans;
 mod partitions;
 pub(crate) mod pruning;
 mod removal;

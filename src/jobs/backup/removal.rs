@@ -5,15 +5,17 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::expiry::before;
+use super::orphans::Orphans;
 use crate::log::LogError;
 use crate::log::backup::clock::RunTimes;
-use crate::log::backup::inventory::Inventory;
+use crate::log::backup::inventory::{Inventory, starts};
 use crate::log::backup::kept::Kept;
 use crate::log::backup::manifest::{Removal, Run};
 use crate::log::backup::names;
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::survey::Survey;
+use crate::log::backup::topics::Topics;
 use crate::log::side_by_side::Crew;
 use crate::units::Timestamp;
 
@@ -74,13 +76,13 @@ impl Obsolete {
     pub(super) fn find(runs: &Runs, removal: &Removal) -> Result<Self, LogError> {
         let store = &runs.store;
         let kept = removal.kept();
-        let needed = needed_files(runs, removal)?;
+        let (needed, orphans) = needed_files(runs, removal)?;
         let removed = store.run_files()?.manifests.into_iter().filter(|run| !kept.contains(*run));
         let mut obsolete = Self { manifests: removed.map(names::manifest).collect(), ..Self::default() };
         store.list(names::DATA, &mut |key, bytes| {
             match names::run_of(key) {
                 Some(number) if number > removal.below => return ControlFlow::Break(()),
-                Some(_) if !needed.contains(&names::hash_of(key)) => {
+                Some(_) if !needed.contains(&names::hash_of(key)) && !orphans.contains(key) => {
                     obsolete.others.insert(key.to_owned(), bytes);
                 }
                 _ => {}
@@ -114,14 +116,17 @@ impl Obsolete {
 }
 
 /// Returns the hashes of the paths that stay. Two paths with one hash only keep a file for longer.
-fn needed_files(runs: &Runs, removal: &Removal) -> Result<HashSet<u64>, LogError> {
+fn needed_files(runs: &Runs, removal: &Removal) -> Result<(HashSet<u64>, Orphans), LogError> {
+    let mut orphans = Orphans::default();
     let mut needed = HashSet::new();
     for run in removal.kept().up_to(removal.below) {
         let contents = if run == removal.below { removal.needed.clone() } else { runs.get(run)?.contents };
-        let segments = Inventory::of_run(&runs.store, &contents)?;
+        let topics: Topics = runs.store.read(&contents.topics)?;
+        orphans.add(&topics, run);
+        let segments = Inventory::read(&runs.store, &contents.inventories, &starts(topics.all()))?;
         let documents = contents.documents().flat_map(|document| [document.clone(), document.copy()]);
         needed.extend(segments.files().chain(documents).map(|file| names::hash_of(&file.path)));
         needed.insert(names::hash_of(&names::manifest_copy(run)));
     }
-    Ok(needed)
+    Ok((needed, orphans))
 }

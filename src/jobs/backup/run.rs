@@ -23,7 +23,7 @@ use crate::log::backup::names;
 use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::{Published, Store, or_damage};
 use crate::log::backup::survey::Survey;
-use crate::log::backup::topics::Topics;
+use crate::log::backup::topics::{Stamp, Topics};
 
 /// The most faults in a manifest.
 const MAX_FAULTS: usize = 20;
@@ -108,7 +108,10 @@ fn newest_readable(
                 )
             }
             Err(damage) if number == runs.last => {
-                observer.warn(format!("run {number} can't be read, so all topics are taken anew: {damage}"));
+                observer.warn(format!(
+                    "run {number} can't be read, so all topics are taken anew: {damage}. \
+                     If it had an earlier topic of such a name, --keep will delete that"
+                ));
             }
             Err(_) => {}
         }
@@ -166,6 +169,7 @@ impl DraftRun<'_> {
         })?;
         let mut survey = survey?;
         survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
+        self.adopt_orphans(Stamp { number: runs.last, time_ms: times.previous() }, &taken)?;
         self.take_partitions(&taken, leftovers)?;
         let (contents, summary) = self.write_documents(runs, survey.as_ref(), &before)?;
         let check = survey.as_ref().map(|survey| survey.check(runs, times.own())).transpose()?;

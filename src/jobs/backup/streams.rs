@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::draft::DraftRun;
-use super::groups;
 use super::lane::deleted_unsaved;
+use crate::jobs::handover;
 use crate::log::backup::topics::{Commit, Commits};
 use crate::net::retry::Pauses;
 use crate::units::{Offset, TopicPartition};
@@ -39,7 +39,7 @@ impl DraftRun<'_> {
         let deadline = Instant::now() + MARKER_TIME;
         let mut pauses = Pauses::new();
         while !doubtful.is_empty() && self.fs.source.services().coordinators.is_some() {
-            let later = groups::read(self.fs, &self.topics.groups());
+            let later = handover::read(self.fs, &self.topics.groups());
             doubtful.retain(|deleted| !self.accept_purge(deleted, &later.by_topic));
             let has_owner =
                 |(name, _): &Deleted| later.members.keys().any(|group| is_owner(group, &name.topic));

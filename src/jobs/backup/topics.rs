@@ -9,8 +9,8 @@
 use anyhow::bail;
 
 use super::draft::DraftRun;
-use super::groups;
 use crate::jobs::descriptions::describe;
+use crate::jobs::handover;
 use crate::jobs::selection::{some_of, topics_in};
 use crate::log::backup::topics::{FormerTopic, Topic};
 use crate::log::catalog::Tree;
@@ -99,7 +99,7 @@ impl DraftRun<'_> {
 
     fn save_groups(&mut self, taken: &[&str]) {
         let saved = taken.iter().filter_map(|name| self.topics.current.get(*name));
-        let mut groups = groups::read(self.fs, &saved.flat_map(|topic| topic.commits.keys()).collect());
+        let mut groups = handover::read(self.fs, &saved.flat_map(|topic| topic.commits.keys()).collect());
         for name in taken {
             let commits = &mut self.topics.current.entry((*name).to_owned()).or_default().commits;
             commits.retain(|group, _| groups.may_lack_groups && !groups.members.contains_key(group));
@@ -139,6 +139,7 @@ impl DraftRun<'_> {
             self.topics.former.retain(|former| former.name != *name);
             self.topics.current.retain(|other, topic| other != name || topic.taken_by.is_none());
             self.observer.warn(if self.topics.all().count() < before {
+                self.topics.forgetting_run = Some(self.number);
                 format!("{name} is forgotten; earlier runs have it until --keep removes them")
             } else {
                 format!(

@@ -100,8 +100,7 @@ impl OpenRun {
         let Some((first, own)) = self.first_earlier_run().zip(log_in(&self.topics, partition)) else {
             return false;
         };
-        let read = || self.runs.store.read(&self.runs.get(first).ok()?.contents.topics).ok();
-        match self.oldest.get_or_init(read).as_ref().and_then(|topics| log_in(topics, partition)) {
+        match self.oldest_topics(first).and_then(|topics| log_in(topics, partition)) {
             Some(oldest) => oldest.start < own.start || oldest.since_run != own.since_run,
             None => own.start > Offset(0) || own.succession.is_some(),
         }
@@ -109,8 +108,18 @@ impl OpenRun {
 
     /// Whether earlier runs have a topic that this one lacks.
     pub(crate) fn lacks_older_topics(&self) -> bool {
-        self.first_earlier_run()
-            .is_some_and(|first| self.topics.former.iter().any(|former| former.last_run.number >= first))
+        let Some(first) = self.first_earlier_run() else { return false };
+        let Topics { current, former, forgetting_run, .. } = &self.topics;
+        // The first writers have not noted their `--forget`.
+        let has_more = |oldest: &Topics| oldest.current.keys().any(|name| !current.contains_key(name));
+        former.iter().any(|former| former.last_run.number >= first)
+            || *forgetting_run > Some(first)
+            || self.oldest_topics(first).is_some_and(has_more)
+    }
+
+    fn oldest_topics(&self, first: RunNumber) -> Option<&Topics> {
+        let read = || self.runs.store.read(&self.runs.get(first).ok()?.contents.topics).ok();
+        self.oldest.get_or_init(read).as_ref()
     }
 
     /// Returns the warning for a reader who may want the records of earlier runs.

@@ -30,8 +30,6 @@ use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 const SIDE_BY_SIDE: usize = 8;
 /// How long a coordinator is waited for. It may have lost the group to another broker since it has listed it.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The error if a group was deleted since it was listed.
-const GROUP_ID_NOT_FOUND: ErrorCode = ErrorCode(69);
 /// How long the offsets of partitions are waited for. Those of a partition without a leader stay unknown.
 const ENDS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -98,7 +96,7 @@ impl Reporters {
                     group.partition = spread.partition_of(name);
                     found.insert(name, group);
                 }
-                Err(error) if error.code() == Some(GROUP_ID_NOT_FOUND) => {}
+                Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
                 Err(error) => drop(errors.insert(name, error)),
             }
         }

@@ -36,6 +36,8 @@ pub(super) fn api_versions() -> ApiVersionsResponse {
         (ApiKey::InitProducerId, 0, 5),
         (ApiKey::Produce, 3, 12),
         (ApiKey::ListGroups, 0, 5),
+        (ApiKey::DescribeGroups, 0, 5),
+        (ApiKey::OffsetFetch, 2, 7),
     ])
 }
 

@@ -4,6 +4,7 @@
 mod answers;
 mod faults;
 mod fetch;
+mod groups;
 mod log;
 mod produce;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::{ApiKey, InitProducerIdResponse, ListGroupsResponse};
+use kafka_protocol::messages::{ApiKey, InitProducerIdResponse};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 pub use self::faults::{Damage, Fault};
@@ -54,6 +55,8 @@ pub struct State {
     pub hides_history: bool,
     /// Once the traffic has reached so many requests and bytes, retention moves the start of partition 0 to this offset.
     pub retention: Option<(Traffic, i64)>,
+    /// With a value, the cluster has a group, which so many more listings miss.
+    pub handover: Option<usize>,
     traffic: Traffic,
     ports: Vec<i32>,
     sessions: fetch::Sessions,
@@ -82,6 +85,7 @@ impl SimulatedCluster {
             cuts_anew: false,
             hides_history: false,
             retention: None,
+            handover: None,
             writes: Writes::default(),
             traffic: Traffic::default(),
             ports: Vec::new(),
@@ -162,7 +166,9 @@ impl Shared {
             ApiKey::OffsetForLeaderEpoch => request.encode(&state.ends_of_epochs(broker, &request.decode())),
             ApiKey::DescribeConfigs => request.encode(&answers::refused_configs(&request.decode())),
             ApiKey::DescribeLogDirs => request.encode(&answers::refused_log_dirs()),
-            ApiKey::ListGroups => request.encode(&ListGroupsResponse::default()),
+            ApiKey::ListGroups => request.encode(&state.list_groups(broker)),
+            ApiKey::DescribeGroups => request.encode(&state.describe_groups(broker, request.decode())),
+            ApiKey::OffsetFetch => request.encode(&groups::offsets()),
             ApiKey::InitProducerId => {
                 request.encode(&InitProducerIdResponse::default().with_producer_id(7.into()))
             }

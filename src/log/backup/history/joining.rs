@@ -97,6 +97,13 @@ fn valid_parts<'a>(
             }
             _ => {}
         }
+        warnings.extend(stretch.unconfirmed.map(|(run, end)| {
+            format!(
+                "partition {} may show records before offset {end} that an unclean election has cut. Retention had deleted all \
+                 records of run {run} before the next run could compare them",
+                stretches.name.partition
+            )
+        }));
         parts.push((stretch, start..end));
     }
     Ok(parts)

@@ -47,6 +47,8 @@ pub(super) struct Stretch {
     pub(super) last_run: Stamp,
     /// The last run that has read the partition from its source.
     last_taken: Stamp,
+    /// The last run whose records the next one could not compare with the source, and their end.
+    pub(super) unconfirmed: Option<(RunNumber, Offset)>,
 }
 
 /// The stretches of a partition, and the way to their files.
@@ -128,6 +130,9 @@ impl Collected {
         for (partition, log) in &topic.logs {
             let stretches = history.partitions.entry(*partition).or_default();
             let taken = topic.taken_by.unwrap_or(run);
+            if let Some(last) = stretches.last_mut().filter(|last| last.may_hide_truncation(log)) {
+                last.unconfirmed = Some((last.last_run.number, last.log.end));
+            }
             match stretches.last_mut().filter(|last| last.goes_on_with(log)) {
                 Some(last) => last.extend(log, run, taken),
                 None => {
@@ -138,6 +143,7 @@ impl Collected {
                         first_run: run,
                         last_run: run,
                         last_taken: taken,
+                        unconfirmed: None,
                     });
                 }
             }
@@ -166,6 +172,15 @@ impl Stretch {
         let has_none_open = self.log.open_transactions.as_ref().is_none_or(Vec::is_empty);
         log.since_run == self.log.since_run
             && (log.start < self.log.end || log.start == self.log.end && has_none_open)
+    }
+
+    /// Once retention has deleted all saved batches, only an unchanged leader epoch proves that none was cut before.
+    fn may_hide_truncation(&self, next: &Log) -> bool {
+        let Some(last) = self.log.last_batch else { return false };
+        let is_same = |old: Option<i32>, new| old.is_some() && old == new;
+        next.start >= self.log.end
+            && !is_same(self.log.leader_epoch, next.leader_epoch)
+            && !is_same(last.leader_epoch, next.last_batch.and_then(|batch| batch.leader_epoch))
     }
 
     fn extend(&mut self, log: &Log, run: Stamp, taken: Stamp) {
