@@ -36,6 +36,7 @@ WIDEST = "lz4-10000"
 EARLIER_RUNS = [1, 150, 1000]
 HISTORY_RUNS = [100, 1000]
 HISTORY_PARTITIONS = 24
+MANY_TOPICS = 1000
 PROGRAM = shlex.quote(os.path.abspath(TOPICFS) if "/" in TOPICFS else TOPICFS)
 BACKUP = f"{PROGRAM} backup -o cache_dir=$PWD/cache"
 
@@ -154,6 +155,25 @@ def measure_history(one: Round) -> None:
                 print(f"history   {runs:4} runs  {kind:15}  {job:12} {cost.seconds:5.2f} s  {cost.peak_mb} MB", flush=True)
 
 
+def measure_many_topics(one: Round) -> None:
+    """Each topic has one partition with 100 records. The destination is far away."""
+    name = uuid.uuid4()
+    one.run(f"mkdir part d; seq -f %0200g 100 | {PROGRAM} append --create part t; rm part/t-0/partition.metadata")
+    one.run(f"for n in $(seq {MANY_TOPICS}); do cp -a part/t-0 d/{name}-$n-copy-0; done; {BACKUP} d b")
+    sides = f"-o cache_dir=$PWD/cache b kafka://{HOST}:{Route.FAR.value} '{name}-*'"
+    jobs = {
+        "plan": f"{PROGRAM} restore {sides}",
+        "restore": f"{PROGRAM} restore {sides} --execute",
+        "resume": f"{PROGRAM} restore {sides} --execute --resume",
+        "resume without state": f"rm -r topicfs; {PROGRAM} restore {sides} --execute --resume",
+    }
+    for job, script in jobs.items():
+        cost = one.run(script)
+        print(f"topics    {job:20} {cost.seconds:6.2f} s  {cost.peak_mb} MB", flush=True)
+    one.run(f"test $({PROGRAM} cat -o cache_dir=$PWD/cache {SOURCE} '{name}-*/0/log' | wc -l) = {MANY_TOPICS * 100}")
+    delete_copies()
+
+
 def create(directory: Path, topic: str) -> None:
     if not (directory / f"data/{topic}-0").exists():
         broker("java", HERE / "MakeCopy.java", BOOT, str(RECORDS), topic)
@@ -197,6 +217,9 @@ def main(path: str, rounds: str = "3", *patterns: str) -> None:
         if is_chosen("history"):
             with tempfile.TemporaryDirectory(dir=directory) as scratch:
                 measure_history(Round("t", True, Path(scratch)))
+        if is_chosen("topics"):
+            with tempfile.TemporaryDirectory(dir=directory) as scratch:
+                measure_many_topics(Round("", True, Path(scratch)))
         if is_chosen("widest"):
             create(directory, TOPICS[0])
             with tempfile.TemporaryDirectory(dir=directory) as scratch:

@@ -16,17 +16,28 @@ use crate::format::names::INTERNAL_TOPICS;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::jobs::compare::{Compared, compare};
+use crate::jobs::removals::Removed;
+use crate::jobs::selection::is_service_topic;
 use crate::log::gap::Gap;
 use crate::units::printable::escape_json;
 
 pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<ExitCode> {
+    let mut of_services = BTreeSet::new();
     let [a, b] = sources.each_ref().map(|fs| {
         let mut all = named::partitions(&fs.source, &args.partitions);
         all.retain(|_, partition| {
             !args.partitions.is_empty() || !INTERNAL_TOPICS.contains(&partition.name.topic.as_str())
         });
+        let left_out = all.extract_if(.., |_, partition| {
+            args.partitions.is_empty() && is_service_topic(&partition.name.topic)
+        });
+        of_services.extend(left_out.map(|(_, partition)| partition.name.topic.clone()));
         all
     });
+    if !of_services.is_empty() {
+        let names = Vec::from_iter(of_services).join(", ");
+        eprintln!("topicfs: a service's own topics are compared only if they are named: {names}");
+    }
     named::check(&args.partitions, &a.keys().chain(b.keys()))?;
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
     let common: Vec<_> = a.keys().filter(|name| b.contains_key(*name)).collect();
@@ -67,11 +78,11 @@ fn source_gaps(fs: &Fs, partitions: &Partitions, args: &DiffArgs) -> Vec<Gap> {
     of_topics.chain(tree.listing_gaps(&is_whole)).chain(tree.archive_gaps().to_vec()).collect()
 }
 
-fn describe(Compared { records: [a, b], difference, gaps }: &Compared) -> (String, Value) {
+fn describe(Compared { records: [a, b], difference, removed, gaps }: &Compared) -> (String, Value) {
     let is_whole = !gaps.iter().any(Gap::is_fault);
     let text = match difference {
         _ if !is_whole => "not compared, since records are missing".to_owned(),
-        None => format!("equal, {}", counted(*a, "record")),
+        None => format!("equal, {}{}", counted(*a, "record"), describe_removed(removed)),
         Some(offsets) => {
             let [in_a, in_b] = offsets.map(|offset| {
                 offset.map_or_else(|| "the end".to_owned(), |offset| format!("offset {offset}"))
@@ -84,8 +95,18 @@ fn describe(Compared { records: [a, b], difference, gaps }: &Compared) -> (Strin
     };
     (
         text,
-        json!({"equal": is_whole.then_some(difference.is_none()), "records": [a, b], "first_difference": difference}),
+        json!({"equal": is_whole.then_some(difference.is_none()), "records": [a, b], "first_difference": difference, "removed": removed}),
     )
+}
+
+fn describe_removed(removed: &[Removed; 2]) -> String {
+    let mut text = String::new();
+    for (side, removed) in ["A", "B"].into_iter().zip(removed) {
+        for (cause, count) in [("retention", removed.retention), ("compaction", removed.compaction)] {
+            text.extend((count > 0).then(|| format!("; {cause} has removed {count} from {side}")));
+        }
+    }
+    text
 }
 
 fn print(format: ReportFormat, name: &str, (text, mut json): (String, Value)) {

@@ -14,6 +14,7 @@ use super::status::FOUND_WRONG;
 use super::{local_time, own};
 use crate::config::Config;
 use crate::fs::names::time_names::{Clock, argument};
+use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
 use crate::jobs::restore::plan::{Plan, Request, Restore, TopicPlan};
 use crate::jobs::selection::Selection;
@@ -43,13 +44,13 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
             bail!("nothing is changed");
         }
         if args.execute {
-            restore.execute(&plan)
+            restore.execute(plan)
         } else {
-            Ok(Outcome { faults: plan.faults.into_iter().collect(), ..Outcome::default() })
+            Ok(Outcome { faults: plan.faults.into_iter().chain(plan.unread).collect(), ..Outcome::default() })
         }
     });
     interruption.obey();
-    let Outcome { records, groups, faults } = outcome?;
+    let Outcome { records, groups, faults, steps } = outcome?;
     print_faults("not restored", &faults);
     if args.execute {
         eprintln!(
@@ -58,6 +59,10 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
             counted(groups, "group"),
             begun.elapsed().as_secs_f64()
         );
+        println!("next steps:");
+        for (number, step) in (1..).zip(steps) {
+            println!("{number}. {step}");
+        }
     } else {
         eprintln!("topicfs: nothing is changed; --execute performs this plan");
     }
@@ -84,21 +89,23 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
         resume: args.resume,
         restores_groups: !args.no_groups,
         registers_schemas: args.register_schemas,
-        allows_expired: args.allow_expired,
+        restores_acls: args.acls,
+        allows_expired: (!args.allow_expired.is_empty())
+            .then(|| Selection::new(&args.allow_expired, &[]))
+            .transpose()?,
         offsets_file: args.offsets_file.clone(),
     })
 }
 
 fn print_plan(plan: &Plan) {
-    let row = |TopicPlan { source, name, description, target, extent, .. }: &TopicPlan| {
-        let configs: Vec<_> = target.configs.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let row = |topic @ TopicPlan { source, name, description, target, .. }: &TopicPlan| {
         vec![
             if source.topic == *name { name.clone() } else { format!("{}={name}", source.topic) },
             if target.present_partitions.is_some() { "fill" } else { "create" }.to_owned(),
             description.partitions.to_string(),
             cell(target.replicas),
-            extent.offsets.to_string(),
-            configs.join(" "),
+            topic.offsets().to_string(),
+            listed(&target.configs),
         ]
     };
     result_bytes(columns::table(
@@ -108,7 +115,16 @@ fn print_plan(plan: &Plan) {
     for (group, offsets) in plan.groups() {
         println!("the group {group} gets {}", counted(offsets, "offset"));
     }
-    for TopicPlan { name, source, extent, conflicts, .. } in &plan.topics {
+    for TopicPlan { name, source, target, extent, conflicts, .. } in &plan.topics {
+        if !target.loading.is_empty() {
+            println!("{name}: during the load it has {}", listed(&target.loading));
+        }
+        if extent.overdue > 0 {
+            println!(
+                "{name}: retention may delete {} that had passed its limit in the source too",
+                counted(extent.overdue, "record")
+            );
+        }
         if source.bounds.has_end() {
             println!(
                 "{name}: --to leaves out {} behind a newer one",
@@ -118,5 +134,11 @@ fn print_plan(plan: &Plan) {
         for conflict in conflicts.iter().filter(|_| plan.obstacles.is_empty()) {
             println!("{name}: the schema {} will be registered, and values get its new id", conflict.id);
         }
+    }
+    for acl in &plan.acls {
+        println!("a new ACL: {acl}");
+    }
+    for question in &plan.unchecked {
+        println!("not known beforehand: {question}");
     }
 }

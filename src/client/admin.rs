@@ -1,18 +1,16 @@
-//! Configurations of topics, sizes of replicas, and new topics.
+//! Configurations of topics, and sizes of replicas.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::{
-    CreateTopicsRequest, DescribeConfigsRequest, DescribeConfigsResponse, DescribeLogDirsRequest,
-    DescribeLogDirsResponse,
+    DescribeConfigsRequest, DescribeConfigsResponse, DescribeLogDirsRequest, DescribeLogDirsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
-use super::error::{ClientError, ErrorKind, check, check_explained, unanswered};
+use super::error::{ClientError, check, check_explained, unanswered};
 use super::metadata::{BrokerId, Metadata};
 use super::partial::Partial;
 use crate::units::TopicPartition;
@@ -102,11 +100,16 @@ impl Cluster {
         Ok(all)
     }
 
-    /// Returns the configuration of a topic as each broker knows it. They learn of a change one by one.
-    pub(crate) fn configs_at_each_broker(&self, topic: &str) -> Result<Partial<Vec<Config>>, ClientError> {
-        let request = DescribeConfigsRequest::default().with_resources(vec![resource(topic)]);
+    /// Returns the configurations of topics as each broker knows them. Brokers learn of a change one by one.
+    pub(crate) fn configs_at_each_broker(
+        &self,
+        topics: &[&str],
+    ) -> Result<Partial<(String, Vec<Config>)>, ClientError> {
+        let request =
+            DescribeConfigsRequest::default().with_resources(topics.iter().copied().map(resource).collect());
         self.each_broker("DescribeConfigs", |attempt, broker| {
-            self.ask(attempt, broker, &request)?.results.into_iter().map(configs_in).collect()
+            let results = self.ask(attempt, broker, &request)?.results.into_iter();
+            results.map(|result| Ok((result.resource_name.to_string(), configs_in(result)?))).collect()
         })
     }
 
@@ -144,59 +147,6 @@ impl Cluster {
         let request = DescribeLogDirsRequest::default().with_topics(None);
         self.repeat(self.deadline(), |attempt| replicas(self.ask(attempt, broker, &request)?))
             .map_err(|error| error.in_request("DescribeLogDirs", None))
-    }
-
-    /// Creates a topic. Without a number of partitions or replicas, the broker's defaults apply, which needs
-    /// Kafka 2.4.
-    ///
-    /// # Errors
-    /// If the broker refuses it, for example with `TOPIC_ALREADY_EXISTS`.
-    pub fn create_topic(
-        &self,
-        topic: &str,
-        partitions: Option<i32>,
-        replicas: Option<i16>,
-        configs: &[(&str, &str)],
-    ) -> Result<(), ClientError> {
-        self.request_topic(topic, partitions, replicas, configs, Intent::Change).map(drop)
-    }
-
-    /// Like [`Self::create_topic`]. From Kafka 2.4 on, it returns the topic's whole configuration to a user who may see that.
-    pub(crate) fn request_topic(
-        &self,
-        topic: &str,
-        partitions: Option<i32>,
-        replicas: Option<i16>,
-        configs: &[(&str, &str)],
-        intent: Intent,
-    ) -> Result<BTreeMap<String, String>, ClientError> {
-        let configs = configs.iter().map(|(name, value)| {
-            CreatableTopicConfig::default()
-                .with_name(StrBytes::from_string((*name).to_owned()))
-                .with_value(Some(StrBytes::from_string((*value).to_owned())))
-        });
-        let wanted = CreatableTopic::default()
-            .with_name(StrBytes::from_string(topic.to_owned()).into())
-            .with_num_partitions(partitions.unwrap_or(-1))
-            .with_replication_factor(replicas.unwrap_or(-1))
-            .with_configs(configs.collect());
-        let timeout_ms = i32::try_from(self.timeout().as_millis()).unwrap_or(i32::MAX);
-        let request = CreateTopicsRequest::default()
-            .with_topics(vec![wanted])
-            .with_timeout_ms(timeout_ms)
-            .with_validate_only(intent == Intent::Validate);
-        let created = self.repeat(self.deadline(), |attempt| {
-            let answer = self.ask(attempt, controller(&attempt.metadata), &request)?;
-            let result = answer.topics.first().ok_or_else(unanswered)?;
-            // After a time-out the controller goes on creating the topic, and would refuse a second request.
-            check_explained(result.error_code, result.error_message.as_deref())
-                .map_err(|error| if error.kind() == ErrorKind::TimedOut { error.lasting() } else { error })?;
-            let configs = result.configs.iter().flatten();
-            Ok(configs
-                .filter_map(|one| Some((one.name.to_string(), one.value.as_ref()?.to_string())))
-                .collect())
-        });
-        created.map_err(|error| error.in_request("CreateTopics", Some(&topic)))
     }
 }
 

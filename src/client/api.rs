@@ -8,17 +8,19 @@ use std::ops::RangeInclusive;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
-    CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
+    CreateAclsRequest, CreateAclsResponse, CreatePartitionsRequest, CreatePartitionsResponse,
+    CreateTopicsRequest, CreateTopicsResponse, DescribeAclsRequest, DescribeAclsResponse,
     DescribeConfigsRequest, DescribeConfigsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
     DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeProducersRequest, DescribeProducersResponse,
     DescribeTransactionsRequest, DescribeTransactionsResponse, FetchRequest, FetchResponse,
-    FindCoordinatorRequest, FindCoordinatorResponse, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse, InitProducerIdRequest, InitProducerIdResponse, ListGroupsRequest,
-    ListGroupsResponse, ListOffsetsRequest, ListOffsetsResponse, ListTransactionsRequest,
-    ListTransactionsResponse, MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-    ProduceRequest, ProduceResponse, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
-    SaslHandshakeResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+    FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest, HeartbeatResponse,
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, InitProducerIdRequest,
+    InitProducerIdResponse, ListGroupsRequest, ListGroupsResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListTransactionsRequest, ListTransactionsResponse, MetadataRequest, MetadataResponse,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest, ProduceResponse,
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
+    ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 
@@ -91,10 +93,11 @@ apis! {
     FetchRequest => FetchResponse: "Fetch", 1, 4..=12, 8;
     ListOffsetsRequest => ListOffsetsResponse: "ListOffsets", 2, 1..=10, 3, versions by list_offsets_versions;
     // In versions before 4, asking for a topic may create it.
-    MetadataRequest => MetadataResponse: "Metadata", 3, 4..=12, 6, cluster in cluster_id;
+    MetadataRequest => MetadataResponse: "Metadata", 3, 4..=12, 6, versions by metadata_versions, cluster in cluster_id;
     OffsetCommitRequest => OffsetCommitResponse: "OffsetCommit", 8, 2..=9, 4;
     OffsetFetchRequest => OffsetFetchResponse: "OffsetFetch", 9, 2..=8, 4, versions by offset_fetch_versions;
     FindCoordinatorRequest => FindCoordinatorResponse: "FindCoordinator", 10, 1..=3, 2;
+    HeartbeatRequest => HeartbeatResponse: "Heartbeat", 12, 0..=4, 2;
     DescribeGroupsRequest => DescribeGroupsResponse: "DescribeGroups", 15, 0..=6, 2;
     ListGroupsRequest => ListGroupsResponse: "ListGroups", 16, 0..=5, 2;
     ApiVersionsRequest => ApiVersionsResponse: "ApiVersions", 18, 0..=3, 2;
@@ -102,6 +105,8 @@ apis! {
     InitProducerIdRequest => InitProducerIdResponse: "InitProducerId", 22, 0..=5, 1;
     // Before version 3 only brokers may send it.
     OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse: "OffsetForLeaderEpoch", 23, 3..=4, 2;
+    DescribeAclsRequest => DescribeAclsResponse: "DescribeAcls", 29, 1..=3, 1;
+    CreateAclsRequest => CreateAclsResponse: "CreateAcls", 30, 1..=3, 1;
     DescribeConfigsRequest => DescribeConfigsResponse: "DescribeConfigs", 32, 1..=4, 2;
     DescribeLogDirsRequest => DescribeLogDirsResponse: "DescribeLogDirs", 35, 1..=4, 1;
     CreatePartitionsRequest => CreatePartitionsResponse: "CreatePartitions", 37, 0..=3, 1;
@@ -124,6 +129,7 @@ pub(super) const fn writes(api_key: i16) -> bool {
     matches!(
         api_key,
         ProduceRequest::KEY
+            | CreateAclsRequest::KEY
             | CreateTopicsRequest::KEY
             | InitProducerIdRequest::KEY
             | OffsetCommitRequest::KEY
@@ -135,6 +141,15 @@ pub(super) const fn writes(api_key: i16) -> bool {
 /// Has room for the message of an error in each partition.
 fn produce_answer_len(request: &ProduceRequest) -> usize {
     request.topic_data.iter().map(|topic| 32 + topic.name.len() + 128 * topic.partition_data.len()).sum()
+}
+
+/// Only these versions tell the user's rights on the cluster.
+fn metadata_versions(request: &MetadataRequest) -> RangeInclusive<i16> {
+    if request.include_cluster_authorized_operations {
+        8..=10
+    } else {
+        MetadataRequest::OLDEST..=MetadataRequest::NEWEST
+    }
 }
 
 fn list_offsets_versions(request: &ListOffsetsRequest) -> RangeInclusive<i16> {

@@ -3,8 +3,6 @@
 //! Every broker lists the groups that it coordinates, so `FindCoordinator` is not needed. That request would
 //! create `__consumer_offsets` in a cluster without groups.
 
-use std::collections::HashMap;
-
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{GroupId, ListGroupsRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::StrBytes;
@@ -12,6 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::{Attempt, Cluster};
 use super::error::{ClientError, ErrorKind, check, unanswered};
 use super::metadata::BrokerId;
+use super::named::ByName;
 use super::partial::Partial;
 use crate::units::{LeaderEpoch, Offset, TopicPartition};
 
@@ -19,7 +18,7 @@ use crate::units::{LeaderEpoch, Offset, TopicPartition};
 const GROUPS_PER_REQUEST: usize = 250;
 
 /// A coordinator's result for each group, by group name.
-pub(super) type ByGroup<T> = HashMap<String, Result<T, ClientError>>;
+pub(super) type ByGroup<T> = ByName<T>;
 
 /// A group as its coordinator lists it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -177,22 +176,7 @@ impl Cluster {
         groups: &[&Group],
         ask: impl Fn(&Attempt, &[&Group]) -> Result<ByGroup<T>, ClientError>,
     ) -> Vec<Result<T, ClientError>> {
-        let (mut results, mut open) = (ByGroup::new(), groups.to_vec());
-        let finished = self.repeat(self.deadline(), |attempt| {
-            let answers = ask(attempt, &open)?.into_iter();
-            results
-                .extend(answers.map(|(name, one)| (name, one.map_err(|error| attempt.name_broker(error)))));
-            let passing =
-                |group: &Group| results.get(&group.name)?.as_ref().err().filter(|error| error.is_passing());
-            open.retain(|group| passing(group).is_some());
-            open.first().and_then(|group| passing(group)).cloned().map_or(Ok(()), Err)
-        });
-        let unknown = finished.err().unwrap_or_else(unanswered);
-        let results = groups.iter().map(|group| {
-            let result = results.remove(&group.name).unwrap_or_else(|| Err(unknown.clone()));
-            result.map_err(|error| error.in_request(api, Some(&group.name)))
-        });
-        results.collect()
+        self.about_each(api, groups, |group| &group.name, ask)
     }
 }
 

@@ -23,7 +23,9 @@
 //! | `offsets`, `epochs` | the start and the end of partitions, offsets by time, and the ends of leader epochs |
 //! | `fetch`, `session` | record batches, and fetch sessions |
 //! | `targets` | requests about many partitions of one broker |
-//! | `admin`, `altering` | configurations of topics, sizes of replicas, new topics; changes of topics |
+//! | `admin`, `altering` | configurations of topics, sizes of replicas; new topics, and changes of topics |
+//! | `acls`, `rights` | the cluster's ACLs; what the user may do |
+//! | `named` | requests about many topics or groups |
 //! | `groups`, `descriptions`, `streams`, `transactions` | what the coordinators know |
 //! | `commits` | moves the offsets of a group |
 //! | `produce` | writes batches |
@@ -37,6 +39,7 @@
 //! | `buffers` | reuses the memory of large answers |
 //! | `frames`, `decode` | requests and answers as bytes; bounds on the lengths in answers |
 
+mod acls;
 mod admin;
 mod altering;
 mod any_broker;
@@ -58,6 +61,7 @@ mod groups;
 mod login;
 mod metadata;
 mod mismatch;
+mod named;
 mod node;
 mod offsets;
 mod options;
@@ -67,6 +71,7 @@ mod produce;
 mod properties;
 mod reach;
 mod registry;
+mod rights;
 mod security;
 mod session;
 mod settings;
@@ -92,12 +97,14 @@ pub use settings::{Settings, SettingsError};
 pub use traffic::Traffic;
 pub use transactions::{ActiveProducer, Transaction};
 
+pub(crate) use acls::Acl;
 pub(crate) use admin::Intent;
-pub(crate) use altering::ConfigChanges;
+pub(crate) use altering::{ConfigChanges, GrantedTopic, WantedTopic};
 pub(crate) use buffers::{accept_buffers_up_to, reuse_buffers, share_buffer, take_buffer};
 pub(crate) use epochs::EpochEnd;
 pub(crate) use produce::Produced;
 pub(crate) use properties::is_client_file;
 pub(crate) use registry::{Api, ApicurioId, Registry};
+pub(crate) use rights::{Operation, Rights};
 pub(crate) use session::FetchSession;
 pub(crate) use targets::{FetchPosition, Target};

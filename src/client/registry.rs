@@ -58,6 +58,7 @@ pub(super) struct Server {
 #[derive(Clone, Copy)]
 struct Request<'a> {
     api: Api,
+    method: &'a str,
     path: &'a str,
     json: Option<&'a str>,
 }
@@ -93,13 +94,14 @@ impl Registry {
     /// # Errors
     /// If no server answers. The message names the last one.
     pub(crate) fn get(&self, api: Api, path: &str, timeout: Duration) -> Result<(u16, Vec<u8>), String> {
-        self.request(api, path, None, timeout)
+        self.request(api, "GET", path, None, timeout)
     }
 
-    /// Like [`Self::get`], but posts `json` if there is one. The request must do no harm if it is repeated.
+    /// Like [`Self::get`], with any method and a body. The request must do no harm if it is repeated.
     pub(crate) fn request(
         &self,
         api: Api,
+        method: &str,
         path: &str,
         json: Option<&str>,
         timeout: Duration,
@@ -110,7 +112,7 @@ impl Registry {
             let mut attempts = 0;
             loop {
                 attempts += 1;
-                match self.ask_servers(Request { api, path, json }, deadline, attempts) {
+                match self.ask_servers(Request { api, method, path, json }, deadline, attempts) {
                     Err(failure) if pauses.sleep_after(&failure, deadline) => {}
                     result => return result,
                 }
@@ -183,7 +185,9 @@ impl Server {
         // Karapace lists all schemas in one answer.
         let limit =
             if request.path.starts_with("schemas?") { http::LISTING_LIMIT } else { http::DOCUMENT_LIMIT };
-        let ask = |root: &Endpoint| root.request(request.path, headers, request.json, limit, deadline);
+        let ask = |root: &Endpoint| {
+            root.request(request.method, request.path, headers, request.json, limit, deadline)
+        };
         let Some(newer) = self.newer_confluent.as_ref().filter(|_| request.api == Api::Confluent) else {
             return ask(self.root(request.api));
         };

@@ -34,6 +34,7 @@ mod yaml;
 use std::path::{Path, PathBuf};
 
 use crate::fs::names::suggest::near;
+use crate::fs::options::topic_options::{TopicChoices, TopicRule};
 use crate::fs::options::{Access, Options};
 
 pub use keys::help;
@@ -148,6 +149,13 @@ impl Config {
         for (key, input) in words.settings {
             let message = key.assign(&mut config, &input.value());
             message.map_err(|message| ConfigError::CommandLine { option: input.shown(key), message })?;
+        }
+        for (pattern, key, input) in words.rules {
+            let mut choices = TopicChoices::default();
+            let option = input.shown(keys::AnyKey::Topic(key));
+            let message = key.kind.assign(&mut choices, &input.value(), &config.options.formats);
+            message.map_err(|message| ConfigError::CommandLine { option, message })?;
+            config.options.topics.push(TopicRule { pattern, choices });
         }
         client::anchor_paths(&mut config, Path::new(""));
         let from_source = config.mount.allow_other;

@@ -513,3 +513,14 @@ fn many_rules_are_loaded_and_only_the_matching_ones_apply() {
         "{refused}"
     );
 }
+
+#[test]
+fn an_option_for_some_topics_wins_over_one_for_all() {
+    let load = |text: &str| Config::load(None, &[text.to_owned()], Caller::Person);
+    let options =
+        load("pay*:retention.ms=-1,retention.ms=5,x-ray:cleanup.policy=compact:delete").unwrap().options;
+    assert_eq!(["payments", "orders"].map(|topic| options.of_topic(topic).retention_ms), [-1, 5]);
+    assert!(options.of_topic("x-ray").cleanup_policy.has_compact());
+    assert!(load("t:cache_age=1h").unwrap_err().to_string().contains("single topics"));
+    assert!(load("t:retention.ms=soon").is_err());
+}

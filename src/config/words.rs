@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::keys::{self, AnyKey};
+use super::keys::{self, AnyKey, Key};
 use super::value::Value;
 use super::{ConfigError, suggestion};
+use crate::fs::options::topic_options::{TopicChoices, TopicPattern};
 use crate::view::formats::format::{Formats, NameError};
 use crate::view::formats::template::Template;
 
@@ -73,6 +74,8 @@ pub(super) struct ParsedOptions {
     /// The names and templates of `-o formats=`.
     pub(super) formats: Vec<(String, Template)>,
     pub(super) settings: Vec<(AnyKey, OptionValue)>,
+    /// The options of the form `TOPIC:NAME=VALUE`.
+    pub(super) rules: Vec<(TopicPattern, &'static Key<TopicChoices>, OptionValue)>,
 }
 
 /// The value of an `-o` option; `None` if there was no `=`.
@@ -109,11 +112,18 @@ fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), Conf
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (word, None),
     };
+    let error =
+        |message: String| ConfigError::CommandLine { option: word.escape_debug().to_string(), message };
+    if let Some((topics, name)) = name.split_once(':')
+        && let Some(key) = AnyKey::find(name)
+    {
+        let option = format!("{topics}:{name}").escape_debug().to_string();
+        return add_for_topics(words, topics, key, value)
+            .map_err(|message| ConfigError::CommandLine { option, message });
+    }
     if is_ignored(name, value.is_some(), caller) {
         return Ok(());
     }
-    let error =
-        |message: String| ConfigError::CommandLine { option: word.escape_debug().to_string(), message };
     match (name, value) {
         ("config", Some(path)) => words.config_file = Some(PathBuf::from(path)),
         ("log_file", Some(path)) => words.log_file = Some(PathBuf::from(path)),
@@ -145,6 +155,23 @@ fn add(words: &mut ParsedOptions, word: &str, caller: Caller) -> Result<(), Conf
                 return Err(ConfigError::CommandLine { option, message });
             }
         },
+    }
+    Ok(())
+}
+
+fn add_for_topics(
+    words: &mut ParsedOptions,
+    topics: &str,
+    key: AnyKey,
+    value: Option<String>,
+) -> Result<(), String> {
+    let pattern = TopicPattern::parse(topics)?;
+    match key {
+        AnyKey::Topic(key) => words.rules.push((pattern, key, OptionValue(value))),
+        AnyKey::Mount(_) if key.name() == "omit_config" => {
+            words.settings.push((key, OptionValue(value.map(|name| format!("{topics}:{name}")))));
+        }
+        AnyKey::Mount(_) => return Err("this option can't be set for single topics".to_owned()),
     }
     Ok(())
 }

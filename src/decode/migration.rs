@@ -110,12 +110,8 @@ impl UsedIds {
         }
     }
 
-    /// Fails if [`Self::register`] can't settle a conflict.
-    pub(crate) fn check(&self, registration: &Registration<'_>, id: SchemaId) -> Result<(), String> {
-        registration.check(id, &subject(&self.source.topic, id.part))
-    }
-
-    /// Registers the schemas of values, and checks that the destination gives them back under their new ids.
+    /// Registers the schemas of values, and checks that the destination gives them back under their new ids. A registration
+    /// that only validates gives the id 0 to those that the destination lacks.
     pub(crate) fn register(
         &self,
         registration: &Registration<'_>,
@@ -125,13 +121,14 @@ impl UsedIds {
         let [old, new] = [&self.source, &self.destination].map(|side| subject(&side.topic, Part::Value));
         let mut new_ids = NewIds::default();
         for (id, number) in ids.iter().zip(registration.register(&ids, [&old, &new])?) {
+            let is_guid = matches!(id.kind, IdKind::Guid | IdKind::GuidPrefix);
+            let Some(number) = number else {
+                new_ids.0.extend((!is_guid).then_some((*id, 0)));
+                continue;
+            };
             let number = u32::try_from(number).map_err(|_| format!("the new id {number} is too large"))?;
             // A GUID is a hash of its schema.
-            let new_id = if matches!(id.kind, IdKind::Guid | IdKind::GuidPrefix) {
-                *id
-            } else {
-                SchemaId { number: number.into(), ..*id }
-            };
+            let new_id = if is_guid { *id } else { SchemaId { number: number.into(), ..*id } };
             if self.conflict(new_id, &self.proven.read()[id])?.is_some() {
                 return Err(format!(
                     "the schema {id} is registered, but the destination doesn't give it back as {new_id}"

@@ -1,23 +1,28 @@
 //! Compares the committed records of two sources, whatever their offsets and batches are.
 //!
-//! Both sources are read side by side, each into one hash for each partition. Only partitions that differ are read again, to find
-//! the place.
+//! Both sources are read side by side, each into one hash for each partition. Only partitions that differ are read again, to see
+//! whether retention or compaction is the cause, and otherwise to find the place.
 
+use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
-use std::hash::{Hash, Hasher};
+use std::hash::Hasher;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
+use anyhow::anyhow;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-use crate::format::record::Record;
+use super::alignment::hash;
+use super::cleanup::Cleanup;
+use super::descriptions::describe;
+use super::removals::{self, Removed};
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::gap::Gap;
+use crate::log::gap::{Cause, Gap};
 use crate::log::side_by_side::Crew;
 use crate::reader::piece::{Piece, Turn};
-use crate::reader::plan::{self, Wanted, count};
+use crate::reader::plan::{self, Plan, Wanted, count};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::stretch;
 use crate::reader::work::{InBatch, Order, Work};
@@ -35,6 +40,7 @@ pub(crate) struct Compared {
     pub(crate) records: [u64; 2],
     /// The offsets of the first records that differ. A source that has ended has none.
     pub(crate) difference: Option<[Option<Offset>; 2]>,
+    pub(crate) removed: [Removed; 2],
     pub(crate) gaps: Vec<Gap>,
 }
 
@@ -71,17 +77,82 @@ pub(crate) fn compare(
         scope.spawn(|| others = read(sources[1], second));
         read(sources[0], first)
     });
-    let digests: Vec<_> = pairs.iter().zip(own.into_iter().zip(others).map(<[Digest; 2]>::from)).collect();
-    let conclude = |(pair, [a, b]): &(&[Arc<PartitionView>; 2], [Digest; 2])| {
-        let gaps = [&a.gaps[..], &b.gaps].concat();
-        let differs = a.hasher.finish128() != b.hasher.finish128() && !gaps.iter().any(Gap::is_fault);
-        let difference =
-            differs.then(|| first_difference(pair, [a.offsets.clone(), b.offsets.clone()])).transpose()?;
-        anyhow::Ok(Compared { records: [a.records, b.records], difference, gaps })
-    };
     let mut all = Vec::new();
-    Crew::of(8).each(&digests, conclude, |compared| compared.map(|compared| all.push(compared)))?;
+    let mut unequal = Vec::new();
+    for (lane, (a, b)) in own.into_iter().zip(others).enumerate() {
+        let gaps = [a.gaps, b.gaps].concat();
+        let is_damaged = gaps.iter().any(|gap| gap.is_fault() && gap.cause() != Cause::Deleted);
+        unequal.extend(
+            (a.hasher.finish128() != b.hasher.finish128() && !is_damaged)
+                .then_some((lane, [a.offsets, b.offsets])),
+        );
+        all.push(Compared {
+            records: [a.records, b.records],
+            difference: None,
+            removed: Default::default(),
+            gaps,
+        });
+    }
+    examine(sources, pairs, unequal, &mut all, observer)?;
     Ok(all)
+}
+
+/// Reads the `unequal` pairs again. Each comes with its index and the offsets that were hashed.
+fn examine(
+    sources: [&Fs; 2],
+    pairs: &[[Arc<PartitionView>; 2]],
+    unequal: Vec<(usize, [Range<Offset>; 2])>,
+    all: &mut [Compared],
+    observer: Observer<'_>,
+) -> anyhow::Result<()> {
+    let [first, second] = [0, 1]
+        .map(|side| plan_again(sources[side], unequal.iter().map(|(lane, _)| &pairs[*lane][side]), observer));
+    let mut open = unequal.into_iter().zip(first?.into_iter().zip(second?));
+    Crew::of(8).in_order(
+        || (),
+        |()| open.next(),
+        |(), ((lane, offsets), ((a, of_a), (b, of_b)))| {
+            let tally = removals::explain(&[a, b], [of_a, of_b])?;
+            let difference = tally.is_none().then(|| first_difference(&pairs[lane], offsets)).transpose()?;
+            anyhow::Ok((lane, tally, difference))
+        },
+        |result| {
+            let (lane, tally, difference) = result?;
+            let compared = &mut all[lane];
+            compared.difference = difference.filter(|_| !compared.gaps.iter().any(Gap::is_fault));
+            if let Some(tally) = tally {
+                compared.records = tally.records;
+                compared.removed = tally.removed;
+                compared.gaps.retain(|gap| gap.cause() != Cause::Deleted);
+            }
+            Ok(())
+        },
+    )
+}
+
+/// Returns the current offsets of partitions, each with the cleanup of its topic.
+fn plan_again<'a>(
+    fs: &Fs,
+    views: impl Iterator<Item = &'a Arc<PartitionView>>,
+    observer: Observer<'_>,
+) -> anyhow::Result<Vec<(Plan, Cleanup)>> {
+    let wanted: Vec<_> = views.map(committed).collect();
+    let topics = Vec::from_iter(
+        wanted.iter().map(|one| one.view.partition.name.topic.as_str()).collect::<BTreeSet<_>>(),
+    );
+    let descriptions = describe(fs, &topics).all;
+    let cleanups: HashMap<_, _> = topics.into_iter().zip(descriptions.iter().map(Cleanup::of)).collect();
+    if fs.source.services().brokers.is_some() && cleanups.values().any(Option::is_none) {
+        observer.warn("without the right DESCRIBE_CONFIGS, retention and compaction look like a difference");
+    }
+    let mut plans = Vec::new();
+    for planned in plan::plan_anew(fs, &wanted) {
+        let planned = planned.map_err(|gap| anyhow!("{gap}"))?;
+        let cleanup = cleanups[planned.snapshot.partition.name.topic.as_str()].unwrap_or_default();
+        plans.push((planned, cleanup));
+    }
+    stretch::prepare(plans.iter().map(|(planned, _)| (&planned.snapshot, planned.offsets.clone())))?;
+    Ok(plans)
 }
 
 /// The records that a restore would take.
@@ -108,13 +179,6 @@ fn first_difference(
             return Ok(windows.map(|window| window.get(equal).map(|(offset, _)| *offset)));
         }
     }
-}
-
-fn hash(record: &Record<'_>) -> u128 {
-    let mut hasher = SipHasher13::new();
-    (record.timestamp, record.key, record.value).hash(&mut hasher);
-    record.headers.iter().for_each(|header| (header.name, header.value).hash(&mut hasher));
-    hasher.finish128().as_u128()
 }
 
 impl<'a> Digests<'a> {

@@ -12,6 +12,7 @@ use crate::fs::appending::topics::cluster_of;
 use crate::fs::appending::{chosen_config, replicas_warning};
 use crate::fs::mounted::Fs;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::fs::options::topic_options::TopicPattern;
 use crate::jobs::refused_configs;
 use crate::log::append::config::LogConfig;
 use crate::log::append::owned::OwnedDirectory;
@@ -188,7 +189,7 @@ impl<'a> Destination<'a> {
     pub(crate) fn create(&self, new: &NewTopic<'_>) -> anyhow::Result<()> {
         if let Some(remote) = &self.cluster {
             let configs = new.configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            let configs: Vec<_> = configs.filter(|(name, _)| !self.omits(name)).collect();
+            let configs: Vec<_> = configs.filter(|(name, _)| !self.omits(new.name, name)).collect();
             let validate = |configs: &[(&str, &str)]| {
                 remote
                     .cluster
@@ -220,8 +221,13 @@ impl<'a> Destination<'a> {
     }
 
     /// Whether the user wants a cluster's own default for this setting of a topic.
-    pub(super) fn omits(&self, config: &str) -> bool {
-        self.config.options.omitted_configs.iter().any(|name| name == config)
+    pub(super) fn omits(&self, topic: &str, config: &str) -> bool {
+        self.config.options.omitted_configs.iter().any(|entry| match entry.split_once(':') {
+            Some((topics, name)) => {
+                name == config && TopicPattern::parse(topics).is_ok_and(|topics| topics.matches(topic))
+            }
+            None => entry == config,
+        })
     }
 
     /// Returns the directories of a topic's partitions.

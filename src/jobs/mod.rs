@@ -6,6 +6,8 @@
 //! | `restore` | plans and performs a restore |
 //! | `copy` | transfers the records of one topic, also for a restore |
 //! | `compare` | compares the committed records of two sources |
+//! | `alignment` | pairs the equal records of two logs with different offsets |
+//! | `cleanup`, `removals` | what Kafka may remove from a topic; tells that from a difference |
 //! | `stream` | gives the records that the flags of `cat` and `tail` choose |
 //! | `splits` | divides topics into pieces for other processes |
 //! | `bookmark` | remembers how far a command has printed |
@@ -17,8 +19,10 @@
 //! | `refused_configs` | names the settings of a topic that a cluster refuses |
 //! | `observer`, `status`, `faults` | warnings and progress; the exit status for a gap; counts the gaps that fail a job |
 
+mod alignment;
 pub(crate) mod backup;
 pub(crate) mod bookmark;
+mod cleanup;
 mod commits;
 pub(crate) mod compare;
 mod continuity;
@@ -29,6 +33,7 @@ mod faults;
 mod handover;
 pub(crate) mod observer;
 mod refused_configs;
+pub(crate) mod removals;
 pub(crate) mod restore;
 pub(crate) mod selection;
 pub(crate) mod splits;

@@ -11,7 +11,6 @@ pub(super) fn explain(
     configs: &[(&str, &str)],
     validate: impl Fn(&[(&str, &str)]) -> Result<(), ClientError>,
 ) -> ClientError {
-    let is_refusal = |error: &ClientError| error.code().is_some_and(|code| REFUSALS.contains(&code));
     if !is_refusal(&error) || configs.is_empty() || validate(&[]).is_err() {
         return error;
     }
@@ -30,4 +29,9 @@ pub(super) fn explain(
         settings.join(", "),
         options.join(",")
     ))
+}
+
+/// Whether the cluster has turned a request down for its content.
+pub(super) fn is_refusal(error: &ClientError) -> bool {
+    error.code().is_some_and(|code| REFUSALS.contains(&code))
 }

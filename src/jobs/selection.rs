@@ -6,6 +6,28 @@ use globset::{Glob, GlobMatcher};
 use crate::format::names::INTERNAL_TOPICS;
 use crate::log::catalog::Tree;
 
+/// The beginnings of the names of topics that a service or an operator fills for one cluster. Other names with underscores, such
+/// as those of ksqlDB and of MSK Connect, have the state of the user's applications.
+const SERVICE_TOPICS: [&str; 17] = [
+    "__amazon_msk_canary",
+    "__CruiseControlMetrics",
+    "__KafkaCruiseControl",
+    "__redpanda.",
+    "__strimzi",
+    "_confluent-command",
+    "_confluent-controlcenter",
+    "_confluent-license",
+    "_confluent-link-metadata",
+    "_confluent-metrics",
+    "_confluent-monitoring",
+    "_confluent-telemetry-metrics",
+    "_confluent-tier-state",
+    "_confluent_balancer_",
+    "_redpanda.",
+    "_redpanda_e2e_probe",
+    "strimzi.cruisecontrol.",
+];
+
 /// Names and patterns. Kafka's internal topics are never selected.
 #[derive(Debug)]
 pub(crate) struct Selection {
@@ -41,6 +63,11 @@ impl Selection {
         INTERNAL_TOPICS.contains(&topic) || self.excluded.iter().any(|name| name.is_match(topic))
     }
 
+    /// Whether the user has named no topic, and so wants the whole cluster.
+    pub(super) const fn is_whole(&self) -> bool {
+        self.named.is_empty()
+    }
+
     /// Whether the user has written this name out.
     pub(super) fn spells(&self, topic: &str) -> bool {
         self.named.iter().any(|name| name.glob().glob() == topic)
@@ -51,6 +78,11 @@ impl Selection {
         let unmatched = self.named.iter().filter(|name| !topics.iter().any(|topic| name.is_match(topic)));
         unmatched.map(|name| name.glob().glob()).collect()
     }
+}
+
+/// Whether a topic belongs to a service, and means nothing in another cluster.
+pub(crate) fn is_service_topic(topic: &str) -> bool {
+    SERVICE_TOPICS.iter().any(|prefix| topic.starts_with(prefix))
 }
 
 /// Returns the topics of a source, without those that have only leftovers such as `0.delete`.

@@ -21,6 +21,9 @@ use crate::units::{Offset, PartitionId};
 
 const VERSION: u64 = 1;
 
+pub(crate) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+
 /// The brokers' defaults that decide which records a topic takes and keeps.
 pub(crate) const INHERITED_CONFIGS: [&str; 10] = [
     "cleanup.policy",
@@ -73,6 +76,9 @@ pub(crate) struct SavedConfigs {
     pub(crate) own: BTreeMap<String, String>,
     /// Those of [`INHERITED_CONFIGS`] that the topic doesn't set.
     pub(crate) inherited: BTreeMap<String, String>,
+    /// The brokers' defaults for replication. Earlier releases would restore `inherited` ones whatever the number of replicas.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) durability: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,18 +157,24 @@ impl SavedConfigs {
                 saved.own.insert(name, value);
             } else if INHERITED_CONFIGS.contains(&name.as_str()) {
                 saved.inherited.insert(name, value);
+            } else if name == MIN_INSYNC_REPLICAS || name == UNCLEAN_ELECTION {
+                saved.durability.insert(name, value);
             }
         }
         saved
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&String> {
-        self.own.get(name).or_else(|| self.inherited.get(name))
+        self.own.get(name).or_else(|| self.inherited.get(name)).or_else(|| self.durability.get(name))
     }
 
     /// The reverse of [`Self::of`].
     pub(crate) fn with_layers(self) -> BTreeMap<String, (String, Layer)> {
-        let inherited = self.inherited.into_iter().map(|(name, value)| (name, (value, Layer::AllBrokers)));
+        let inherited = self
+            .inherited
+            .into_iter()
+            .chain(self.durability)
+            .map(|(name, value)| (name, (value, Layer::AllBrokers)));
         inherited.chain(self.own.into_iter().map(|(name, value)| (name, (value, Layer::Topic)))).collect()
     }
 }

@@ -139,9 +139,10 @@ impl Endpoint {
         self.send(request.body(form.into()).map_err(ureq::Error::from)?, deadline)
     }
 
-    /// Requests a path below this URL, or posts JSON to it.
+    /// Sends a request for a path below this URL.
     pub(crate) fn request(
         &self,
+        method: &str,
         path: &str,
         headers: &[(&str, Secret)],
         json: Option<&str>,
@@ -149,10 +150,9 @@ impl Endpoint {
         deadline: Instant,
     ) -> Result<Response<Vec<u8>>, HttpError> {
         let url = format!("{}/{path}", self.uri.to_string().trim_end_matches('/'));
-        let request = match json {
-            Some(_) => Request::post(url).header(header::CONTENT_TYPE, "application/json"),
-            None => Request::get(url),
-        };
+        let request = Request::builder().method(method).uri(url);
+        let request =
+            if json.is_some() { request.header(header::CONTENT_TYPE, "application/json") } else { request };
         let request =
             headers.iter().fold(request, |request, (name, value)| request.header(*name, value.reveal()));
         let request = request.header(header::ACCEPT, "*/*").body(json.unwrap_or_default().into());
@@ -188,8 +188,11 @@ impl Endpoint {
         deadline: Instant,
     ) -> Result<Response<Vec<u8>>, HttpError> {
         let agent = self.agent(TimeLimit::Deadline(deadline)).map_err(HttpError::Lasting)?;
-        let answer =
-            if request.method() == "GET" { agent.run(request.map(drop)) } else { agent.run(request) };
+        let answer = if matches!(request.method().as_str(), "GET" | "DELETE") {
+            agent.run(request.map(drop))
+        } else {
+            agent.run(request)
+        };
         let (head, mut body) = answer?.into_parts();
         match body.with_config().limit(limit).read_to_vec() {
             Err(ureq::Error::BodyExceedsLimit(_)) => Err(HttpError::Lasting(too_large)),

@@ -125,8 +125,7 @@ fn after_the_loss_of_a_cluster_each_group_gets_each_remaining_record_once() {
     kafka.run(&["leave"]);
     destroy(&mut kafka, old);
 
-    // The cleaner must wait for `diff`.
-    let new = start(&mut kafka, "log.cleaner.backoff.ms=3600000\n");
+    let new = start(&mut kafka, "log.cleaner.backoff.ms=200\n");
     let boot = new.boot("1");
     let session = session.with("NEW", format!("kafka://{}", new.relay("1").address));
     let mut numbers = Numbers::new(1);

@@ -2,11 +2,14 @@
 
 use std::process::Stdio;
 
+use serde_json::Value;
+
 use super::Session;
+use super::restore::PROPERTIES;
 use super::runs::listed;
 use crate::brokers::topics::consume;
 use crate::cli::cookbook::{document, scripts};
-use crate::common::kafka::Kafka;
+use crate::common::kafka::{Broker, Kafka};
 use crate::common::lived_in::{BROKERS, GROUPS, LivedIn, REPARTITION_TOPIC};
 use crate::common::mounted::{has, wait_until};
 use crate::common::process::Run;
@@ -72,9 +75,38 @@ fn check_handover(kafka: &mut Kafka, cluster: &LivedIn, session: &Session) {
     session.says(0, &script, &format!(r#""groups":{},"#, GROUPS - 1));
 }
 
+/// Adds a topic that keeps a week, and takes a run that is a day old. Returns the records that two groups have left.
+fn save_for_drill(kafka: &mut Kafka, boot: &str, session: &Session, save: &str) -> [Value; 2] {
+    kafka.run(&["create", boot, "week", "1:2", "segment.ms=9000000000"]);
+    session.run(&format!(
+        r#"now=$(date +%s); for hours in $(seq 215 -2 25); do echo '{{"timestamp":'$((now - hours * 3600))'000,"value":"v"}}'; done > week
+        topicfs append $OLD week/0/append.jsonl < week; topicfs groups $OLD daily --create --topic week --to 90 --execute
+        BACKUP=drill; topicfs() {{ at -24 topicfs "$@"; }}
+        {save}"#
+    ));
+    remaining(kafka, boot)
+}
+
+fn remaining(kafka: &mut Kafka, boot: &str) -> [Value; 2] {
+    [["transfers", "at-7"], ["week", "daily"]]
+        .map(|[topic, group]| kafka.run(&["consume", boot, topic, group]))
+}
+
+/// The new cluster has a canary of its own. Its retention and its cleaner work during the restore.
+fn check_drill(kafka: &mut Kafka, session: Session, restore: &str, expected: &[Value; 2]) {
+    let broker = Broker::with(kafka, &format!("{PROPERTIES}log.cleaner.backoff.ms=200\n"));
+    broker.start(kafka);
+    let session = session.with("NEW", format!("kafka://{}", broker.boot)).with("BACKUP", "drill");
+    session.run("date | topicfs append --create --partitions 1 $NEW __amazon_msk_canary");
+    session.says(0, restore, "week: retention.ms=604800000 would delete 12 of 96 records");
+    assert!(remaining(kafka, &broker.boot) == *expected);
+    session.run("rm -r state; topicfs restore $BACKUP $NEW --execute --resume; topicfs diff --ignore-offsets $BACKUP $NEW");
+    broker.stop(kafka);
+}
+
 #[test]
 #[ignore = "needs a JVM"]
-fn twenty_runs_in_a_row_are_complete_and_remove_old_ones() {
+fn twenty_runs_in_a_row_are_complete_and_the_drill_passes() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat") && has("faketime")) else { return };
     let cluster = LivedIn::start(&mut kafka);
     let boot = cluster.boot();
@@ -88,10 +120,12 @@ fn twenty_runs_in_a_row_are_complete_and_remove_old_ones() {
     check_restored(&mut kafka, boot, &session);
     session.run(blocks.iter().find(|block| block.contains("--prune")).unwrap());
     assert_eq!(listed(&session, "run"), [18, 19, 20, 21]);
+    let expected = save_for_drill(&mut kafka, boot, &session, blocks[1]);
 
     // Records that Streams has not processed are a loss.
     kafka.run(&["produce", boot, REPARTITION_TOPIC, "5"]);
     kafka.run(&["delete-records", boot, REPARTITION_TOPIC, "-1"]);
     session.says(1, "topicfs backup $OLD b", "no commit shows that Kafka Streams had processed them");
     cluster.stop(&mut kafka);
+    check_drill(&mut kafka, session, blocks[2], &expected);
 }

@@ -14,7 +14,11 @@
 //! | `format` | the files of the first version; `verify` |
 //! | `notes` | the notes that `copy` leaves in a directory |
 //! | `restore`, `drill` | real brokers; `schemas::restoring` has a real registry |
+//! | `plans` | the plan of a restore tells the truth under the rules of managed services |
+//! | `migration`, `proof` | `--resume` and `diff` after retention and compaction |
+//! | `acls` | the ACLs of a cluster, and the rights that a restore needs |
 
+mod acls;
 mod buckets;
 mod crashes;
 mod drill;
@@ -23,7 +27,10 @@ mod history;
 mod law;
 mod lived_in;
 mod losses;
+mod migration;
 mod notes;
+mod plans;
+mod proof;
 mod pruning;
 mod restore;
 mod runs;

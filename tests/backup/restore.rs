@@ -140,8 +140,8 @@ fn records_against_the_configuration(kafka: &mut Kafka, boot: &str, session: &Se
 
 fn a_damaged_backup(kafka: &mut Kafka, boot: &str, session: &Session) {
     session.run("for n in 1 2 3; do add holed $n $n; topicfs backup d b; done; rm b/data/*2/holed-0/*");
-    for flag in ["", "--resume"] {
-        session.says(1, &format!("topicfs restore --execute b $K {flag}"), "not restored: ");
+    for flag in ["", "--execute", "--resume", "--resume --execute"] {
+        session.says(1, &format!("topicfs restore b $K {flag}"), "not restored: ");
     }
     assert_eq!(consume(kafka, boot, "holed")[0].len(), 2);
 }
@@ -187,7 +187,7 @@ fn retention_and_a_point_in_time(kafka: &mut Kafka, boot: &str, session: &Sessio
     session.says(
         2,
         "topicfs restore --execute b $K",
-        "retention.ms=604800000 would delete restored records at once; -o retention.ms=-1",
+        "retention.ms=604800000 would delete 6 of 6 records at once; -o aged:retention.ms=-1",
     );
     assert_configs(kafka, boot, "aged", &[]);
     let restore = "topicfs restore --execute b $K -o retention.ms=-1";
@@ -215,27 +215,13 @@ fn resuming(kafka: &mut Kafka, boot: &str, session: &Session) {
 #[ignore = "needs a JVM"]
 fn read_is_enough_for_the_records_and_each_missing_right_is_named() {
     let Some(mut kafka) = Kafka::start() else { return };
-    let [boot, login, controller] = free_ports().map(|port| format!("127.0.0.1:{port}"));
-    let listeners = format!("PLAINTEXT://{boot},SASL_PLAINTEXT://{login}");
-    let properties = format!(
-        "{PROPERTIES}listeners={listeners},CONTROLLER://{controller}\nadvertised.listeners={listeners}\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n\
-         controller.quorum.voters=1@{controller}\nsasl.enabled.mechanisms=PLAIN\nsuper.users=User:ANONYMOUS\n\
-         listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_reader=r;\n\
-         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
-    );
-    let broker = Broker::with(&mut kafka, &properties);
-    broker.start(&mut kafka);
+    let (broker, boot, session) = guarded_broker(&mut kafka);
     for topic in ["open", "secret"] {
         kafka.run(&["create", &boot, topic, "1,1,1", "retention.ms=-1"]);
         kafka.run(&["scatter", &boot, topic, "40", "1", "zstd", "true"]);
     }
     kafka.run(&["spread-groups", &boot, "open", "2"]);
     kafka.run(&["acl", &boot, "ALLOW", "READ", "TOPIC", "open"]);
-    let session = Session::new().with("K", format!("kafka://{boot}")).with("R", "reader.properties");
-    session.run(&format!(
-        r"printf '%s\n' bootstrap.servers={login} security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=reader sasl.password=r > $R"
-    ));
     session.says(
         0,
         "topicfs backup $R b",
@@ -263,4 +249,24 @@ fn read_is_enough_for_the_records_and_each_missing_right_is_named() {
     session.says(2, "topicfs grep -c . b secret/0", "the backup lacks records");
     session.run("topicfs backup $K b; topicfs diff --ignore-offsets b $K; topicfs verify b");
     broker.stop(&mut kafka);
+}
+
+/// Starts a broker with an authorizer. In the session, `$K` is its super user, and `$R` a user without rights.
+pub(super) fn guarded_broker(kafka: &mut Kafka) -> (Broker, String, Session) {
+    let [boot, login, controller] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let listeners = format!("PLAINTEXT://{boot},SASL_PLAINTEXT://{login}");
+    let properties = format!(
+        "{PROPERTIES}listeners={listeners},CONTROLLER://{controller}\nadvertised.listeners={listeners}\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n\
+         controller.quorum.voters=1@{controller}\nsasl.enabled.mechanisms=PLAIN\nsuper.users=User:ANONYMOUS\n\
+         listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_reader=r;\n\
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
+    );
+    let broker = Broker::with(kafka, &properties);
+    broker.start(kafka);
+    let session = Session::new().with("K", format!("kafka://{boot}")).with("R", "reader.properties");
+    session.run(&format!(
+        r"printf '%s\n' bootstrap.servers={login} security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=reader sasl.password=r > $R"
+    ));
+    (broker, boot, session)
 }

@@ -165,6 +165,7 @@ public class Driver {
             case "spread-groups" -> Coordinators.spreadGroups(w[1], w[2], Integer.parseInt(w[3]));
             case "commit-in-transaction" -> Coordinators.commitInTransaction(w[1], w[2], w[3], Long.parseLong(w[4]));
             case "acl" -> Coordinators.addAcl(w[1], w[2], w[3], w[4], w[5]);
+            case "acls-tool" -> printed(() -> org.apache.kafka.tools.AclCommand.main(Arrays.copyOfRange(w, 1, w.length)));
             case "console" -> Coordinators.format(w[1], w[2]);
             case "connect" -> Logins.connect(w[1]);
             case "delegation-token" -> Logins.delegationToken(w[1]);

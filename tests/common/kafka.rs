@@ -292,8 +292,9 @@ pub fn classes() -> Option<String> {
 /// long as everything else.
 fn compiled_driver(jars: &Path) -> PathBuf {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/brokers");
-    let sources = ["Bank.java", "Coordinators.java", "Driver.java", "Logins.java", "Topics.java"]
-        .map(|name| directory.join(name));
+    let sources =
+        ["Bank.java", "Coordinators.java", "Driver.java", "Logins.java", "ServicePolicy.java", "Topics.java"]
+            .map(|name| directory.join(name));
     let text: Vec<u8> = sources.iter().flat_map(|source| fs::read(source).expect("the driver")).collect();
     let target = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let classes = target.join(format!("driver-{:08x}", crc32c::crc32c(&text)));

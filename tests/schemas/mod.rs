@@ -15,6 +15,7 @@ mod real;
 mod registry;
 mod restoring;
 mod round_trip;
+mod subjects;
 mod typed;
 mod writing;
 mod wrong_schema;

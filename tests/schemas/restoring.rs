@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::fixture::{Data, ORDER, ORDER_JSON, json_lines, order, serialized, version};
+use super::fixture::{Data, ORDER, ORDER_JSON, hex, json_lines, order, serialized, value, version};
 use super::real::{built, java, start_registry};
 use super::registry::Registry;
 use crate::common::kafka::{Broker, Kafka, free_ports};
@@ -52,6 +52,46 @@ fn save(target: &Path, data: &Data) -> Vec<Value> {
     records
 }
 
+/// The second version adds a field without a default. The source has withdrawn the two later ones, and a record has the third.
+fn check_evolved_subject(url: &str, destination: &str) {
+    let data = Data::new();
+    let source = Registry::start();
+    let schema = |count| {
+        let fields: Vec<_> =
+            (1..=count).map(|number| json!({"name": format!("f{number}"), "type": "int"})).collect();
+        json!({"type": "record", "name": "R", "fields": fields}).to_string()
+    };
+    let versions = [1, 2, 3, 4].map(|number| {
+        version("grown-value", number, 900 + number, &schema(number), &json!({"deleted": null}))
+    });
+    source.answer("/schemas", &json!(versions).to_string());
+    source.answer("/subjects", r#"["grown-value"]"#);
+    source.answer("/subjects/grown-value/versions", "[1, 2]");
+    data.partition("grown-0", ["00 00000386 0204", "00 00000387 020406"].map(|digits| value(hex(digits))));
+    let curl = format!("curl -fsS --noproxy '*' {url}/ccompat/v6");
+    let restore = format!("topicfs restore b {destination} --register-schemas");
+    data.output(&format!(
+        r#"{curl}/config -X PUT --json '{{"compatibility":"BACKWARD"}}' && topicfs backup -o {} data b"#,
+        source.option()
+    ));
+    assert!(data.failure(&format!("{restore} --rename grown=other >&2")).contains("not compatible"));
+    assert!(
+        data.output(&format!("{restore} && {restore} --execute")).contains("another compatibility level")
+    );
+    data.output(&format!("rm -r state && {restore} --execute --resume"));
+    assert_eq!(
+        json_lines(&data.output(&format!("cat {destination} grown/0@decoded/log"))),
+        [json!({"f1": 1, "f2": 2}), json!({"f1": 1, "f2": 2, "f3": 3})]
+    );
+    let latest = data.output(&format!("{curl}/subjects/grown-value/versions/latest"));
+    assert!(latest.contains("f2") && !latest.contains("f3"), "{latest}");
+    let incompatible = json!({"schema": schema(5)});
+    assert!(
+        data.failure(&format!("{curl}/subjects/grown-value/versions --json '{incompatible}'"))
+            .contains("409")
+    );
+}
+
 #[test]
 #[ignore = "needs a JVM"]
 fn java_reads_restored_values_from_a_registry_whose_ids_were_taken() {
@@ -92,6 +132,8 @@ fn java_reads_restored_values_from_a_registry_whose_ids_were_taken() {
     }
     data.output(&format!("{restore} '*content*' --register-schemas && rm -r state && {restore} '*content*' --register-schemas --resume"));
     check(&destination, "content");
+    check_evolved_subject(&url, &destination);
+    (0..12).for_each(|seed| super::subjects::check_migration(&broker.boot, seed));
     broker.stop(&mut kafka);
     let topics = ["avro-short-content", "avro-content-header", "proto-short-content"];
     let printed = java(&target, "Deserialize", &url).arg(broker.data()).args(topics).succeed();

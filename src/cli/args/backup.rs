@@ -94,9 +94,12 @@ pub struct RestoreArgs {
     /// Register the schemas that the destination's registry lacks, and rewrite the ids in values
     #[arg(long)]
     pub(crate) register_schemas: bool,
-    /// Go on although retention will delete restored records
+    /// Create the source's ACLs for the restored topics and groups
     #[arg(long)]
-    pub(crate) allow_expired: bool,
+    pub(crate) acls: bool,
+    /// Go on although retention will delete restored records, in all topics or in this one; may be repeated
+    #[arg(long, value_name = "TOPIC", num_args = 0..=1, require_equals = true, default_missing_value = "*")]
+    pub(crate) allow_expired: Vec<String>,
     /// The arguments `-o` and `--config`, which apply to both sides.
     #[command(flatten)]
     pub(crate) options: OptionArgs,

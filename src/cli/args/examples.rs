@@ -50,6 +50,7 @@ pub(super) const RESTORE_EXAMPLES: &str = "\
 Examples:
   topicfs restore /srv/backup kafka://localhost:9092                print the plan
   topicfs restore --execute /srv/backup kafka://localhost:9092
+  topicfs restore --execute --acls -o orders:retention.ms=-1 /srv/backup kafka://localhost:9092
   topicfs restore --execute -o as_of=last-2h --rename orders=old --no-groups /srv/backup @ orders
 
 Topics get their partitions and configuration, which options such as -o retention.ms=-1 override. Records get new offsets, and each \

@@ -1,7 +1,14 @@
 //! Registers the schemas of a source in the registry of a restore's destination.
+//!
+//! A subject gets all its current versions in their order, so that the latest one stays the latest. A withdrawn (soft-deleted)
+//! version is registered only if records have it.
 
-use std::collections::HashMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use serde_json::{Value, json};
+
+use crate::client::Intent;
 use crate::decode::ids::SchemaId;
 use crate::decode::places::export::Export;
 use crate::decode::places::registry::RegistryPlace;
@@ -10,60 +17,101 @@ use crate::decode::places::version::{Reference, Version};
 /// References that nest deeper are taken for a circle.
 const MAX_DEPTH: usize = 100;
 
-/// The schemas of a source, and the registry that gets them. It answers a repetition with the same id, so this needs no saved state.
+/// The schemas of a source, and the registry that gets them. That tells which ones it has, so this needs no saved state.
 pub(crate) struct Registration<'a> {
     source: Export,
     registry: &'a RegistryPlace,
+    intent: Intent,
+    /// By the new subject and the old id.
+    known: RefCell<HashMap<(String, Option<u64>), Registered>>,
+    /// The things that the user should look into.
+    pub(crate) remarks: RefCell<BTreeSet<String>>,
 }
 
-/// The new id and version, by the new subject and the old id.
-type Registered = HashMap<(String, Option<u64>), (u64, i32)>;
+/// The new id and version. `None` if a schema is only to be registered later.
+type Registered = Option<(u64, i32)>;
 
 impl<'a> Registration<'a> {
-    pub(crate) const fn new(source: Export, registry: &'a RegistryPlace) -> Self {
-        Self { source, registry }
+    pub(crate) fn new(source: Export, registry: &'a RegistryPlace, intent: Intent) -> Self {
+        Self { source, registry, intent, known: RefCell::default(), remarks: RefCell::default() }
     }
 
-    /// Fails unless the source has the subject of an id. A folder of schemas has none.
-    pub(in crate::decode) fn check(&self, id: SchemaId, subject: &str) -> Result<(), String> {
-        if self.registry.is_global(id.kind) {
-            return Err(
-                "Apicurio's global ids are not rewritten; its own export and import keep them".to_owned()
-            );
-        }
-        self.source.version(id, subject).map(drop).map_err(|miss| miss.to_string())
-    }
-
-    /// Returns the new id for each of `ids`. The topic's subject is renamed from `old` to `new`, and gets its unused versions too.
+    /// Returns the new id for each of `ids`, if it has one yet. The topic's subject is renamed from `old` to `new`.
     pub(in crate::decode) fn register(
         &self,
         ids: &[SchemaId],
         [old, new]: [&str; 2],
-    ) -> Result<Vec<u64>, String> {
-        let used = ids.iter().map(|id| self.source.version(*id, old).map_err(|miss| miss.to_string()));
+    ) -> Result<Vec<Option<u64>>, String> {
+        if ids.iter().any(|id| self.registry.is_global(id.kind)) {
+            return Err(
+                "Apicurio's global ids are not rewritten; its own export and import keep them".to_owned()
+            );
+        }
+        let used = ids
+            .iter()
+            .map(|id| self.source.version(*id, old).map_err(|miss| format!("the schema {id}: {miss}")));
         let used: Vec<_> = used.collect::<Result<_, _>>()?;
-        let current = self.source.of_subject(old).filter(|version| version.deleted != Some(true));
-        let mut all: Vec<_> = current.chain(used.iter().copied()).collect();
-        // The newest version must stay the newest.
-        all.sort_by_key(|version| (version.deleted != Some(true), version.version));
-        let mut done = Registered::new();
-        let mut register = |version: &Version| {
+        let mut by_subject = BTreeMap::from([(old, Vec::new())]);
+        for version in &used {
+            by_subject.entry(version.subject.as_deref().unwrap_or(old)).or_default().push(*version);
+        }
+        for (subject, used) in by_subject {
+            self.register_subject(subject, if subject == old { new } else { subject }, used)?;
+        }
+        let new_id = |version: &&Version| {
             let subject = version.subject.as_deref().filter(|subject| *subject != old).unwrap_or(new);
-            self.register_one(subject, version, &mut done, 0).map(|(id, _)| id)
+            Ok(self.register_one(&self.home(subject, version), version, 0)?.map(|(id, _)| id))
         };
-        all.into_iter().try_for_each(|version| register(version).map(drop))?;
-        used.into_iter().map(register).collect()
+        used.iter().map(new_id).collect()
     }
 
-    fn register_one(
-        &self,
-        subject: &str,
-        version: &Version,
-        done: &mut Registered,
-        depth: usize,
-    ) -> Result<(u64, i32), String> {
+    /// Whether the source's subject has a schema only as a deleted version.
+    fn is_withdrawn(&self, version: &Version) -> bool {
+        let mut same = self.source.of_subject(version.subject.as_deref().unwrap_or_default());
+        version.deleted == Some(true)
+            && same.all(|other| other.id != version.id || other.deleted == Some(true))
+    }
+
+    /// Returns the subject that takes a version. Apicurio 2 deletes only for good, so withdrawn ones get their own there.
+    fn home(&self, subject: &str, version: &Version) -> String {
+        let suffix =
+            if self.registry.is_apicurio() && self.is_withdrawn(version) { ".withdrawn" } else { "" };
+        format!("{subject}{suffix}")
+    }
+
+    fn register_subject(&self, old: &str, new: &str, mut used: Vec<&Version>) -> Result<(), String> {
+        let mut current: Vec<_> =
+            self.source.of_subject(old).filter(|version| version.deleted != Some(true)).collect();
+        current.sort_by_key(|version| version.version);
+        if current.len() > 1 && current.iter().any(|version| version.deleted.is_none()) {
+            self.remark(format!("the source doesn't tell which versions of {old} were withdrawn; check the latest one of {new}"));
+        }
+        used.retain(|version| self.is_withdrawn(version) && self.home(new, version) == new);
+        used.sort_by_key(|version| version.version);
+        let subject = self.registry.subject(new);
+        let before = if used.is_empty() { Vec::new() } else { subject.versions()? };
+        let mut withdrawn = BTreeSet::new();
+        for version in used {
+            withdrawn.extend(self.register_one(new, version, 0)?.map(|(_, number)| number));
+        }
+        current.into_iter().try_for_each(|version| self.register_one(new, version, 0).map(drop))?;
+        // Deleting may take another right, so a version stays unless it would be the latest.
+        let after = if withdrawn.is_empty() { Vec::new() } else { subject.versions()? };
+        for number in
+            BTreeSet::from_iter(after).into_iter().rev().take_while(|number| withdrawn.contains(number))
+        {
+            if before.contains(&number) {
+                self.remark(format!("{new} has the version {number}, which the source has withdrawn; delete it if nobody uses it"));
+            } else if self.intent == Intent::Change {
+                subject.withdraw(number)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn register_one(&self, subject: &str, version: &Version, depth: usize) -> Result<Registered, String> {
         let key = (subject.to_owned(), version.id);
-        if let Some(known) = done.get(&key) {
+        if let Some(known) = self.known.borrow().get(&key) {
             return Ok(*known);
         }
         if depth > MAX_DEPTH {
@@ -74,11 +122,76 @@ impl<'a> Registration<'a> {
             let referred = self.source.referred(&reference.subject, reference.version, version.id);
             let referred =
                 referred.map_err(|miss| format!("{subject} refers to {}: {miss}", reference.subject))?;
-            let (_, number) = self.register_one(&reference.subject, referred, done, depth + 1)?;
-            references.push(Reference { version: number, ..reference });
+            let registered = self.register_one(&reference.subject, referred, depth + 1)?;
+            references.push(registered.map(|(_, version)| Reference { version, ..reference }));
         }
-        let registered = self.registry.register(subject, version, &references)?;
-        done.insert(key, registered);
+        let registered = match references.into_iter().collect::<Option<Vec<_>>>() {
+            Some(references) => self.find_or_add(subject, version, &body(version, &references))?,
+            None => None,
+        };
+        self.known.borrow_mut().insert(key, registered);
         Ok(registered)
     }
+
+    fn find_or_add(&self, name: &str, version: &Version, schema: &Value) -> Result<Registered, String> {
+        let subject = self.registry.subject(name);
+        if let Some(found @ (_, number)) = subject.find(schema)?
+            && (version.deleted == Some(true) || subject.versions()?.contains(&number))
+        {
+            return Ok(Some(found));
+        }
+        let incompatible = || {
+            format!(
+                "{name} has other versions in the destination, and the source's are not compatible with them; set its compatibility level to NONE"
+            )
+        };
+        if self.intent == Intent::Validate {
+            if let Some(mode) = subject.closed_mode() {
+                return Err(format!("{name} is in the mode {mode}; set it to READWRITE"));
+            }
+            return if subject.would_refuse(schema) && !self.is_own(name, version)? {
+                Err(incompatible())
+            } else {
+                Ok(None)
+            };
+        }
+        if !subject.register(schema)? {
+            if !self.is_own(name, version)? || !subject.register_unchecked(schema)? {
+                return Err(incompatible());
+            }
+            self.remark(format!("{name} has evolved under another compatibility level than the destination's; set the one that it had"));
+        }
+        subject
+            .find(schema)?
+            .map(Some)
+            .ok_or_else(|| format!("{name} doesn't show the schema that it has just taken"))
+    }
+
+    /// Whether the destination's subject has only schemas of the source's. Otherwise its level protects other people's consumers.
+    fn is_own(&self, name: &str, version: &Version) -> Result<bool, String> {
+        let subject = self.registry.subject(name);
+        let mut others = subject.versions()?;
+        for own in self.source.of_subject(version.subject.as_deref().unwrap_or(name)) {
+            let known = self.known.borrow().get(&(name.to_owned(), own.id)).copied();
+            let look_up =
+                || subject.find(&body(own, own.references.as_deref().unwrap_or_default())).ok().flatten();
+            let found = known.unwrap_or_else(look_up).map(|(_, number)| number);
+            others.retain(|number| Some(*number) != found);
+        }
+        Ok(others.is_empty())
+    }
+
+    fn remark(&self, text: String) {
+        self.remarks.borrow_mut().insert(text);
+    }
+}
+
+fn body(version: &Version, references: &[Reference]) -> Value {
+    let mut body = json!({"schema": version.schema, "schemaType": version.schema_type.unwrap_or_default(), "references": references});
+    for (name, value) in [("metadata", &version.metadata), ("ruleSet", &version.rule_set)] {
+        if let Some(value) = value {
+            body[name] = value.clone();
+        }
+    }
+    body
 }

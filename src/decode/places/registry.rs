@@ -3,6 +3,7 @@
 //! Answers are saved in the cache. A saved answer is used as it is for a minute. After that it only stands in for a registry that is down
 //! or has deleted the schema, since a registry for tests gives its ids again after a restart.
 
+mod subjects;
 mod transfer;
 
 use std::cell::Cell;

@@ -211,6 +211,13 @@ impl TopicConfigs {
         self.rows.iter().filter(is_taken).map(|(name, row)| (name.clone(), row.value.clone())).collect()
     }
 
+    /// Whether the topic leaves the codec to its producers.
+    pub(crate) fn keeps_codec(&self) -> bool {
+        self.rows
+            .get("compression.type")
+            .is_none_or(|row| row.source == ConfigSource::Default || row.value == "producer")
+    }
+
     /// Returns the configs for appending records.
     pub fn log_config(&self) -> LogConfig {
         let options = &self.options;

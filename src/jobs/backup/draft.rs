@@ -35,6 +35,7 @@ pub(super) struct DraftRun<'a> {
     /// The documents that the run takes over.
     pub(super) inventories: Vec<Document>,
     pub(super) schemas: Option<Document>,
+    pub(super) acls: Option<Document>,
     pub(super) new_segments: Inventory,
     /// Whether all saved records are fetched again.
     pub(super) anew: bool,

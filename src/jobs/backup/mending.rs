@@ -64,7 +64,7 @@ impl DraftRun<'_> {
         self.write_missing(survey)?;
         let is_flawed = |document: &Document| self.is_flawed(document, Some(survey));
         let is_sound = survey.lost_segments.is_empty() && survey.unreadable_runs.is_empty();
-        if is_sound && !self.inventories.iter().chain(&self.schemas).any(is_flawed) {
+        if is_sound && !self.inventories.iter().chain(&self.schemas).chain(&self.acls).any(is_flawed) {
             return Ok(());
         }
         self.schemas = self
@@ -73,6 +73,8 @@ impl DraftRun<'_> {
             .map(|schemas| self.take_over(schemas, "schemas", survey))
             .transpose()?
             .flatten();
+        self.acls =
+            self.acls.as_ref().map(|acls| self.take_over(acls, "acls", survey)).transpose()?.flatten();
         let lists = std::mem::take(&mut self.inventories);
         for list in &lists {
             self.inventories.extend(self.take_over(list, "inventory", survey)?);

@@ -8,6 +8,7 @@
 //! | `run` | the steps of a run, and its commit |
 //! | `draft` | the run while it is made |
 //! | `topics` | decides what becomes of each topic |
+//! | `acls` | saves the ACLs |
 //! | `mending` | checks the backup's files, and makes up for lost ones |
 //! | `orphans` | keeps the segments whose documents are lost |
 //! | `partitions` | prepares the partitions, and adds them to the run |
@@ -23,6 +24,7 @@
 //! | `pruning` | `--prune` |
 //! | `listing` | `--list` |
 
+mod acls;
 mod batches;
 mod compaction;
 pub(crate) mod draft;
@@ -38,6 +40,6 @@ pub(crate) mod pruning;
 mod removal;
 pub(crate) mod run;
 mod segment;
-mod streams;
+pub(super) mod streams;
 mod topics;
 mod waves;

@@ -68,6 +68,7 @@ pub(crate) fn take(
         topics: topics.unwrap_or_default(),
         inventories: contents.map(|contents| contents.inventories.clone()).unwrap_or_default(),
         schemas: contents.and_then(|contents| contents.schemas.clone()),
+        acls: contents.and_then(|contents| contents.acls.clone()),
         new_segments: Inventory::default(),
         // The runs in between may have given up files of the previous one.
         anew: request.anew || previous.as_ref().is_some_and(|previous| previous.number < runs.last),
@@ -216,6 +217,7 @@ impl DraftRun<'_> {
         let new_bytes = self.new_segments.files().map(|file| file.bytes).sum();
         self.merge_small_segments()?;
         let schemas = self.save_schemas()?;
+        let acls = self.save_acls()?;
         if self.faults.is_empty() {
             self.forget();
         }
@@ -247,7 +249,7 @@ impl DraftRun<'_> {
             new_bytes,
             faults: self.faults.iter().chain(&self.losses).take(MAX_FAULTS).cloned().collect(),
         };
-        Ok((Contents { topics, inventories, schemas, lost }, summary))
+        Ok((Contents { topics, inventories, schemas, acls, lost }, summary))
     }
 
     /// Deletes the files whose grace period is over, after the commit. Returns their number.

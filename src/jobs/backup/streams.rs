@@ -24,6 +24,12 @@ const MARKER_TIME: Duration = Duration::from_secs(15);
 /// Offsets that the source has deleted before any run saved them.
 type Deleted = (TopicPartition, Range<Offset>);
 
+/// Whether Kafka Streams has purged a partition up to `start`, after processing those records.
+pub(in crate::jobs) fn is_purged(name: &TopicPartition, start: Offset, commits: &Commits) -> bool {
+    is_repartition_topic(&name.topic)
+        && own_commit(name, commits).is_some_and(|(_, commit)| commit.offset >= start)
+}
+
 pub(super) fn is_repartition_topic(name: &str) -> bool {
     REPARTITION_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
         || name.contains(UNNAMED_JOIN) && name.ends_with("-topic")

@@ -20,7 +20,7 @@ use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
 /// Fails if a partition was truncated below the end of its copy, even if it has grown again (KIP-320).
-pub(super) fn check_not_truncated(
+pub(in crate::jobs) fn check_not_truncated(
     source: &Source,
     plans: &[Plan],
     state: &mut State,
@@ -37,7 +37,11 @@ pub(super) fn check_not_truncated(
                 place.next
             );
         }
-        if place.records > 0 && place.last.is_none() && Offset(place.next) < snapshot.end()? {
+        if place.records > 0
+            && state.restore.is_none()
+            && place.last.is_none()
+            && Offset(place.next) < snapshot.end()?
+        {
             let warning = "an earlier release has saved the state of this copy, so a truncation of the source since then goes unnoticed";
             state.run.warn(warning, observer);
         }

@@ -12,14 +12,14 @@
 //! | `packing`, `loading`, `writing` | make batches of the source's records; collect them into loads; store these |
 //! | `refusal` | explains why the destination refuses a record |
 
-mod continuity;
+pub(super) mod continuity;
 mod loading;
 pub(super) mod offset_map;
-mod packing;
+pub(super) mod packing;
 mod plan;
 mod refusal;
 pub(crate) mod request;
-mod resume;
+pub(super) mod resume;
 mod saving;
 pub(crate) mod source;
 pub(crate) mod state;

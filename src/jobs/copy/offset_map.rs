@@ -60,12 +60,16 @@ impl OffsetMap {
         Ok(Self(Mutex::new(BufWriter::new(file))))
     }
 
-    pub(super) fn has(&self, bytes: u64) -> bool {
+    pub(in crate::jobs) fn temporary() -> io::Result<Self> {
+        Ok(Self(Mutex::new(BufWriter::new(tempfile::tempfile()?))))
+    }
+
+    pub(in crate::jobs) fn has(&self, bytes: u64) -> bool {
         self.0.lock().get_ref().metadata().is_ok_and(|metadata| metadata.len() >= bytes)
     }
 
     /// Drops the entries that a saved state doesn't count.
-    pub(super) fn cut(&self, bytes: u64) -> io::Result<()> {
+    pub(in crate::jobs) fn cut(&self, bytes: u64) -> io::Result<()> {
         let mut file = self.0.lock();
         file.seek(SeekFrom::Start(bytes))?;
         file.get_ref().set_len(bytes)
@@ -73,22 +77,25 @@ impl OffsetMap {
 
     /// Adds records that were stored from `new_start` on. Returns the offset behind them.
     pub(super) fn add(&self, partition: PartitionId, old: &Ranges, mut new_start: i64) -> io::Result<i64> {
-        let mut file = self.0.lock();
-        for Range { start: Offset(start), end: Offset(end) } in old.0.iter().cloned() {
-            let span = StoredSpan {
-                partition: partition.into(),
-                old_start: start.into(),
-                old_end: end.into(),
-                new_start: new_start.into(),
-            };
-            file.write_all(span.as_bytes())?;
-            new_start += end - start;
+        for old in &old.0 {
+            self.push(&Span { partition, old: old.clone(), new_start: Offset(new_start) })?;
+            new_start += old.end.0 - old.start.0;
         }
         Ok(new_start)
     }
 
+    pub(in crate::jobs) fn push(&self, Span { partition, old, new_start }: &Span) -> io::Result<()> {
+        let span = StoredSpan {
+            partition: (*partition).into(),
+            old_start: old.start.0.into(),
+            old_end: old.end.0.into(),
+            new_start: new_start.0.into(),
+        };
+        self.0.lock().write_all(span.as_bytes())
+    }
+
     /// Makes all entries durable, and returns their length.
-    pub(super) fn sync(&self) -> io::Result<u64> {
+    pub(in crate::jobs) fn sync(&self) -> io::Result<u64> {
         let mut file = self.0.lock();
         file.flush()?;
         file.get_ref().sync_data()?;

@@ -9,6 +9,7 @@ use super::offset_map::Ranges;
 use crate::decode::{Meanings, NewIds};
 use crate::format::batch::{Batch, Codec};
 use crate::format::new_batch::NewBatch;
+use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
@@ -24,6 +25,9 @@ use crate::view::records::visible::{BatchDamage, Visible};
 const LOAD_BYTES: usize = 16 << 20;
 /// The least that a partition gets in its turn.
 const MIN_TURN_BYTES: usize = 64 << 10;
+
+/// A smaller batch is never passed on as it is.
+pub(in crate::jobs) const SMALL: usize = 4 << 10;
 
 /// The way in which the destination takes batches.
 pub(super) struct Packing<'a> {
@@ -158,6 +162,11 @@ impl Packing<'_> {
         }
         records.filter(|record| chooser.takes(record)).try_for_each(|record| {
             packed.records.add(record.offset..record.offset.next());
+            // The open batch may have another codec, with which the record would not fit.
+            if self.keeps_codec && may_exceed(&record, self.config.max_batch_bytes()) {
+                packed.packer.end_batch(id);
+                packed.packer.prefer(codec);
+            }
             if self.new_ids.change(&record) {
                 return self
                     .new_ids
@@ -168,10 +177,20 @@ impl Packing<'_> {
     }
 }
 
+/// Whether a record alone may make a batch of more than `limit` bytes. Snappy adds up to a sixth to incompressible data.
+pub(in crate::jobs) fn may_exceed(record: &Record<'_>, limit: usize) -> bool {
+    const FRAMING_BYTES: usize = 256;
+    let bytes = payload_bytes(record);
+    bytes + bytes / 4 + FRAMING_BYTES > limit
+}
+
+pub(in crate::jobs) fn payload_bytes(record: &Record<'_>) -> usize {
+    record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + record.headers.bytes().len()
+}
+
 /// Returns the size from which a batch is worth a write or a request of its own. The more partitions share a load, the smaller their turns
 /// are, and the more batches share each request.
 fn least_unchanged(cost: BatchCost, codec: Codec, turn_bytes: usize) -> usize {
-    const SMALL: usize = 4 << 10;
     match (cost, codec) {
         (BatchCost::Write, _) => SMALL,
         // Merging costs little without a codec, and much with gzip.

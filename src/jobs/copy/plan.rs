@@ -3,8 +3,8 @@
 use anyhow::bail;
 
 use super::continuity;
-use super::state::{OpenRequests, Place, RestoreState, State};
-use super::writing::{Stage, Transfer};
+use super::state::{OpenRequests, Place, State};
+use super::writing::Transfer;
 use crate::log::append::now;
 use crate::log::append::topic_log::TopicLog;
 use crate::log::gap::Gap;
@@ -18,7 +18,7 @@ use crate::view::scope::Isolation;
 
 impl Transfer<'_> {
     /// Returns the state of a new copy, or of the earlier one as the destination shows it.
-    pub(in crate::jobs) fn first_state(&self) -> anyhow::Result<State> {
+    pub(super) fn first_state(&self) -> anyhow::Result<State> {
         let log = &self.plain_log()?;
         let (topic, isolation) = (self.topic, self.source.isolation.name().to_owned());
         let new = State {
@@ -41,7 +41,6 @@ impl Transfer<'_> {
                     "{topic}: the destination has records; --resume goes on with an earlier copy, and --append writes behind them"
                 );
             }
-            self.begin_restore(&mut state)?;
             return Ok(state);
         }
         let mut state = match self.saved_state(new.destination_id.as_deref())? {
@@ -69,10 +68,9 @@ impl Transfer<'_> {
             None => new,
         };
         self.add_partitions(&mut state, None)?;
-        self.begin_restore(&mut state)?;
         let counted = state.records();
         if !self.is_new_topic {
-            self.catch_up(log, &mut state, self.restoring.map(|restoring| restoring.begun))?;
+            self.catch_up(log, &mut state)?;
         }
         // Records behind a copy that has ended in order show an attempt of which its state knows nothing.
         if state.records() > counted && state.open_requests == OpenRequests::None {
@@ -82,15 +80,6 @@ impl Transfer<'_> {
             state.caught_up_ms = Some(now().0);
         }
         Ok(state)
-    }
-
-    /// Brings the map of offsets in line with the state, and saves both before the topic's configuration changes.
-    fn begin_restore(&self, state: &mut State) -> anyhow::Result<()> {
-        let Some(restoring) = self.restoring else { return Ok(()) };
-        let map_bytes = state.restore.as_ref().map_or(0, |saved| saved.map_bytes);
-        restoring.map.cut(map_bytes)?;
-        state.restore = Some(RestoreState { map_bytes, ..restoring.state.clone() });
-        self.save(state, Stage::UnderWay)
     }
 
     fn open_requests_before_new_copy(&self) -> OpenRequests {
@@ -166,7 +155,12 @@ impl Transfer<'_> {
                     "{}/{id}: retention has deleted the offsets {}..{start} first",
                     source.topic, place.next
                 );
-                state.left_out.insert(note);
+                // A running source goes on deleting between the plan of a restore and its first record.
+                if self.restoring.is_some() && place.records == 0 {
+                    self.observer.warn(note);
+                } else {
+                    state.left_out.insert(note);
+                }
                 place.next = start.0;
             }
             self.note_gaps(Some(id), &plan.gaps, state);

@@ -8,7 +8,6 @@
 //! the destination has come to rest.
 
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -19,6 +18,7 @@ use super::state::{Place, State};
 use super::writing::Transfer;
 use crate::client::ErrorKind;
 use crate::format::record::{Header, Record};
+use crate::jobs::alignment::hash_of;
 use crate::log::append::appender::AppendError;
 use crate::log::append::config::LogConfig;
 use crate::log::append::topic_log::TopicLog;
@@ -27,7 +27,7 @@ use crate::log::partition::look_at_all;
 use crate::log::side_by_side::Crew;
 use crate::log::source::on_demand::Detail;
 use crate::reader::stretch;
-use crate::units::{Offset, PartitionId};
+use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 
 /// How many records are compared at once. Their hashes are kept in memory.
@@ -37,26 +37,16 @@ const WINDOW: i64 = 1 << 17;
 const CREW: Crew = Crew::of(8);
 
 /// How long a cluster's logs must stay unchanged. Kafka has no way to ask whether earlier requests are still under way.
-const QUIET_TIME: Duration = Duration::from_secs(1);
+pub(in crate::jobs) const QUIET_TIME: Duration = Duration::from_secs(1);
 
 impl Transfer<'_> {
-    /// Moves each partition behind the records that the destination has, or is about to have. No batch was sent after `idle_since`.
-    pub(super) fn catch_up(
-        &self,
-        log: &TopicLog,
-        state: &mut State,
-        idle_since: Option<Instant>,
-    ) -> anyhow::Result<()> {
-        let counted = state.records();
+    /// Moves each partition behind the records that the destination has, or is about to have.
+    pub(in crate::jobs) fn catch_up(&self, log: &TopicLog, state: &mut State) -> anyhow::Result<()> {
         self.pass_readable(log, state)?;
         let Some(remote) = &self.destination.cluster else { return Ok(()) };
         let begun = Instant::now();
-        // So the topics of a restore share one wait.
-        let mut quiet_since = idle_since.filter(|_| state.records() == counted);
         loop {
-            std::thread::sleep(
-                quiet_since.take().map_or(QUIET_TIME, |since| QUIET_TIME.saturating_sub(since.elapsed())),
-            );
+            std::thread::sleep(QUIET_TIME);
             let Some((id, offset)) = self.first_unexpected_record(log, state)? else { return Ok(()) };
             if begun.elapsed() > remote.cluster.settings().timeout.saturating_add(QUIET_TIME) {
                 bail!(
@@ -208,7 +198,7 @@ impl Transfer<'_> {
     }
 
     fn hash_as_sent(&self, record: &Record<'_>) -> Option<u64> {
-        match self.restoring.map(|restoring| &restoring.new_ids).filter(|ids| ids.change(record)) {
+        match self.restoring.map(|restoring| restoring.new_ids).filter(|ids| ids.change(record)) {
             Some(ids) => ids.apply(record, |new| hash(new.key, new.value, new.headers.iter().copied())).ok(),
             None => Some(hash(record.key, record.value, record.headers.iter())),
         }
@@ -217,8 +207,5 @@ impl Transfer<'_> {
 
 /// Leaves the timestamp out, since a destination may replace it.
 fn hash<'a>(key: Option<&[u8]>, value: Option<&[u8]>, headers: impl Iterator<Item = Header<'a>>) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    (key, value).hash(&mut hasher);
-    headers.for_each(|header| (header.name, header.value).hash(&mut hasher));
-    hasher.finish()
+    hash_of(Timestamp::NONE, key, value, headers) as u64
 }

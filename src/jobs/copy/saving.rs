@@ -19,15 +19,7 @@ impl Transfer<'_> {
         let note =
             self.destination.note(self.topic)?.and_then(|mut note| note.copies.remove(&self.source.name()));
         let noted: Option<State> = serde_json::from_value(note.unwrap_or_default().state).context(NOTES)?;
-        let is_usable = |saved: &State| {
-            let fits_restore = match (self.restoring, &saved.restore) {
-                (Some(restoring), Some(own)) => {
-                    own.variant == restoring.state.variant && restoring.map.has(own.map_bytes)
-                }
-                (restoring, _) => restoring.is_none(),
-            };
-            fits_restore && saved.destination_id.as_deref() == destination_id
-        };
+        let is_usable = |saved: &State| saved.destination_id.as_deref() == destination_id;
         Ok(noted.into_iter().chain(self.file.read()?).filter(is_usable).max_by_key(State::records))
     }
 

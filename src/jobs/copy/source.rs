@@ -14,7 +14,7 @@ use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
 use crate::reader::bounds::{Bound, TopicBounds};
 use crate::reader::plan::{self, Plan, Wanted};
-use crate::units::{Offset, PartitionId};
+use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -111,6 +111,12 @@ impl Source {
             }
         };
         Ok(id.map(|id| id.to_string()))
+    }
+
+    /// Returns the time of the run that has taken the topic, if the source is a backup.
+    pub(crate) fn saved_at(&self) -> Option<Timestamp> {
+        let run = self.fs.source.backup()?;
+        Some(run.topics.current.get(&self.topic)?.taken_by.unwrap_or(run.stamp).time_ms)
     }
 
     pub(crate) fn is_live(&self) -> bool {

@@ -19,10 +19,10 @@ use crate::jobs::observer::Observer;
 use crate::log::backup::topics::LastBatch;
 use crate::log::files::disk::{self, SystemDisk};
 use crate::log::gap::Gap;
-use crate::units::{Offset, PartitionId, Timestamp};
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
 
 /// The state of a copy.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct State {
     /// The ids of the two topics, as far as they are known.
     pub(crate) source_id: Option<String>,
@@ -51,12 +51,26 @@ pub(crate) struct State {
 /// The part of the state that only a restore has.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct RestoreState {
-    /// Describes all else that decides which records the destination gets. With another text, the state is of no use.
+    /// Describes all else that decides which records the destination gets. With another text, the state needs `sequel`.
     pub(crate) variant: String,
     /// The length of the offset map at this state.
     pub(crate) map_bytes: u64,
     /// The topic's own configuration after the restore. Meanwhile it has another one.
     pub(crate) configs: BTreeMap<String, String>,
+    /// `None` in the first version of the state.
+    #[serde(default)]
+    pub(crate) sequel: Option<Sequel>,
+}
+
+/// The facts with which a restore goes on from a later state of its source.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Sequel {
+    /// The settings that differ from the real ones during the load.
+    pub(crate) loading: BTreeMap<String, String>,
+    /// The first offset of the transactions that were left out because they were open.
+    pub(crate) open_transactions: BTreeMap<PartitionId, Offset>,
+    /// The new schema ids by the old ones. `None` without `--register-schemas`.
+    pub(crate) new_ids: Option<BTreeMap<String, u32>>,
 }
 
 /// The requests that may have got no answer, and that a cluster may still store. A later variant is the greater risk.
@@ -71,7 +85,7 @@ pub(crate) enum OpenRequests {
 }
 
 /// The findings of one run. They are not saved.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Run {
     /// Describes records that this run can't copy, but a later one may. They are left out for good when the copy passes
     /// their offset.
@@ -122,6 +136,15 @@ impl Run {
 }
 
 impl State {
+    /// Goes on with another producer id, or without one.
+    pub(crate) fn change_producer(&mut self, identity: Option<(ProducerId, i16)>) {
+        if self.open_requests != OpenRequests::None {
+            self.open_requests = OpenRequests::OfAnotherProducer;
+        }
+        self.producer = identity.map(|(ProducerId(id), epoch)| (id, epoch));
+        self.partitions.values_mut().for_each(|place| place.of_earlier_producers = place.records);
+    }
+
     /// Notes records that the copy lacks, of a partition or of the whole source.
     pub(crate) fn add_gap(&mut self, id: Option<PartitionId>, gap: &Gap) {
         // A gap without an offset, such as an unreadable log start, stays with a copy that has begun under it.

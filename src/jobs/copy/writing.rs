@@ -12,7 +12,7 @@ use super::offset_map::OffsetMap;
 use super::packing::{BatchCost, Packing};
 use super::request::Request;
 use super::source::Source;
-use super::state::{OpenRequests, RestoreState, State, StateFile};
+use super::state::{OpenRequests, State, StateFile};
 use super::{continuity, topic};
 use crate::decode::{Meanings, NewIds};
 use crate::fs::options::topic_configs::TopicConfigs;
@@ -26,7 +26,6 @@ use crate::log::append::topic_producer::{TopicProducer, code};
 use crate::log::append::{now, repetition};
 use crate::net::retry::Pauses;
 use crate::units::{Offset, ProducerId, Timestamp};
-use crate::view::reports::configs::ConfigSource;
 
 /// The shortest time between two saves of the state.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,10 +47,8 @@ pub(in crate::jobs) struct Transfer<'a> {
 
 /// The parts that a restore adds to a copy.
 pub(in crate::jobs) struct Restoring<'a> {
-    pub(in crate::jobs) state: RestoreState,
-    pub(in crate::jobs) map: OffsetMap,
-    pub(in crate::jobs) new_ids: NewIds,
-    pub(in crate::jobs) begun: Instant,
+    pub(in crate::jobs) map: &'a OffsetMap,
+    pub(in crate::jobs) new_ids: &'a NewIds,
     /// See [`Packing::transfers`].
     pub(in crate::jobs) transfers: &'a AtomicUsize,
 }
@@ -73,18 +70,18 @@ impl Transfer<'_> {
     }
 
     /// Opens the topic without the producer of the state.
-    pub(super) fn plain_log(&self) -> anyhow::Result<TopicLog> {
+    pub(in crate::jobs) fn plain_log(&self) -> anyhow::Result<TopicLog> {
         self.destination.log(self.topic, self.log_config())
     }
 
     /// Copies from the result of [`Self::first_state`] on.
     pub(in crate::jobs) fn run(self, mut state: State) -> anyhow::Result<State> {
         let plain = self.plain_log()?;
-        // A restore reads one run of a backup, and that never changes.
-        if self.restoring.is_none() || self.source.fs.source.backup().is_none() {
+        // The plan of a restore has warned.
+        if self.restoring.is_none() {
             continuity::warn_of_expired_tombstones(self.source, &mut state, self.observer);
         }
-        if self.configs.log_config().append_time {
+        if self.restoring.is_none() && self.configs.log_config().append_time {
             self.observer.warn(format!(
                 "{} has message.timestamp.type=LogAppendTime, so the records lose their timestamps",
                 self.topic
@@ -127,7 +124,7 @@ impl Transfer<'_> {
             state
                 .producer
                 .take_if(|_| failure.and_then(|failure| failure.code()) == Some(code::UNKNOWN_PRODUCER_ID));
-            self.catch_up(&plain, &mut state, None)?;
+            self.catch_up(&plain, &mut state)?;
         }
     }
 
@@ -145,6 +142,10 @@ impl Transfer<'_> {
 
     /// The broker of a stopped directory will go by its cluster's metadata, whatever the options say.
     fn retention_ms(&self) -> Option<u64> {
+        // The plan of a restore has counted the expired records.
+        if self.restoring.is_some() {
+            return None;
+        }
         if self.destination.cluster.is_some() || self.configs.id.is_none() {
             return self.configs.retention_of_own_times();
         }
@@ -164,7 +165,7 @@ impl Transfer<'_> {
     /// Copies from the state on. `retention_ms` is taken when the user is warned of it.
     fn attempt(&self, state: &mut State, retention_ms: &mut Option<u64>) -> anyhow::Result<Ended> {
         let log = self.open_log(state)?;
-        let planned = now();
+        let planned = self.source.saved_at().unwrap_or_else(now);
         let (pieces, offsets) = self.pieces(state)?;
         // A request that has failed since the copy caught up is still to be sent again.
         state.run.has_caught_up = false;
@@ -217,12 +218,11 @@ impl Transfer<'_> {
         Packing {
             // The plan of a restore has compared the ids.
             meanings: if self.restoring.is_none() { self.meanings() } else { None },
-            new_ids: self.restoring.map_or(&SAME_IDS, |restoring| &restoring.new_ids),
+            new_ids: self.restoring.map_or(&SAME_IDS, |restoring| restoring.new_ids),
             transfers: self.restoring.map_or(&ALONE, |restoring| restoring.transfers),
             condition: &self.source.condition,
             config: log.config,
-            keeps_codec: self.configs.source("compression.type") == ConfigSource::Default
-                || self.configs.rows().get("compression.type").is_some_and(|row| row.value == "producer"),
+            keeps_codec: self.configs.keeps_codec(),
             cost: match (&self.destination.cluster, state.producer) {
                 (None, _) => BatchCost::Write,
                 (Some(_), Some(_)) if self.restoring.is_some() => BatchCost::Restore,
@@ -239,13 +239,10 @@ impl Transfer<'_> {
         };
         let cluster = &remote.cluster;
         state.producer.take_if(|_| !cluster.settings().is_idempotent);
-        if state.producer.is_none() && state.open_requests != OpenRequests::None {
-            state.open_requests = OpenRequests::OfAnotherProducer;
-        }
-        if state.producer.is_none() && cluster.settings().is_idempotent {
-            let (ProducerId(id), epoch) = cluster.init_producer_id()?;
-            state.producer = Some((id, epoch));
-            state.partitions.values_mut().for_each(|place| place.of_earlier_producers = place.records);
+        if state.producer.is_none() {
+            state.change_producer(
+                cluster.settings().is_idempotent.then(|| cluster.init_producer_id()).transpose()?,
+            );
         }
         let identity = state.producer.map(|(id, epoch)| (ProducerId(id), epoch));
         let written = state.partitions.iter().map(|(id, place)| {

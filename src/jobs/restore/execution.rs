@@ -1,24 +1,19 @@
-//! Performs the plan of a restore: schemas, topics, records, the real configurations, and then the groups.
+//! Performs the plan of a restore: schemas, topics, records, the real configurations, the groups, and then the ACLs.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 
 use super::offsets::Loaded;
-use super::plan::{Plan, Restore, TopicPlan};
-use super::target::CREW;
-use crate::decode::NewIds;
-use crate::fs::options::topic_configs::TopicConfigs;
-use crate::fs::options::topic_options::TopicChoices;
+use super::plan::{CREW, Plan, Restore, TopicPlan};
+use crate::client::At;
 use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::request::Request;
-use crate::jobs::copy::state::RestoreState;
+use crate::jobs::copy::resume::QUIET_TIME;
+use crate::jobs::copy::state::{OpenRequests, State, StateFile};
 use crate::jobs::copy::writing::{Restoring, Transfer};
 use crate::jobs::selection::some_of;
-use crate::log::metadata::TopicInCluster;
-use crate::log::side_by_side::Crew;
 use crate::reader::plan::{self, Wanted};
 
 /// A restore that has run to its end.
@@ -29,30 +24,130 @@ pub(crate) struct Outcome {
     pub(crate) groups: usize,
     /// All that the destination lacks.
     pub(crate) faults: BTreeSet<String>,
+    /// The things that are left for the operator.
+    pub(crate) steps: Vec<String>,
+}
+
+/// A topic whose load can begin.
+struct Begun {
+    file: StateFile,
+    map: OffsetMap,
+    state: State,
 }
 
 impl Restore<'_> {
     /// The plan must have no obstacles.
-    pub(crate) fn execute(&self, plan: &Plan) -> anyhow::Result<Outcome> {
-        let topics: Vec<_> = plan.topics.iter().zip(self.register_schemas(plan)?).collect();
-        CREW.each(&plan.topics, |topic| self.create(topic), |created| created)?;
-        self.observer.begin("restoring", plan.topics.iter().map(|topic| topic.extent.offsets).sum());
-        let begun = Instant::now();
+    pub(crate) fn execute(&self, mut plan: Plan) -> anyhow::Result<Outcome> {
+        self.check_running()?;
+        self.register_schemas(&mut plan)?;
+        self.create_topics(&plan)?;
+        let mut begun = Vec::new();
+        CREW.each(&plan.topics, |topic| self.begin(topic, &plan), |one| one.map(|one| begun.push(one)))?;
+        begun.iter().find_map(|one| one.file.warning()).inspect(|warning| self.observer.warn(warning));
+        let changed = self.changed_topics(&plan)?;
+        self.configure_topics(&mut plan)?;
+        self.observer.begin("restoring", plan.topics.iter().map(TopicPlan::offsets).sum());
         let transfers = AtomicUsize::new(0);
-        let load = |index: &usize| {
-            let (topic, new_ids) = &topics[*index];
-            transfers.fetch_add(1, Ordering::Relaxed);
-            let loaded =
-                self.load(topic, new_ids.clone(), begun, &transfers).with_context(|| topic.name.clone());
-            transfers.fetch_sub(1, Ordering::Relaxed);
-            loaded
-        };
+        let mut open = plan.topics.iter().zip(begun);
         let mut loaded = Vec::new();
-        // A large topic must not hold up those behind it.
-        let crew = Crew { waiting: topics.len(), ..CREW };
-        crew.each(&Vec::from_iter(0..topics.len()), load, |topic| topic.map(|topic| loaded.push(topic)))?;
-        CREW.each(&plan.topics, |topic| self.set_real_configs(topic), |set| set)?;
+        CREW.in_order(
+            || (),
+            |()| open.next(),
+            |(), (topic, begun)| {
+                transfers.fetch_add(1, Ordering::Relaxed);
+                let loaded =
+                    self.load(topic, begun, &changed, &transfers).with_context(|| topic.name.clone());
+                transfers.fetch_sub(1, Ordering::Relaxed);
+                loaded
+            },
+            |topic| topic.map(|topic| loaded.push(topic)),
+        )?;
+        self.finish(&plan, loaded)
+    }
+
+    fn check_running(&self) -> anyhow::Result<()> {
+        ensure!(!(self.observer.is_stopped)(), "interrupted");
+        Ok(())
+    }
+
+    /// Takes over the plan's state. It is saved before a setting is loosened, so that a later attempt knows the real one.
+    fn begin(&self, topic: &TopicPlan, plan: &Plan) -> anyhow::Result<Begun> {
+        let file = self.lock_state(&topic.name)?;
+        let mut state =
+            State { destination_id: self.destination.topic_id(&topic.name)?, ..topic.progress.state.clone() };
+        if state.producer.is_none() {
+            state.change_producer(plan.producer);
+        }
+        let map = OffsetMap::beside(&file).context("opening the map of offsets")?;
+        map.cut(state.restore.as_ref().map_or(0, |saved| saved.map_bytes))?;
+        topic.progress.found.iter().try_for_each(|found| found.for_each(|span| map.push(&span)))?;
+        state.restore = Some(self.restore_state(topic, map.sync().context("saving the map of offsets")?));
+        file.write(&state)?;
+        Ok(Begun { file, map, state })
+    }
+
+    /// Returns the topics that may have got records since the plan, such as the last batches of an attempt that was killed.
+    fn changed_topics(&self, plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
+        let mut cluster = self.remote.cluster.clone();
+        if self.request.resume {
+            cluster = cluster.with_unreplicated_records();
+            if plan.topics.iter().any(|topic| topic.progress.state.open_requests != OpenRequests::None) {
+                std::thread::sleep(QUIET_TIME);
+            }
+        }
+        let mut names = Vec::new();
+        let mut planned = Vec::new();
+        for topic in &plan.topics {
+            names.extend(topic.progress.present.keys().map(|partition| topic.in_destination(*partition)));
+            planned.extend(topic.progress.present.values().map(|offsets| offsets.end));
+        }
+        let mut changed = BTreeSet::new();
+        for ((end, planned), name) in cluster.offsets(&names, At::End).into_iter().zip(planned).zip(names) {
+            let end = end.map(|found| found.map(|(offset, _)| offset).unwrap_or_default());
+            if end != Ok(planned) {
+                ensure!(
+                    self.request.resume,
+                    "{name} has got records since the plan, up to offset {}; stop its producers",
+                    end?
+                );
+                changed.insert(name.topic);
+            }
+        }
+        Ok(changed)
+    }
+
+    fn load<'a>(
+        &self,
+        plan: &'a TopicPlan,
+        begun: Begun,
+        changed: &BTreeSet<String>,
+        transfers: &AtomicUsize,
+    ) -> anyhow::Result<Loaded<'a>> {
+        self.check_running()?;
+        let Begun { file, map, mut state } = begun;
+        let transfer = Transfer {
+            request: &Request { resume: self.request.resume, ..Request::default() },
+            source: &plan.source,
+            destination: self.destination,
+            topic: &plan.name,
+            is_new_topic: plan.target.present_partitions.is_none(),
+            configs: self.loading_configs(plan),
+            file: &file,
+            observer: self.observer,
+            restoring: Some(&Restoring { map: &map, new_ids: &plan.new_ids, transfers }),
+        };
+        if changed.contains(&plan.name) {
+            transfer.catch_up(&transfer.plain_log()?, &mut state)?;
+        }
+        let state = transfer.run(state)?;
+        self.check_running()?;
+        Ok(Loaded { plan, state, map, _lock: file })
+    }
+
+    /// No step after the load depends on the success of another.
+    fn finish(&self, plan: &Plan, mut loaded: Vec<Loaded<'_>>) -> anyhow::Result<Outcome> {
         let mut outcome = Outcome { faults: plan.faults.iter().cloned().collect(), ..Outcome::default() };
+        outcome.faults.extend(self.tighten_topics(plan)?);
         for Loaded { state, .. } in &loaded {
             outcome.records += state.records();
             outcome.faults.extend(state.lacking().into_iter().cloned());
@@ -65,82 +160,18 @@ impl Restore<'_> {
                 mixed.plan.name
             ));
         }
-        self.write_offsets_file(&loaded)?;
         outcome.groups = self.commit_groups(&loaded, &mut outcome.faults)?;
-        self.warn_of_new_records(plan)?;
+        outcome.steps = self.steps(plan, &loaded, &self.grown_topics(plan)?);
+        // The first ACL of a resource may lock this user out.
+        outcome.faults.extend(
+            self.remote.cluster.create_acls(&plan.acls).err().map(|error| format!("some ACLs: {error}")),
+        );
+        self.write_offsets_file(&loaded)?;
         Ok(outcome)
     }
 
-    fn load<'a>(
-        &self,
-        plan: &'a TopicPlan,
-        new_ids: NewIds,
-        begun: Instant,
-        transfers: &AtomicUsize,
-    ) -> anyhow::Result<Loaded<'a>> {
-        let check_running = || {
-            ensure!(!(self.observer.is_stopped)(), "interrupted");
-            Ok(())
-        };
-        check_running()?;
-        let file = self.lock_state(&plan.name)?;
-        file.warning().inspect(|warning| self.observer.warn(warning));
-        let state = RestoreState {
-            variant: self.variant(plan, &new_ids),
-            map_bytes: 0,
-            configs: plan.target.configs.clone(),
-        };
-        let restoring = Restoring {
-            state,
-            map: OffsetMap::beside(&file).context("opening the map of offsets")?,
-            new_ids,
-            begun,
-            transfers,
-        };
-        let is_new_topic = plan.target.present_partitions.is_none();
-        let present =
-            if is_new_topic { TopicInCluster::default() } else { self.destination.own_configs(&plan.name) };
-        let mut transfer = Transfer {
-            request: &Request { resume: self.request.resume, ..Request::default() },
-            source: &plan.source,
-            destination: self.destination,
-            topic: &plan.name,
-            is_new_topic,
-            configs: TopicConfigs::of(&TopicChoices::default(), present),
-            file: &file,
-            observer: self.observer,
-            restoring: Some(&restoring),
-        };
-        // A topic with other records is refused before its configuration changes.
-        let state = transfer.first_state()?;
-        self.observer.advance(state.partitions.values().map(|place| place.next.abs_diff(place.first)).sum());
-        // The user's codec applies to the batches too, since the destination may refuse the source's.
-        let compression_type = self.destination.config.options.chosen_for(&plan.name).compression_type;
-        transfer.configs = TopicConfigs::of(
-            &TopicChoices { compression_type, ..TopicChoices::default() },
-            self.loosen(plan)?,
-        );
-        let state = transfer.run(state)?;
-        check_running()?;
-        Ok(Loaded { plan, state, map: restoring.map, _lock: file })
-    }
-
-    /// See [`RestoreState::variant`].
-    fn variant(&self, TopicPlan { source, extent, .. }: &TopicPlan, new_ids: &NewIds) -> String {
-        let catalog = &self.source.source;
-        let origin = catalog.backup().map_or_else(|| catalog.spec.clone(), |run| run.identity());
-        let ids = new_ids.iter().map(|(old, new)| format!("{old}={new}"));
-        let to = self.request.to.map(|to| format!("to {}", to.0));
-        let parts = [origin, source.topic.clone()]
-            .into_iter()
-            .chain(to)
-            .chain(ids)
-            .chain(extent.open_transactions.clone());
-        parts.collect::<Vec<_>>().join(", ")
-    }
-
     /// A migration is complete only if the producers were stopped before its last attempt.
-    fn warn_of_new_records(&self, plan: &Plan) -> anyhow::Result<()> {
+    fn grown_topics<'a>(&self, plan: &'a Plan) -> anyhow::Result<Vec<&'a str>> {
         let mut ends = Vec::new();
         let mut wanted = Vec::new();
         for TopicPlan { source, .. } in
@@ -170,6 +201,6 @@ impl Restore<'_> {
                 some_of(&grown)
             ));
         }
-        Ok(())
+        Ok(grown)
     }
 }

@@ -1,21 +1,40 @@
-//! Restores topics and their groups from any source into a live cluster.
+//! Restores topics, their groups and their ACLs from any source into a live cluster.
 //!
-//! A topic is loaded under a configuration that takes and keeps every record. The real configuration and the groups come last.
+//! The plan reads all records and asks the destination about each step. So if it has no obstacle, the execution meets none.
 //!
 //! | module | content |
 //! |---|---|
-//! | `plan` | the user's choices, and all that a restore will do |
+//! | `plan`, `configs` | the user's choices, and all that a restore will do; the settings of a topic |
 //! | `planning` | makes the plan, and changes nothing |
-//! | `target` | a topic in the destination: its partitions and its two configurations |
-//! | `survey` | reads the source for the ages of its records and their schema ids |
-//! | `schemas` | compares and registers schemas |
-//! | `execution` | performs the plan |
+//! | `target`, `durability` | the real configuration of a topic in the destination; its replicas |
+//! | `survey`, `scan` | the source's offsets and schema ids; the sizes, keys and ages of its records |
+//! | `progress`, `catching_up` | the state of an earlier attempt; the records that the destination has behind it |
+//! | `loosening` | the settings that differ during the load |
+//! | `retention` | the records that the destination will delete at once |
+//! | `weakening` | the ways in which a topic protects its records less than in the source |
+//! | `access`, `acls`, `schemas` | the user's rights and the groups' members; ACLs; schemas |
+//! | `execution`, `preparing` | performs the plan; creates and configures the topics |
 //! | `offsets` | the new offsets of groups, and `--offsets-file` |
+//! | `advice` | what the plan can't check, and the steps that are left for the operator |
+//! | `admin` | joins the requests about single topics |
 
+mod access;
+mod acls;
+mod admin;
+mod advice;
+mod catching_up;
+pub(crate) mod configs;
+mod durability;
 pub(crate) mod execution;
+mod loosening;
 mod offsets;
 pub(crate) mod plan;
 mod planning;
+mod preparing;
+mod progress;
+mod retention;
+mod scan;
 mod schemas;
 mod survey;
 mod target;
+mod weakening;

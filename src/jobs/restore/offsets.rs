@@ -10,8 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use tempfile::NamedTempFile;
 
-use super::plan::{Restore, TopicPlan};
-use super::target::CREW;
+use super::plan::{CREW, Restore, TopicPlan};
 use crate::jobs::commits::{self, GroupOffsets};
 use crate::jobs::copy::offset_map::{OffsetMap, Span};
 use crate::jobs::copy::state::{State, StateFile};

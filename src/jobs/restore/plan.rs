@@ -1,23 +1,32 @@
 //! The user's choices for a restore, and all that it will do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::admin::Admin;
+use super::configs::Target;
+use crate::client::Acl;
 use crate::decode::places::Places;
-use crate::decode::{Conflict, UsedIds};
+use crate::decode::{Conflict, NewIds, UsedIds};
 use crate::fs::mounted::Fs;
+use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::source::Source;
-use crate::jobs::copy::state::StateFile;
+use crate::jobs::copy::state::{State, StateFile};
 use crate::jobs::destination::Destination;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
 use crate::log::append::remote::RemoteCluster;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::Description;
-use crate::units::{PartitionId, Timestamp};
+use crate::log::side_by_side::Crew;
+use crate::reader::plan::count;
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
 
-pub(super) type Configs = BTreeMap<String, String>;
+/// A client has as many connections to a broker. A large topic must not hold up those behind it.
+pub(super) const CREW: Crew = Crew { threads: 8, waiting: usize::MAX };
 
 #[derive(Debug)]
 pub(crate) struct Request {
@@ -29,7 +38,9 @@ pub(crate) struct Request {
     pub(crate) resume: bool,
     pub(crate) restores_groups: bool,
     pub(crate) registers_schemas: bool,
-    pub(crate) allows_expired: bool,
+    pub(crate) restores_acls: bool,
+    /// The topics whose expired records may be lost, by their new names.
+    pub(crate) allows_expired: Option<Selection>,
     pub(crate) offsets_file: Option<PathBuf>,
 }
 
@@ -38,6 +49,8 @@ pub(crate) struct Restore<'a> {
     pub(super) source: Arc<Fs>,
     pub(super) destination: &'a Destination<'a>,
     pub(super) remote: &'a RemoteCluster,
+    /// Changes nothing.
+    pub(super) validator: Admin<'a>,
     /// The destination as a source, for its groups and its schemas.
     pub(super) present: Arc<Fs>,
     pub(super) source_places: Arc<Places>,
@@ -53,6 +66,16 @@ pub(crate) struct Plan {
     pub(crate) obstacles: Vec<String>,
     /// The records and groups that the source is known to lack.
     pub(crate) faults: Vec<String>,
+    /// The records that the plan could not read. The load finds that out for itself.
+    pub(crate) unread: Vec<String>,
+    /// The ACLs to create.
+    pub(crate) acls: Vec<Acl>,
+    /// The questions that the destination can't answer beforehand.
+    pub(crate) unchecked: Vec<String>,
+    /// The things that the operator has to do afterwards.
+    pub(super) steps: Vec<String>,
+    /// All topics share one producer id.
+    pub(super) producer: Option<(ProducerId, i16)>,
 }
 
 pub(crate) struct TopicPlan {
@@ -63,36 +86,79 @@ pub(crate) struct TopicPlan {
     pub(crate) target: Target,
     pub(crate) extent: Extent,
     pub(crate) commits: Commits,
+    pub(super) progress: Progress,
     pub(super) ids: Option<UsedIds>,
     /// The ids of values whose schemas will be registered.
     pub(crate) conflicts: Vec<Conflict>,
-}
-
-/// A topic in the destination.
-#[derive(Debug, Default)]
-pub(crate) struct Target {
-    /// `None` if it has to be created.
-    pub(crate) present_partitions: Option<PartitionId>,
-    pub(crate) replicas: Option<i16>,
-    /// Its own configuration after the restore.
-    pub(crate) configs: Configs,
-    /// The values that it has without these, as far as they are known.
-    pub(super) defaults: Configs,
+    /// The ids that an earlier attempt has got for them.
+    pub(super) new_ids: NewIds,
+    /// Whether it has an obstacle, which makes further checks pointless.
+    pub(super) is_refused: bool,
 }
 
 /// The records of a topic that are restored.
 #[derive(Debug, Default)]
 pub(crate) struct Extent {
-    /// Markers and compacted offsets count too.
-    pub(crate) offsets: u64,
+    pub(super) ranges: BTreeMap<PartitionId, Range<Offset>>,
     /// The records that are older than `--to`, but lie behind a newer one.
     pub(crate) older_left_out: u64,
-    /// The size of the largest partition, if the source tells it.
-    pub(super) largest_bytes: Option<u64>,
-    /// The oldest timestamp among the first records of the partitions. Retention deletes from there.
-    pub(super) oldest: Option<Timestamp>,
-    /// The partition and the first offset of each transaction that has no end.
-    pub(super) open_transactions: Vec<String>,
+    /// The records that the destination may delete at once, and that the source could have deleted too.
+    pub(crate) overdue: u64,
+    /// The first offset of each transaction that has no end.
+    pub(super) open_transactions: Vec<(PartitionId, Offset)>,
+    pub(super) codecs: BTreeSet<&'static str>,
+}
+
+/// The records that the destination has already.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The offsets of its partitions.
+    pub(super) present: BTreeMap<PartitionId, Range<Offset>>,
+    /// The state that an earlier attempt has saved for this very topic.
+    pub(super) saved: Option<State>,
+    /// The state from which the load goes on.
+    pub(super) state: State,
+    /// The map for the records behind the saved state.
+    pub(super) found: Option<OffsetMap>,
+}
+
+impl Request {
+    pub(super) fn allows_expired_in(&self, topic: &str) -> bool {
+        self.allows_expired.as_ref().is_some_and(|topics| topics.has(topic))
+    }
+}
+
+impl TopicPlan {
+    /// Returns the number of offsets that are still to be read. Markers and compacted offsets count too.
+    pub(crate) fn offsets(&self) -> u64 {
+        self.extent.ranges.keys().map(|partition| count(&self.rest(*partition))).sum()
+    }
+
+    /// Returns the source's offsets that the destination lacks.
+    pub(super) fn rest(&self, partition: PartitionId) -> Range<Offset> {
+        let Range { start, end } = self.extent.ranges[&partition];
+        self.progress.state.partitions.get(&partition).map_or(start, |place| start.max(Offset(place.next)))
+            ..end
+    }
+
+    pub(super) fn in_destination(&self, partition: PartitionId) -> TopicPartition {
+        TopicPartition { topic: self.name.clone(), partition }
+    }
+
+    pub(super) fn source_config(&self, name: &str) -> Option<&str> {
+        self.description.configs.as_ref()?.get(name).map(String::as_str)
+    }
+
+    /// Returns the remedy for an obstacle that no option removes.
+    pub(super) fn exclusion(&self) -> String {
+        format!("--exclude {} restores the other topics", self.source.topic)
+    }
+}
+
+impl Progress {
+    pub(super) fn has_records(&self) -> bool {
+        self.present.values().any(|offsets| !offsets.is_empty())
+    }
 }
 
 impl Restore<'_> {
@@ -103,6 +169,29 @@ impl Restore<'_> {
 }
 
 impl Plan {
+    /// Calls `check` for each topic that is not refused yet, with its index. An error becomes an obstacle.
+    pub(super) fn check_topics(
+        &mut self,
+        crew: Crew,
+        check: &(dyn Fn(usize, &mut TopicPlan) -> anyhow::Result<()> + Sync),
+    ) {
+        let crew = Crew { threads: crew.threads.min(self.topics.len()), ..crew };
+        let mut open = self.topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_refused);
+        let Ok(()) = crew.in_order(
+            || (),
+            |()| open.next(),
+            |(), (index, topic)| {
+                let error = check(index, topic).err()?;
+                topic.is_refused = true;
+                Some(format!("{}: {error:#}", topic.name))
+            },
+            |obstacle| {
+                self.obstacles.extend(obstacle);
+                Ok::<(), Infallible>(())
+            },
+        );
+    }
+
     /// Returns the groups, each with the number of its offsets.
     pub(crate) fn groups(&self) -> BTreeMap<&str, usize> {
         let mut groups = BTreeMap::new();

@@ -1,8 +1,10 @@
 //! Makes sure that no schema id comes to mean another schema in the destination.
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{anyhow, ensure};
 
 use super::plan::{Plan, Restore, TopicPlan};
+use super::scan::Scans;
+use crate::client::Intent;
 use crate::decode::places::registering::Registration;
 use crate::decode::{Conflict, NewIds, Part, UsedIds};
 
@@ -20,11 +22,17 @@ impl Restore<'_> {
             );
         }
         if restores_registry && present.registry.is_none() {
-            return;
+            return plan
+                .steps
+                .push("Start the schema registry. It finds its schemas under their old ids".to_owned());
         }
         if !present.know_ids() {
             if source.know_ids() {
                 self.observer.warn("the records keep their schema ids, and no registry of the destination is known to compare them; -o schema_registry=URL names it");
+                plan.steps.push(
+                    "Make sure that the applications' registry has the source's schemas under their old ids"
+                        .to_owned(),
+                );
             }
             return;
         }
@@ -55,34 +63,37 @@ impl Restore<'_> {
             }
             *conflicts = ids.conflicts().map_err(|cause| anyhow!("{name}: {cause}"))?;
         }
-        let registration = self.registration(plan)?;
-        for topic in &plan.topics {
-            plan.obstacles.extend(
-                topic
-                    .conflicts
-                    .iter()
-                    .filter_map(|conflict| self.obstacle(topic, *conflict, registration.as_ref())),
+        let registration = self.registration(plan, Intent::Validate)?;
+        for topic in &mut plan.topics {
+            let before = plan.obstacles.len();
+            plan.obstacles
+                .extend(topic.conflicts.iter().filter_map(|conflict| self.obstacle(topic, *conflict)));
+            if plan.obstacles.len() == before {
+                match register(topic, registration.as_ref()) {
+                    Ok(new_ids) => topic.new_ids = new_ids,
+                    Err(error) => plan.obstacles.push(error.to_string()),
+                }
+            }
+            topic.is_refused |= plan.obstacles.len() > before;
+        }
+        if let Some(registration) = registration {
+            registration.remarks.take().iter().for_each(|remark| self.observer.warn(remark));
+            plan.unchecked.push(
+                "whether the registry takes the schemas from this user. They are registered first".to_owned(),
             );
         }
         Ok(())
     }
 
-    fn obstacle(
-        &self,
-        topic: &TopicPlan,
-        Conflict { id, is_missing }: Conflict,
-        registration: Option<&Registration<'_>>,
-    ) -> Option<String> {
-        let remedy = match (id.part, registration) {
-            (Part::Key, _) => format!(
+    fn obstacle(&self, topic: &TopicPlan, Conflict { id, is_missing }: Conflict) -> Option<String> {
+        let remedy = match id.part {
+            Part::Key => format!(
                 "Another id would change a key's partition and its identity. To keep the ids, restore {} before the registry starts, \
                  or register the schemas in the registry's mode IMPORT",
                 self.source.options.schemas_topic
             ),
-            (Part::Value, None) => "--register-schemas registers it, and rewrites the ids".to_owned(),
-            (Part::Value, Some(registration)) => {
-                format!("It can't be registered: {}", topic.ids.as_ref()?.check(registration, id).err()?)
-            }
+            Part::Value if self.request.registers_schemas => return None,
+            Part::Value => "--register-schemas registers it, and rewrites the ids".to_owned(),
         };
         let fact = if is_missing {
             "which the destination's registry lacks"
@@ -92,30 +103,69 @@ impl Restore<'_> {
         Some(format!("{}: {}s have the schema id {id}, {fact}. {remedy}", topic.name, id.part.name()))
     }
 
-    fn registration(&self, plan: &Plan) -> anyhow::Result<Option<Registration<'_>>> {
+    fn registration(&self, plan: &Plan, intent: Intent) -> anyhow::Result<Option<Registration<'_>>> {
         let is_needed =
             self.request.registers_schemas && plan.topics.iter().any(|topic| !topic.conflicts.is_empty());
         let Some(registry) = self.present_places.registry.as_ref().filter(|_| is_needed) else {
             return Ok(None);
         };
-        Ok(Some(Registration::new(self.source_places.export().map_err(anyhow::Error::msg)?, registry)))
+        Ok(Some(Registration::new(
+            self.source_places.export().map_err(anyhow::Error::msg)?,
+            registry,
+            intent,
+        )))
     }
 
-    /// Returns the new ids of each topic.
-    pub(super) fn register_schemas(&self, plan: &Plan) -> anyhow::Result<Vec<NewIds>> {
-        let registration = self.registration(plan)?;
-        let register = |topic: &TopicPlan| match topic
-            .ids
-            .as_ref()
-            .zip(registration.as_ref())
-            .filter(|_| !topic.conflicts.is_empty())
+    /// Gives each topic its new ids.
+    pub(super) fn register_schemas(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        let Some(registration) = self.registration(plan, Intent::Change)? else { return Ok(()) };
+        for topic in &mut plan.topics {
+            topic.new_ids = register(topic, Some(&registration))?;
+        }
+        plan.steps
+            .extend(registration.remarks.take().iter().map(|remark| format!("In the registry: {remark}")));
+        Ok(())
+    }
+
+    /// The registry's topic keeps all ids, but only in a cluster whose registry has not started yet.
+    pub(super) fn leave_out_schemas_topic(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        let name = self.source.options.schemas_topic.as_str();
+        let index = plan.topics.iter().position(|topic| topic.source.topic == name && topic.name == name);
+        let Some(index) = index.filter(|_| !self.request.selection.spells(name)) else { return Ok(()) };
+        let topic = &plan.topics[index];
+        if self.present_places.registry.is_some()
+            || topic.progress.has_records() && !self.is_resumed(topic)?
         {
-            Some((ids, registration)) => ids
-                .register(registration, &topic.conflicts)
-                .map_err(anyhow::Error::msg)
-                .context(topic.name.clone()),
-            None => Ok(NewIds::NONE),
-        };
-        plan.topics.iter().map(register).collect()
+            self.observer.warn(format!(
+                "{name} is left out, since the destination has a registry. Name it to restore it all the same"
+            ));
+            plan.topics.remove(index);
+        }
+        Ok(())
+    }
+
+    /// Redpanda's registry ignores a record whose key has another `seq` than its offset.
+    pub(super) fn check_schemas_offsets(&self, topic: &TopicPlan, scans: &Scans) -> anyhow::Result<()> {
+        for (partition, scan) in scans.iter().filter(|(_, scan)| scan.has_sequence_keys) {
+            let new_start = topic.progress.state.partitions.get(partition).map_or(0, |place| place.end);
+            ensure!(
+                topic.rest(*partition).start.0 == new_start
+                    && scan.end().0.abs_diff(new_start) == scan.records(),
+                "Redpanda's registry takes each record only at the offset in its key (seq), and the offsets would change. \
+                 Add --exclude {}, and name the new registry with -o schema_registry=URL. Then --register-schemas gives the schemas \
+                 new ids. To keep the ids, register them first in the registry's mode IMPORT",
+                topic.source.topic
+            );
+        }
+        Ok(())
+    }
+}
+
+fn register(topic: &TopicPlan, registration: Option<&Registration<'_>>) -> anyhow::Result<NewIds> {
+    match topic.ids.as_ref().zip(registration).filter(|_| !topic.conflicts.is_empty()) {
+        Some((ids, registration)) => ids
+            .register(registration, &topic.conflicts)
+            .map_err(|cause| anyhow!("{}: its schemas can't be registered: {cause}", topic.name)),
+        None => Ok(NewIds::NONE),
     }
 }

@@ -1,8 +1,7 @@
-//! Reads the source before a restore, as far as the plan needs it.
+//! Finds the offsets that a restore takes, and answers the questions that only some restores have.
 //!
 //! | question | what is read |
 //! |---|---|
-//! | will retention delete records? | the first record of each partition |
 //! | which older records does `--to` leave out? | the records behind the cut |
 //! | which schemas do the records name? | all records that are restored |
 
@@ -12,16 +11,22 @@ use std::io;
 use anyhow::bail;
 
 use super::plan::{Plan, Restore, TopicPlan};
-use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::LogError;
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, count};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::Timestamp;
+use crate::units::{PartitionId, Timestamp};
 use crate::view::records::visible::BatchDamage;
 use crate::view::scope::Isolation;
+
+/// A partition of the source.
+pub(super) struct Lane {
+    /// The index of its topic in the plan.
+    pub(super) topic: usize,
+    pub(super) plan: plan::Plan,
+}
 
 /// The reader's work for one of the questions.
 struct Survey<'a> {
@@ -31,14 +36,12 @@ struct Survey<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Question {
-    FirstRecord,
     OlderThan(Timestamp),
     SchemaIds,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Answer {
-    first: Option<Timestamp>,
     older: u64,
 }
 
@@ -48,8 +51,14 @@ struct Answers<'a> {
     observer: Observer<'a>,
 }
 
+impl Lane {
+    pub(super) fn partition(&self) -> PartitionId {
+        self.plan.snapshot.partition.name.partition
+    }
+}
+
 impl Restore<'_> {
-    pub(super) fn survey(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(super) fn survey(&self, plan: &mut Plan) -> anyhow::Result<Vec<Lane>> {
         let mut owners = Vec::new();
         let mut wanted = Vec::new();
         for (index, TopicPlan { source, .. }) in plan.topics.iter().enumerate() {
@@ -59,7 +68,9 @@ impl Restore<'_> {
             wanted.extend(source.views()?.into_iter().map(|view| source.wanted(view, None)));
             owners.resize(wanted.len(), index);
         }
-        let [mut for_age, mut for_ids, mut behind_cut] = [(); 3].map(|()| Vec::new());
+        let mut lanes = Vec::new();
+        let mut for_ids = Vec::new();
+        let mut behind_cut = Vec::new();
         for (lane, planned) in plan::plan(&self.source, &wanted).into_iter().enumerate() {
             let topic = &mut plan.topics[owners[lane]];
             let planned = topic.source.checked(planned)?;
@@ -69,23 +80,19 @@ impl Restore<'_> {
                 plan::Plan { snapshot: planned.snapshot.clone(), offsets, limit: NO_END, gaps: Vec::new() }
                     .into_piece(lane)
             };
-            let may_expire = topic.target.retention(RETENTION_MS).is_some() && !self.request.allows_expired;
-            for_age.extend(piece(planned.offsets.clone()).filter(|_| may_expire));
             for_ids.extend(piece(planned.offsets.clone()).filter(|_| topic.ids.is_some()));
             if topic.source.bounds.has_end() {
                 behind_cut.extend(piece(planned.offsets.end..planned.snapshot.end()?));
             }
+            lanes.push(Lane { topic: owners[lane], plan: planned });
         }
         let ask = |question, pieces| self.ask(plan, question, pieces, owners.len());
-        let ages = ask(Question::FirstRecord, for_age)?;
         ask(Question::SchemaIds, for_ids)?;
         let cuts = ask(Question::OlderThan(self.request.to.unwrap_or(Timestamp::NONE)), behind_cut)?;
-        for ((owner, age), cut) in owners.into_iter().zip(ages).zip(cuts) {
-            let extent = &mut plan.topics[owner].extent;
-            extent.oldest = extent.oldest.into_iter().chain(age.first).min();
-            extent.older_left_out += cut.older;
+        for (lane, cut) in lanes.iter().zip(cuts) {
+            plan.topics[lane.topic].extent.older_left_out += cut.older;
         }
-        Ok(())
+        Ok(lanes)
     }
 
     /// Adds the facts that need no reading. Returns a fault if records have to wait for a transaction.
@@ -93,11 +100,7 @@ impl Restore<'_> {
         let plan::Plan { snapshot, offsets, .. } = planned;
         let partition = &snapshot.partition;
         let name = path_of(&partition.name);
-        topic.extent.offsets += count(offsets);
-        if topic.target.retention(RETENTION_BYTES).is_some() {
-            let listed = partition.segments()?.iter().map(|segment| segment.len).sum();
-            topic.extent.largest_bytes = topic.extent.largest_bytes.max(partition.stored_bytes(listed));
-        }
+        topic.extent.ranges.insert(partition.name.partition, offsets.clone());
         if topic.source.is_live() || partition.is_in_use() {
             topic.source.planned_ends.insert(partition.name.partition, offsets.end);
             return Ok(planned
@@ -113,7 +116,7 @@ impl Restore<'_> {
                 .filter(|open| open.first < offsets.end)
             {
                 self.observer.warn(format!("{name}: the transaction from offset {} on is open in the source, so its records are left out", open.first));
-                topic.extent.open_transactions.push(format!("{name}:{}", open.first));
+                topic.extent.open_transactions.push((partition.name.partition, open.first));
             }
         }
         Ok(None)
@@ -151,9 +154,6 @@ impl Work for Survey<'_> {
         let reader = batch.reader;
         let mut result = Ok(());
         let damage = batch.visit(|records| match self.question {
-            Question::FirstRecord => {
-                answer.first = records.map(|record| record.timestamp).find(|time| !time.is_none());
-            }
             Question::OlderThan(time) => {
                 answer.older += records.filter(|record| record.timestamp < time).count() as u64;
             }
@@ -170,8 +170,8 @@ impl Work for Survey<'_> {
             .map_err(|cause| LogError::io(&reader.segment.path, "decode", io::Error::other(cause)))
     }
 
-    fn is_full(&self, answer: &Answer) -> bool {
-        answer.first.is_some()
+    fn is_full(&self, _answer: &Answer) -> bool {
+        false
     }
 }
 
@@ -184,14 +184,8 @@ impl Receiver<Answer> for Answers<'_> {
             bail!("{gap}");
         }
         self.observer.advance(count(&turn.offsets));
-        let answer = &mut self.all[piece.lane];
-        answer.first = answer.first.or(turn.output.first);
-        answer.older += turn.output.older;
+        self.all[piece.lane].older += turn.output.older;
         Ok(())
-    }
-
-    fn wants(&self, lane: usize) -> bool {
-        self.all[lane].first.is_none()
     }
 
     fn is_done(&self) -> bool {

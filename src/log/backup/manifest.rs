@@ -45,6 +45,9 @@ pub(crate) struct Contents {
     pub(crate) inventories: Vec<Document>,
     /// The schemas of a registry.
     pub(crate) schemas: Option<Document>,
+    /// `None` if no run has found an authorizer whose ACLs it may read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) acls: Option<Document>,
     /// The paths of the segments that the last check has missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<Document>,
@@ -125,7 +128,7 @@ impl Run {
 
 impl Contents {
     pub(crate) fn documents(&self) -> impl Iterator<Item = &Document> {
-        self.inventories.iter().chain(&self.schemas).chain(&self.lost).chain([&self.topics])
+        self.inventories.iter().chain(&self.schemas).chain(&self.acls).chain(&self.lost).chain([&self.topics])
     }
 }
 

@@ -80,6 +80,10 @@ impl OpenRun {
         }
     }
 
+    pub(crate) fn is_history(&self) -> bool {
+        self.wanted == Wanted::History
+    }
+
     /// Returns the SOURCE that names it.
     pub(crate) fn address(&self) -> String {
         self.runs.store.root.join(self.name()).display().to_string()

@@ -33,6 +33,9 @@ pub(crate) struct Topics {
     pub(crate) group_faults: Vec<String>,
     /// The reasons why there may have been other groups.
     pub(crate) group_warnings: Vec<String>,
+    /// The reason why this run has not read the ACLs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) acl_warning: Option<String>,
     /// The last run in which `--forget` has dropped a topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) forgetting_run: Option<RunNumber>,

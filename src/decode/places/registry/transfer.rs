@@ -1,10 +1,10 @@
-//! Lists the schemas of a registry for a backup or a table, and registers schemas for a restore.
+//! Lists the schemas of a registry for a backup or a table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::client::Api;
 use crate::decode::ids::{Part, SchemaId};
@@ -12,7 +12,7 @@ use crate::decode::places::Question;
 use crate::decode::places::export::Export;
 use crate::decode::places::miss::Miss;
 use crate::decode::places::registry::{Asking, MAX_PAGES, PAGE, RegistryPlace, escaped, with_language};
-use crate::decode::places::version::{Reference, Version};
+use crate::decode::places::version::Version;
 use crate::decode::schema::Definition;
 use crate::log::side_by_side::Crew;
 
@@ -52,7 +52,40 @@ impl RegistryPlace {
             }
         };
         CREW.each(&subjects, of_subject, |found| found.map(|found| versions.extend(found)))?;
+        if !is_apicurio {
+            self.mark_withdrawn(&mut versions)?;
+        }
         Ok(Export { is_apicurio, id_in_prefix: asking.registry.id_in_prefix, versions })
+    }
+
+    /// Confluent's registry marks soft-deleted versions only since 8.0. They are those that a plain listing lacks.
+    fn mark_withdrawn(&self, versions: &mut [Version]) -> Result<(), Miss> {
+        if versions.iter().all(|version| version.deleted.is_some()) {
+            return Ok(());
+        }
+        // Karapace, which knows no pages, has the deleted versions in this listing.
+        let listed = match self.asking(ABOUT_ALL)?.pages::<Version>(Api::Confluent, "schemas?", "") {
+            Ok(Pages { is_paged: false, .. }) | Err(Miss::Unknown(_)) => Vec::new(),
+            listing => listing?.items,
+        };
+        let name = |version: &Version| (version.subject.clone().unwrap_or_default(), version.version);
+        let mut current: BTreeSet<_> = listed.iter().map(name).collect();
+        let unlisted =
+            versions.iter().filter(|version| version.deleted.is_none() && !current.contains(&name(version)));
+        let doubtful: BTreeSet<_> = unlisted.filter_map(|version| version.subject.clone()).collect();
+        let ask = |subject: &String| {
+            let numbers: Vec<i32> =
+                match self.asking(ABOUT_ALL)?.json(&format!("subjects/{}/versions", escaped(subject)), "") {
+                    Err(Miss::Unknown(_)) => Vec::new(),
+                    numbers => numbers?,
+                };
+            Ok::<_, Miss>(Vec::from_iter(numbers.into_iter().map(|number| (subject.clone(), Some(number)))))
+        };
+        CREW.each(&Vec::from_iter(doubtful), ask, |found| found.map(|found| current.extend(found)))?;
+        for version in versions {
+            version.deleted = version.deleted.or(Some(!current.contains(&name(version))));
+        }
+        Ok(())
     }
 
     /// Returns the versions of the question's subject that can be resolved, also the deleted ones.
@@ -68,36 +101,6 @@ impl RegistryPlace {
         };
         let all = asking.versions_of(question.subject, &BTreeSet::new())?.into_iter().map(resolve);
         all.filter(|found| !matches!(found, Err(Miss::Unknown(_) | Miss::Unusable(_)))).collect()
-    }
-
-    /// Registers a schema, unless the subject has it. Returns its id and its version.
-    pub(in crate::decode::places) fn register(
-        &self,
-        subject: &str,
-        version: &Version,
-        references: &[Reference],
-    ) -> Result<(u64, i32), String> {
-        let registry = self.registry.as_ref()?;
-        let mut body = json!({"schema": version.schema, "schemaType": version.schema_type.unwrap_or_default(), "references": references});
-        for (name, value) in [("metadata", &version.metadata), ("ruleSet", &version.rule_set)] {
-            if let Some(value) = value {
-                body[name] = value.clone();
-            }
-        }
-        let post = |end: &str, member: &str| {
-            let path = format!("subjects/{}{end}", escaped(subject));
-            let (status, answer) =
-                registry.request(Api::Confluent, &path, Some(&body.to_string()), self.timeout)?;
-            let number =
-                serde_json::from_slice::<Value>(&answer).ok().and_then(|answer| answer[member].as_u64());
-            let cause =
-                if status == 409 { "; it is not compatible with the subject's other versions" } else { "" };
-            number.filter(|_| status == 200).ok_or_else(|| {
-                format!("{registry} refuses a schema of {subject}: HTTP status {status}{cause}")
-            })
-        };
-        let id = post("/versions", "id")?;
-        Ok((id, i32::try_from(post("", "version")?).unwrap_or(i32::MAX)))
     }
 }
 
@@ -164,6 +167,7 @@ impl Asking<'_> {
                 version: listed["version"].as_str().and_then(|number| number.parse().ok()),
                 id: listed["contentId"].as_u64(),
                 global_id: listed["globalId"].as_u64(),
+                deleted: Some(listed["state"] == "DISABLED"),
                 ..version
             })
         };

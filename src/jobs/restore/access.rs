@@ -1,0 +1,110 @@
+//! Checks that the destination will take the user's records and commits.
+
+use std::collections::BTreeSet;
+
+use super::plan::{Plan, Restore};
+use crate::client::{Operation, Rights};
+use crate::jobs::commits::{self, GroupOffsets};
+use crate::jobs::handover;
+use crate::jobs::observer::counted;
+use crate::jobs::selection::some_of;
+
+impl Restore<'_> {
+    /// Call this before the ends of a live source are read, so that no commit lies beyond them.
+    pub(super) fn plan_groups(&self, plan: &mut Plan) {
+        if !self.request.restores_groups {
+            return;
+        }
+        let mut saved = handover::read(&self.source, &BTreeSet::new());
+        saved.warnings.iter().for_each(|warning| self.observer.warn(warning));
+        plan.faults.append(&mut saved.faults);
+        for topic in &mut plan.topics {
+            topic.commits = saved.by_topic.remove(&topic.source.topic).unwrap_or_default();
+        }
+        let groups: Vec<_> = plan.groups().into_keys().collect();
+        if groups.is_empty() {
+            return;
+        }
+        let present = commits::read(&self.present);
+        self.warn_of_doubled_lag(plan, &present);
+        let obstacles = self.group_obstacles(&groups, &present);
+        let running: Vec<_> =
+            groups.into_iter().filter(|group| saved.members.get(*group) > Some(&Some(0))).collect();
+        if !running.is_empty() && !self.source.source.has_local_files() {
+            let names = some_of(&running);
+            self.observer.warn(format!(
+                "these groups still read the source, so their offsets will be outdated: {names}"
+            ));
+            plan.steps.push(format!(
+                "Stop the consumers of {names} in the source, and repeat the restore with --resume"
+            ));
+        }
+        plan.obstacles.extend(obstacles);
+    }
+
+    fn group_obstacles(&self, groups: &[&str], present: &GroupOffsets) -> Vec<String> {
+        const REMEDY: &str = "or leave all groups out with --no-groups";
+        let unknown = |fault| format!("the destination's groups may have members: {fault}");
+        let mut obstacles: Vec<_> = present.faults.iter().map(unknown).collect();
+        for group in groups {
+            if let Some(count) = present.members.get(*group).filter(|count| **count != Some(0)) {
+                let members = count.map_or_else(|| "members".to_owned(), |count| counted(count, "member"));
+                obstacles.push(format!("the group {group} has {members}; stop them first, {REMEDY}"));
+            }
+        }
+        match self.remote.cluster.unreadable_groups(groups) {
+            Ok(denied) if denied.is_empty() => {}
+            Ok(denied) => obstacles.push(format!(
+                "a restore needs the right READ on the groups {}; grant it, {REMEDY}",
+                some_of(&denied)
+            )),
+            Err(error) => {
+                self.observer.warn(format!("the right READ on the groups can't be checked: {error}"))
+            }
+        }
+        obstacles
+    }
+
+    /// Monitoring adds up the lag of all topics in which a group has offsets.
+    fn warn_of_doubled_lag(&self, plan: &Plan, present: &GroupOffsets) {
+        for topic in plan.topics.iter().filter(|topic| topic.name != topic.source.topic) {
+            let old = &topic.source.topic;
+            let readers = present.by_topic.get(old).into_iter().flat_map(|commits| commits.keys());
+            let both: Vec<_> =
+                readers.filter(|group| topic.commits.contains_key(*group)).map(String::as_str).collect();
+            if !both.is_empty() {
+                self.observer.warn(format!(
+                    "these groups read {old} and get offsets in {} too, so their lag counts both topics: {}. --no-groups leaves them alone",
+                    topic.name,
+                    some_of(&both)
+                ));
+            }
+        }
+    }
+
+    /// Also gets the producer id, since no question tells whether the destination gives one.
+    pub(super) fn check_rights(&self, plan: &mut Plan) -> Rights {
+        let cluster = &self.remote.cluster;
+        let names: Vec<_> = plan.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let rights = cluster.rights(&names).unwrap_or_default();
+        if names.iter().any(|name| rights.on_topic(name, Operation::Write).is_none()) {
+            plan.unchecked.push("whether the user has the rights WRITE and READ on the topics".to_owned());
+        }
+        for topic in &mut plan.topics {
+            let reads = !topic.commits.is_empty() || topic.progress.has_records();
+            for (operation, word) in
+                [(Operation::Write, "WRITE")].into_iter().chain(reads.then_some((Operation::Read, "READ")))
+            {
+                if rights.on_topic(&topic.name, operation) == Some(false) {
+                    plan.obstacles.push(format!("{}: a restore needs the right {word}", topic.name));
+                    topic.is_refused = true;
+                }
+            }
+        }
+        match cluster.settings().is_idempotent.then(|| cluster.init_producer_id()).transpose() {
+            Ok(producer) => plan.producer = producer,
+            Err(error) => plan.obstacles.push(error.to_string()),
+        }
+        rights
+    }
+}

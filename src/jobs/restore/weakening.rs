@@ -1,0 +1,77 @@
+//! Names the topics that will protect their records less than the source did, whatever the reason is.
+
+use super::configs::MAX_MESSAGE_BYTES;
+use super::plan::{Plan, Restore, TopicPlan};
+use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
+use crate::jobs::cleanup::Cleanup;
+use crate::jobs::selection::some_of;
+use crate::log::notes::{MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION};
+
+/// The settings for which a lower value is weaker.
+const MINIMUMS: [&str; 4] =
+    ["delete.retention.ms", "min.compaction.lag.ms", MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS];
+
+impl Restore<'_> {
+    pub(super) fn warn_of_weakening(&self, plan: &mut Plan) {
+        let mut weaker = Vec::new();
+        for topic in plan.topics.iter().filter(|topic| !topic.is_refused) {
+            let losses = [of_replicas(topic), of_cleanup(topic), of_minimums(topic)].concat();
+            losses.iter().for_each(|loss| self.observer.warn(format!("{} {loss}", topic.name)));
+            weaker.extend(
+                (!losses.is_empty() || topic.description.configs.is_none()).then_some(topic.name.as_str()),
+            );
+        }
+        if !weaker.is_empty() {
+            plan.steps.push(format!("Review the settings that the warnings name for {}", some_of(&weaker)));
+        }
+    }
+}
+
+fn of_replicas(topic: &TopicPlan) -> Vec<String> {
+    let fewer = topic
+        .description
+        .replicas
+        .zip(topic.target.replicas)
+        .filter(|(old, new)| *old > new.unsigned_abs().into());
+    let mut losses = Vec::from_iter(fewer.map(|(old, new)| format!("had {old} replicas, and gets {new}")));
+    if topic.source_config(UNCLEAN_ELECTION) == Some("false")
+        && topic.target.get(UNCLEAN_ELECTION) == Some("true")
+    {
+        losses.push(format!("gets {UNCLEAN_ELECTION}=true, so an election may lose records"));
+    }
+    losses
+}
+
+fn of_cleanup(topic: &TopicPlan) -> Vec<String> {
+    let Some(old) = Cleanup::of(&topic.description) else { return Vec::new() };
+    let new = topic.target.cleanup();
+    let mut losses = Vec::new();
+    match (old.compacts, new.compacts) {
+        (true, false) => {
+            losses.push("was compacted, and gets a cleanup.policy without compaction".to_owned())
+        }
+        (false, true) => losses.push(
+            "gets a cleanup.policy with compaction, which removes the older records of each key".to_owned(),
+        ),
+        _ => {}
+    }
+    for (name, old, new) in [
+        (RETENTION_MS, old.retention_ms, new.retention_ms),
+        (RETENTION_BYTES, old.retention_bytes, new.retention_bytes),
+    ] {
+        if let Some(new) = new.filter(|new| old.is_none_or(|old| old > *new)) {
+            let old = old.map_or_else(|| "no such limit".to_owned(), |old| old.to_string());
+            losses.push(format!("gets {name}={new}, and the source had {old}"));
+        }
+    }
+    losses
+}
+
+fn of_minimums(topic: &TopicPlan) -> Vec<String> {
+    let loss = |name: &str| {
+        let old: u64 = topic.source_config(name)?.trim().parse().ok()?;
+        let new: u64 = topic.target.get(name)?.trim().parse().ok()?;
+        (new < old).then(|| format!("gets {name}={new}, and the source had {old}"))
+    };
+    MINIMUMS.into_iter().filter_map(loss).collect()
+}
