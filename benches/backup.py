@@ -108,6 +108,7 @@ def restore(one: Round) -> dict[str, Cost]:
     producer = shlex.join(["kcat", "-P", "-z", one.topic.split("-")[0], "-K:", *(f"-X{setting}" for setting in TUNED_PRODUCER)])
     return {
         "kcat": one.into_new_topic(f"{one.consumer()} | {producer} -b $boot -t $new"),
+        "plan": one.run(f"{PROGRAM} restore b kafka://{HOST}:{(Route.FAR if one.is_far else Route.LOOPBACK).value} --rename {one.topic}=planned"),
         "topicfs": one.into_new_topic(f"{PROGRAM} restore --execute -o cache_dir=$PWD/cache b kafka://$boot --rename {one.topic}=$new"),
     }
 

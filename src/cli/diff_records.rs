@@ -28,10 +28,10 @@ pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<Exi
         all.retain(|_, partition| {
             !args.partitions.is_empty() || !INTERNAL_TOPICS.contains(&partition.name.topic.as_str())
         });
-        let left_out = all.extract_if(.., |_, partition| {
-            args.partitions.is_empty() && is_service_topic(&partition.name.topic)
-        });
-        of_services.extend(left_out.map(|(_, partition)| partition.name.topic.clone()));
+        let topics = all.values().map(|partition| &partition.name.topic);
+        of_services
+            .extend(topics.filter(|topic| args.partitions.is_empty() && is_service_topic(topic)).cloned());
+        all.retain(|_, partition| !of_services.contains(&partition.name.topic));
         all
     });
     if !of_services.is_empty() {

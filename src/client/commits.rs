@@ -74,7 +74,7 @@ impl Cluster {
 
     /// Returns the offsets of a group that no broker lists. It has none if it doesn't exist.
     ///
-    /// Call this only for a group that has existed: the request creates `__consumer_offsets` in a cluster without groups.
+    /// The request creates `__consumer_offsets` in a cluster without groups.
     pub(crate) fn committed_by_name(&self, name: &str) -> Result<Vec<Committed>, ClientError> {
         let coordinator = self.repeat(self.deadline(), |attempt| self.find_coordinator(attempt, name))?;
         let group = Group { name: name.to_owned(), kind: String::new(), state: String::new(), coordinator };

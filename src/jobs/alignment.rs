@@ -119,7 +119,7 @@ impl<'a> Alignment<'a> {
                 Some(Doubt { timestamp, deleted })
                     if *timestamp == print.timestamp && deleted[1 - side] > 0 =>
                 {
-                    deleted[1 - side] -= 1
+                    deleted[1 - side] -= 1;
                 }
                 _ => own.unpaired += 1,
             }

@@ -15,7 +15,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use super::alignment::hash;
 use super::cleanup::Cleanup;
 use super::descriptions::describe;
-use super::removals::{self, Removed};
+use super::removals::{self, Removed, Verdict};
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
@@ -84,7 +84,7 @@ pub(crate) fn compare(
         let is_damaged = gaps.iter().any(|gap| gap.is_fault() && gap.cause() != Cause::Deleted);
         unequal.extend(
             (a.hasher.finish128() != b.hasher.finish128() && !is_damaged)
-                .then_some((lane, [a.offsets, b.offsets])),
+                .then_some((lane, [a.offsets.end, b.offsets.end])),
         );
         all.push(Compared {
             records: [a.records, b.records],
@@ -97,11 +97,11 @@ pub(crate) fn compare(
     Ok(all)
 }
 
-/// Reads the `unequal` pairs again. Each comes with its index and the offsets that were hashed.
+/// Reads the `unequal` pairs again. Each comes with its index and the ends of its hashes.
 fn examine(
     sources: [&Fs; 2],
     pairs: &[[Arc<PartitionView>; 2]],
-    unequal: Vec<(usize, [Range<Offset>; 2])>,
+    unequal: Vec<(usize, [Offset; 2])>,
     all: &mut [Compared],
     observer: Observer<'_>,
 ) -> anyhow::Result<()> {
@@ -111,10 +111,13 @@ fn examine(
     Crew::of(8).in_order(
         || (),
         |()| open.next(),
-        |(), ((lane, offsets), ((a, of_a), (b, of_b)))| {
-            let tally = removals::explain(&[a, b], [of_a, of_b])?;
-            let difference = tally.is_none().then(|| first_difference(&pairs[lane], offsets)).transpose()?;
-            anyhow::Ok((lane, tally, difference))
+        |(), ((lane, ends), ((a, of_a), (b, of_b)))| {
+            let starts = match removals::explain(&[a, b], [of_a, of_b])? {
+                Verdict::Explained(tally) => return Ok((lane, Some(tally), None)),
+                Verdict::Different(starts) => starts,
+            };
+            let rest = [0, 1].map(|side| starts[side]..ends[side]);
+            anyhow::Ok((lane, None, Some(first_difference(&pairs[lane], rest)?)))
         },
         |result| {
             let (lane, tally, difference) = result?;

@@ -12,7 +12,6 @@ use serde::Serialize;
 use super::alignment::{Alignment, Found, Print, Side, hash};
 use super::cleanup::Cleanup;
 use crate::log::append::now;
-use crate::log::gap::Gap;
 use crate::reader::piece::NO_END;
 use crate::reader::plan::Plan;
 use crate::units::{Offset, Timestamp};
@@ -39,9 +38,19 @@ pub(super) struct Tally {
     has_difference: bool,
 }
 
-/// Returns `None` if the copies differ in another way.
-pub(super) fn explain(plans: &[Plan; 2], cleanups: [Cleanup; 2]) -> anyhow::Result<Option<Tally>> {
+pub(super) enum Verdict {
+    Explained(Box<Tally>),
+    /// The copies differ in another way, at or after these offsets.
+    Different([Offset; 2]),
+}
+
+pub(super) fn explain(plans: &[Plan; 2], cleanups: [Cleanup; 2]) -> anyhow::Result<Verdict> {
     let horizons = [horizon(&plans[0], cleanups[0])?, horizon(&plans[1], cleanups[1])?];
+    let starts = plans.each_ref().map(|plan| plan.offsets.start);
+    if horizons == [None, None] && cleanups.iter().all(|cleanup| !cleanup.compacts) {
+        return Ok(Verdict::Different(starts));
+    }
+    let mut next = starts;
     let mut tally = Tally { cleanups, horizons, ..Tally::default() };
     let side = |index: usize| {
         let Plan { snapshot, offsets, .. } = &plans[index];
@@ -51,19 +60,25 @@ pub(super) fn explain(plans: &[Plan; 2], cleanups: [Cleanup; 2]) -> anyhow::Resu
     let mut alignment = Alignment::new([side(0)?, side(1)?]);
     loop {
         match alignment.advance(|side, print| tally.add_unpaired(side, &print))? {
-            Found::Common([print, _]) if !tally.has_difference => tally.add_common(&print),
+            Found::Common(pair) if !tally.has_difference => {
+                tally.add_common(&pair[0]);
+                next = pair.map(|print| print.offset.next());
+            }
             Found::Nothing => break,
-            _ => return Ok(None),
+            _ => return Ok(Verdict::Different(next)),
         }
     }
     for side in [0, 1] {
         alignment.pass(side, NO_END, |print| tally.add_unpaired(side, &print))?;
     }
-    let is_explained = alignment.settle()?
-        && !tally.has_difference
-        && std::mem::take(&mut tally.tables).values().all(|[one, other]| one == other)
-        && !alignment.sides.iter().flat_map(|side| &side.gaps).any(Gap::is_fault);
-    Ok(is_explained.then_some(tally))
+    if !alignment.settle()? || tally.has_difference {
+        return Ok(Verdict::Different(next));
+    }
+    if let Some(gap) = alignment.sides.iter().flat_map(|side| &side.gaps).find(|gap| gap.is_fault()) {
+        anyhow::bail!("{gap}");
+    }
+    let has_same_table = std::mem::take(&mut tally.tables).values().all(|[one, other]| one == other);
+    Ok(if has_same_table { Verdict::Explained(Box::new(tally)) } else { Verdict::Different(starts) })
 }
 
 /// A broker leaves at least `retention.bytes`. It tells the size only to a user who may describe the cluster.

@@ -60,7 +60,7 @@ fn they_come_back_as_they_were_and_a_new_name_widens_none() {
     kafka.run(&["produce", boot, "payments", "5"]);
     kafka.run(&["spread-groups", boot, "payments", "1"]);
     let change_all = |kafka: &mut Kafka, action: &str| {
-        ACLS.iter().for_each(|acl| _ = tool(kafka, boot, &format!("{action} {acl}")))
+        ACLS.iter().for_each(|acl| _ = tool(kafka, boot, &format!("{action} {acl}")));
     };
     change_all(kafka, "--add");
     let saved = listed(kafka, boot, ACLS.len());

@@ -62,7 +62,7 @@ fn check_random(boot: &str, seed: u64) {
     let mut seen = BTreeMap::new();
     for attempt in 0..5 {
         cluster.with(|state| {
-            change(&mut state.logs[0], seed % 3 > 0, &mut numbers);
+            change(&mut state.logs[0], !seed.is_multiple_of(3), &mut numbers);
             seen.extend(visible(&state.logs[0]).into_iter().map(|record| (record.offset, record)));
         });
         let forgotten = ["", "state"][numbers.below(2)];
@@ -121,6 +121,7 @@ fn check_losses(kafka: &mut Kafka, boot: &str, forgotten: &str) {
     session.run(&format!("{restore} --execute"));
     kafka.run(&["delete-records", boot, &topic, "3"]);
     add(1);
+    session.says(0, &format!("{restore} -o retention.bytes=1000000"), "has deleted records already");
     session.run(&format!("{restore} --execute"));
     add(12);
     // Without the state, nothing shows that the destination's records are the source's.

@@ -216,6 +216,17 @@ impl Clusters {
         );
     }
 
+    /// By default, `__consumer_offsets` needs three brokers.
+    fn check_lone_broker(&mut self) {
+        let broker = Broker::new(&mut self.kafka);
+        self.kafka.run(&["start", "lone", &broker.properties().to_string_lossy()]);
+        let restore = format!("topicfs restore b kafka://{}", broker.boot);
+        self.session.says(0, &restore, "whether the brokers can create __consumer_offsets");
+        self.session.says(2, &format!("{restore} --execute -o cluster_timeout=8s"), "or add --no-groups");
+        self.session.run(&format!("{restore} --execute --no-groups"));
+        self.kafka.run(&["stop", "lone"]);
+    }
+
     fn check_registry_of_redpanda(&mut self) {
         let lines: String =
             (0..3).map(|seq| line(0, &json!({"keytype": "NOOP", "seq": seq}).to_string(), 0)).collect();
@@ -240,6 +251,7 @@ fn a_plan_that_passes_is_performed_and_each_remedy_works() {
     let mut clusters = Clusters { kafka, old: old.boot.clone(), new: new.boot("1").to_owned(), session };
     clusters.check_retention();
     clusters.check_settings();
+    clusters.check_lone_broker();
     let restored = (0..scaled(40)).filter(|seed| clusters.check_random(*seed)).count();
     assert!(2 * restored as u64 > scaled(40), "only {restored} topics were restored");
     clusters.check_registry_of_redpanda();

@@ -58,6 +58,10 @@ fn retention_explains_only_the_first_records_and_only_expired_ones() {
             ..=20 => session.says(0, &diff, &format!("retention has removed {start} from B")),
             _ => session.says(1, &diff, "they differ"),
         }
+        if start <= 20 {
+            write(&session, "b", "delete", start as i64, &rest[..rest.len() - 1]);
+            session.says(1, &diff, "they differ from offset 39 of A and the end of B on");
+        }
         rest.remove(4 + numbers.below(rest.len() - 4));
         write(&session, "b", "delete", start as i64, &rest);
         session.says(1, &diff, "they differ");

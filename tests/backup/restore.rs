@@ -63,7 +63,12 @@ fn a_broker_takes_all_records_that_it_would_refuse_or_change_as_they_are() {
 #[test]
 #[ignore = "needs a JVM"]
 fn a_restore_refuses_to_do_harm_and_gives_each_group_its_next_record() {
-    with_broker(&[groups_at_all_offsets, retention_and_a_point_in_time, resuming]);
+    with_broker(&[
+        groups_at_all_offsets,
+        retention_and_a_point_in_time,
+        resuming,
+        resuming_the_first_version,
+    ]);
 }
 
 fn all_kinds_of_batches(kafka: &mut Kafka, boot: &str, session: &Session) {
@@ -199,6 +204,27 @@ fn retention_and_a_point_in_time(kafka: &mut Kafka, boot: &str, session: &Sessio
     );
     assert_configs(kafka, boot, "aged", &["retention.ms=-1"]);
     session.run(&format!("{restore} --resume; holds 1 6 $K aged"));
+}
+
+/// That release has lifted all limits during each load, and its state has no `sequel`.
+fn resuming_the_first_version(kafka: &mut Kafka, boot: &str, session: &Session) {
+    let lifted = [
+        "cleanup.policy=delete",
+        "retention.ms=-1",
+        "retention.bytes=-1",
+        "message.timestamp.type=CreateTime",
+        "max.message.bytes=1073741824",
+    ];
+    session.run(
+        "add early 1 5; topicfs backup d b; topicfs restore --execute b $K -o retention.ms=99000000
+        jq 'del(.restore.sequel)' state/topicfs/copies/*.json > old; cp old state/topicfs/copies/*.json",
+    );
+    kafka.run(&[&["configure", boot, "early"], &lifted[..]].concat());
+    assert_configs(kafka, boot, "early", &lifted);
+    session.run(
+        "add early 6 9; topicfs backup d b; topicfs restore --execute --resume b $K; holds 1 9 $K early",
+    );
+    assert_configs(kafka, boot, "early", &["retention.ms=99000000"]);
 }
 
 fn resuming(kafka: &mut Kafka, boot: &str, session: &Session) {

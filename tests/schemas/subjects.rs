@@ -28,7 +28,7 @@ impl Model {
         let model = Arc::new(Mutex::new(self));
         let serving = model.clone();
         std::thread::spawn(move || {
-            listener.incoming().flatten().for_each(|stream| serving.lock().serve(&stream))
+            listener.incoming().flatten().for_each(|stream| serving.lock().serve(&stream));
         });
         (model, option)
     }

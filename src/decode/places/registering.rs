@@ -94,17 +94,24 @@ impl<'a> Registration<'a> {
         for version in used {
             withdrawn.extend(self.register_one(new, version, 0)?.map(|(_, number)| number));
         }
-        current.into_iter().try_for_each(|version| self.register_one(new, version, 0).map(drop))?;
-        // Deleting may take another right, so a version stays unless it would be the latest.
-        let after = if withdrawn.is_empty() { Vec::new() } else { subject.versions()? };
-        for number in
-            BTreeSet::from_iter(after).into_iter().rev().take_while(|number| withdrawn.contains(number))
+        let mut latest = None;
+        for version in current {
+            latest = self.register_one(new, version, 0)?.map(|(_, number)| number);
+        }
+        if self.intent == Intent::Validate {
+            return Ok(());
+        }
+        // Deleting may take another right, so a version stays unless it would be the latest. Others may use one that was there before.
+        let mut after = subject.versions()?;
+        after.sort_unstable();
+        while let Some(number) = after.pop_if(|number| withdrawn.contains(number) && !before.contains(number))
         {
-            if before.contains(&number) {
-                self.remark(format!("{new} has the version {number}, which the source has withdrawn; delete it if nobody uses it"));
-            } else if self.intent == Intent::Change {
-                subject.withdraw(number)?;
-            }
+            subject.withdraw(number)?;
+        }
+        if let Some(number) = after.pop().filter(|number| Some(*number) != latest) {
+            self.remark(format!(
+                "the latest version of {new} is {number}, which is not the source's latest; check that"
+            ));
         }
         Ok(())
     }

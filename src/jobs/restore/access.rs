@@ -8,6 +8,7 @@ use crate::jobs::commits::{self, GroupOffsets};
 use crate::jobs::handover;
 use crate::jobs::observer::counted;
 use crate::jobs::selection::some_of;
+use crate::log::coordinators::OFFSETS_TOPIC;
 
 impl Restore<'_> {
     /// Call this before the ends of a live source are read, so that no commit lies beyond them.
@@ -40,6 +41,27 @@ impl Restore<'_> {
             ));
         }
         plan.obstacles.extend(obstacles);
+        if self.may_lack_coordinators() {
+            plan.unchecked.push(format!(
+                "whether the brokers can create {OFFSETS_TOPIC}. The restore tries that first"
+            ));
+        }
+    }
+
+    fn may_lack_coordinators(&self) -> bool {
+        self.remote.cluster.last_metadata().topic(OFFSETS_TOPIC).is_none()
+    }
+
+    /// A new cluster creates the topic of offsets when a group is first looked for.
+    pub(super) fn wake_coordinators(&self, plan: &Plan) -> anyhow::Result<()> {
+        let group = plan.groups().into_keys().next().filter(|_| self.may_lack_coordinators());
+        match group.map(|group| self.remote.cluster.committed_by_name(group)) {
+            Some(Err(error)) if error.is_passing() => anyhow::bail!(
+                "no record is loaded, since no group could be set: {error}. Start as many brokers as \
+                 offsets.topic.replication.factor demands, or add --no-groups"
+            ),
+            _ => Ok(()),
+        }
     }
 
     fn group_obstacles(&self, groups: &[&str], present: &GroupOffsets) -> Vec<String> {
@@ -59,7 +81,7 @@ impl Restore<'_> {
                 some_of(&denied)
             )),
             Err(error) => {
-                self.observer.warn(format!("the right READ on the groups can't be checked: {error}"))
+                self.observer.warn(format!("the right READ on the groups can't be checked: {error}"));
             }
         }
         obstacles

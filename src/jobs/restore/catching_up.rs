@@ -42,7 +42,7 @@ struct Pair {
 }
 
 /// The destination's records behind the last one that the source has too.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Tail {
     /// There are none, or the source has compacted or purged them.
     Explained,
@@ -142,7 +142,8 @@ impl Restore<'_> {
                 pair.present.end
             )));
         }
-        let keeps_times = !self.destination.omits(&topic.name, TIMESTAMP_TYPE);
+        let keeps_times = !self.destination.omits(&topic.name, TIMESTAMP_TYPE)
+            || topic.target.get(TIMESTAMP_TYPE) == Some("CreateTime");
         let time = |record: &Record<'_>| if keeps_times { record.timestamp } else { Timestamp::NONE };
         let as_stored =
             |record: &Record<'_>| hash_of(time(record), record.key, record.value, record.headers.iter());
@@ -169,6 +170,10 @@ impl Restore<'_> {
         if let Some(gap) = alignment.sides[COPY].gaps.iter().find(|gap| gap.is_fault()) {
             bail!("{gap}");
         }
+        // Without timestamps, any record may have an equal one among those that retention has deleted.
+        let has_deleted = from < topic.extent.ranges[&pair.partition].start || end < pair.present.start.0;
+        let tail =
+            if tail == Tail::Explained && has_deleted && !keeps_times { Tail::Ambiguous } else { tail };
         if let Some(cause) = self.judge_tail(topic, pair, tail) {
             return Ok(Some(cause));
         }
@@ -190,12 +195,12 @@ impl Restore<'_> {
         match tail {
             Tail::Explained => {}
             Tail::Ambiguous => warn(
-                "equal records hide the exact end of the last attempt, so some may be missing or doubled",
+                "equal records may hide the exact end of the last attempt, so some may be missing or doubled",
             ),
             Tail::Emptied => warn("the destination has deleted its records, so some may be restored again"),
             Tail::Probable => warn(DELETED),
             Tail::Unproven if self.request.allows_expired_in(&topic.name) => {
-                pair.left_out.push(format!("{name}: {DELETED}"))
+                pair.left_out.push(format!("{name}: {DELETED}"));
             }
             Tail::Unproven => {
                 return Some(format!(
@@ -283,10 +288,10 @@ fn pass_tail(topic: &TopicPlan, alignment: &mut Alignment<'_>, pair: &Pair) -> a
     alignment.pass(COPY, NO_END, |print| {
         newest[COPY] = newest[COPY].max(Some(print.timestamp));
         if print.is_tombstone || has_no_overlap {
-            keys.remove(&print.key)
+            keys.remove(&print.key);
         } else {
-            keys.insert(print.key)
-        };
+            keys.insert(print.key);
+        }
     })?;
     if newest[COPY].is_none() {
         return Ok(match alignment.last {

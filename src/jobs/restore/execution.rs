@@ -39,6 +39,7 @@ impl Restore<'_> {
     /// The plan must have no obstacles.
     pub(crate) fn execute(&self, mut plan: Plan) -> anyhow::Result<Outcome> {
         self.check_running()?;
+        self.wake_coordinators(&plan)?;
         self.register_schemas(&mut plan)?;
         self.create_topics(&plan)?;
         let mut begun = Vec::new();

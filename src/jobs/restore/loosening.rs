@@ -118,9 +118,8 @@ impl Restore<'_> {
     fn lift(&self, topic: &mut TopicPlan, need: &str, ways: &[Configs], remedy: &str) -> anyhow::Result<()> {
         let mut cause = String::new();
         for way in ways {
-            let mut way = way.clone();
-            let omitted =
-                Configs::from_iter(way.extract_if(.., |name, _| self.destination.omits(&topic.name, name)));
+            let (omitted, mut way): (Configs, Configs) =
+                way.clone().into_iter().partition(|(name, _)| self.destination.omits(&topic.name, name));
             if omitted
                 .iter()
                 .any(|(name, value)| topic.target.while_loading(name).is_some_and(|own| own != value))

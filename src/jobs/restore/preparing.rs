@@ -10,16 +10,38 @@ use super::configs::{KEEPING, MAX_MESSAGE_BYTES, changes, listed, omitting};
 use super::plan::{Plan, Restore, TopicPlan};
 use crate::client::{At, Config, ErrorKind, Intent};
 use crate::net::retry::Pauses;
+use crate::units::PartitionId;
 
+/// A broker serves none of the logs that it opens together until it has opened all, and that must not exceed the time limit.
+const PARTITIONS_PER_WAVE: PartitionId = 250;
 /// The configuration of a topic takes about 2 kB in each broker's answer.
 const TOPICS_PER_CHECK: usize = 500;
 
 impl Restore<'_> {
     /// Creates the topics, and the partitions that they lack. Returns when all have a leader.
     pub(super) fn create_topics(&self, plan: &Plan) -> anyhow::Result<()> {
-        let cluster = &self.remote.cluster;
         let new: Vec<_> =
             plan.topics.iter().filter(|topic| topic.target.present_partitions.is_none()).collect();
+        let mut partitions = 0;
+        let shares_wave = |last: &&TopicPlan, _: &&TopicPlan| {
+            partitions += last.next_size(0);
+            let has_room = partitions < PARTITIONS_PER_WAVE;
+            partitions = if has_room { partitions } else { 0 };
+            has_room
+        };
+        new.chunk_by(shares_wave).try_for_each(|wave| self.create_wave(wave))?;
+        for topic in &plan.topics {
+            let mut size = topic.target.present_partitions.unwrap_or_else(|| topic.next_size(0));
+            while size < topic.description.partitions {
+                size = topic.next_size(size);
+                self.remote.add_partitions(&topic.name, size)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn create_wave(&self, new: &[&TopicPlan]) -> anyhow::Result<()> {
+        let cluster = &self.remote.cluster;
         let wanted: Vec<_> = new.iter().map(|topic| topic.wanted(topic.target.for_loading())).collect();
         cluster
             .request_topics(&wanted, Intent::Change)
@@ -42,13 +64,6 @@ impl Restore<'_> {
                 error
             );
             open = open.into_iter().zip(ends).filter(|(_, end)| end.is_err()).map(|(name, _)| name).collect();
-        }
-        for topic in &plan.topics {
-            let mut size = topic.target.present_partitions.unwrap_or_else(|| topic.next_size(0));
-            while size < topic.description.partitions {
-                size = topic.next_size(size);
-                self.remote.add_partitions(&topic.name, size)?;
-            }
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::ops::{ControlFlow, Range};
 
 use anyhow::{Context as _, bail};
 
+use super::configs::changes;
 use super::plan::{CREW, Plan, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::client::At;
@@ -71,6 +72,7 @@ impl Restore<'_> {
             topic.pass_deleted();
             plan.faults.extend(topic.progress.state.left_out.iter().cloned());
             self.warn_of_expired_tombstones(topic);
+            self.warn_of_late_retention(topic);
         }
         Ok(())
     }
@@ -191,6 +193,20 @@ impl Restore<'_> {
             .then(|| new_ids.iter().map(|(old, new)| (old.to_string(), *new)).collect());
         let sequel = Some(Sequel { loading: target.loading.clone(), open_transactions, new_ids });
         RestoreState { variant: variant.join(", "), map_bytes, configs: target.configs.clone(), sequel }
+    }
+
+    /// A user who changes the retention now may hope for the records that it has deleted.
+    fn warn_of_late_retention(&self, TopicPlan { name, target, progress, .. }: &TopicPlan) {
+        let is_changed =
+            changes(&target.present, &target.configs).keys().any(|name| name.starts_with("retention."));
+        if self.request.resume
+            && is_changed
+            && progress.present.values().any(|offsets| offsets.start > Offset(0))
+        {
+            self.observer.warn(format!(
+                "{name} has deleted records already. Only a restore into a new topic brings all of them back"
+            ));
+        }
     }
 
     /// The cleaner may have removed tombstones that no attempt has seen.

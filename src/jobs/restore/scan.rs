@@ -232,6 +232,7 @@ impl Rules {
         let is_passed_on = header.magic == 2
             && header.is_as_written()
             && !header.is_transactional
+            && header.base_timestamp <= header.max_timestamp
             && header.timestamp_type == TimestampType::CreateTime
             && self.codec_for(header.codec) == header.codec
             && (SMALL..=self.batch_bytes).contains(&batch.bytes.len())

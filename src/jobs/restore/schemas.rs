@@ -79,7 +79,7 @@ impl Restore<'_> {
         if let Some(registration) = registration {
             registration.remarks.take().iter().for_each(|remark| self.observer.warn(remark));
             plan.unchecked.push(
-                "whether the registry takes the schemas from this user. They are registered first".to_owned(),
+                "whether the registry takes the schemas from this user. They are registered before any topic is created".to_owned(),
             );
         }
         Ok(())

@@ -48,7 +48,7 @@ fn of_cleanup(topic: &TopicPlan) -> Vec<String> {
     let mut losses = Vec::new();
     match (old.compacts, new.compacts) {
         (true, false) => {
-            losses.push("was compacted, and gets a cleanup.policy without compaction".to_owned())
+            losses.push("was compacted, and gets a cleanup.policy without compaction".to_owned());
         }
         (false, true) => losses.push(
             "gets a cleanup.policy with compaction, which removes the older records of each key".to_owned(),
