@@ -1,6 +1,6 @@
 //! Reads the records that a restore will load, for all that the destination may hold against them.
 //!
-//! Most batches will be passed on as they are. Their headers tell enough, so they are not decompressed.
+//! The headers of most batches tell enough, so these are not decompressed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -229,16 +229,16 @@ impl Rules {
     fn add_header(&self, InBatch { batch, reader, end, .. }: &InBatch<'_>, scan: &mut Scan) -> bool {
         let header = &batch.header;
         let offsets = header.first_known()..header.last_offset.next();
-        let is_passed_on = header.magic == 2
+        let tells_enough = header.magic == 2
             && header.is_as_written()
             && !header.is_transactional
             && header.base_timestamp <= header.max_timestamp
             && header.timestamp_type == TimestampType::CreateTime
             && self.codec_for(header.codec) == header.codec
-            && (SMALL..=self.batch_bytes).contains(&batch.bytes.len())
+            && largest_record(header.codec, batch.bytes.len()) <= self.batch_bytes
             && reader.offsets.start <= offsets.start
             && offsets.end <= *end;
-        if self.needs_records || !is_passed_on || header.base_timestamp < self.horizon.max(Timestamp(0)) {
+        if self.needs_records || !tells_enough || header.base_timestamp < self.horizon.max(Timestamp(0)) {
             return false;
         }
         scan.youngest = Age::Kept;
@@ -288,6 +288,17 @@ impl Rules {
         packer.prefer(codec);
         packer.push(0, |open, most| open.push_stored(record, most))?;
         Ok(packer.take()?.values().flatten().map(|batch| batch.len() + self.spare_bytes).sum())
+    }
+}
+
+/// Returns the most bytes that a record of a batch needs in the destination. Small batches are packed anew, so the highest ratio of
+/// their codec counts.
+const fn largest_record(codec: Codec, batch_bytes: usize) -> usize {
+    match codec {
+        _ if batch_bytes >= SMALL => batch_bytes,
+        Codec::None => batch_bytes,
+        Codec::Lz4 | Codec::Snappy => 256 * batch_bytes,
+        _ => usize::MAX,
     }
 }
 
