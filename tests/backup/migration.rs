@@ -100,7 +100,12 @@ fn check_transaction(boot: &str, forgotten: &str, later_records: i64) {
     session.says(0, &format!("{restore} --execute; {restore} --execute"), "is open in the source");
     cluster.with(|state| state.logs[0].append_batch(Plan::marker(2 + later_records, 1, true)));
     if later_records > 0 {
-        return session.says(2, &restore, "transaction");
+        session.says(2, &restore, "transaction");
+        if forgotten.is_empty() {
+            cluster.with(|state| state.logs[0].delete_before(2));
+            session.says(0, &restore, "the transaction that was left out at offset 1");
+        }
+        return;
     }
     session.run(&format!("{restore} --execute"));
     assert_eq!(values(&session), [0, 1]);

@@ -8,6 +8,7 @@ use anyhow::{anyhow, ensure};
 use super::admin::{ADMIN_CREW, Admin};
 use super::configs::{KEEPING, MAX_MESSAGE_BYTES, changes, listed, omitting};
 use super::plan::{Plan, Restore, TopicPlan};
+use super::weakening::unplanned;
 use crate::client::{At, Config, ErrorKind, Intent};
 use crate::net::retry::Pauses;
 use crate::units::PartitionId;
@@ -110,7 +111,13 @@ impl Restore<'_> {
                 .found
                 .iter()
                 .find_map(|(name, configs)| unexpected(by_name.get(name.as_str())?, configs));
-            let Some(cause) = unexpected.or_else(|| error.map(ToString::to_string)) else { return Ok(()) };
+            let Some(cause) = unexpected.or_else(|| error.map(ToString::to_string)) else {
+                let ignored = known.found.iter().filter_map(|(name, configs)| {
+                    Some(unplanned(&by_name.get(name.as_str())?.target, name, configs))
+                });
+                BTreeSet::from_iter(ignored.flatten()).iter().for_each(|warning| self.observer.warn(warning));
+                return Ok(());
+            };
             ensure!(pauses.sleep_before(deadline, &cause), "no record is loaded. {cause}");
         }
     }

@@ -10,15 +10,17 @@ use anyhow::{Context as _, bail};
 use super::configs::changes;
 use super::plan::{CREW, Plan, Restore, TopicPlan};
 use super::survey::Lane;
-use crate::client::At;
+use crate::client::{At, ClientError};
 use crate::jobs::backup::streams::is_purged;
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::copy::continuity::check_not_truncated;
 use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::state::{OpenRequests, Place, RestoreState, Sequel, State};
+use crate::log::LogError;
 use crate::log::append::now;
 use crate::reader::stretch;
 use crate::units::{Offset, PartitionId, TopicPartition};
+use crate::view::error::ViewError;
 
 impl Restore<'_> {
     /// Reads the offsets and the saved states of the topics that exist.
@@ -63,8 +65,14 @@ impl Restore<'_> {
         });
         stretch::prepare(last_batches)?;
         plan.check_topics(CREW, &|_, topic| {
-            topic.progress.state =
-                self.first_state(topic).map_err(|error| topic.dead_end(&format!("{error:#}")))?;
+            topic.progress.state = self.first_state(topic).map_err(|error| {
+                // A failed read is no reason to give up the topic.
+                let may_pass = error.is::<LogError>()
+                    || error.is::<ViewError>()
+                    || error.is::<ClientError>()
+                    || error.is::<std::io::Error>();
+                if may_pass { error } else { topic.dead_end(&format!("{error:#}")) }
+            })?;
             Ok(())
         });
         self.catch_up(plan, lanes)?;
@@ -155,6 +163,9 @@ impl Restore<'_> {
             };
             let spans = restored.remove(&partition).unwrap_or_default();
             let end = spans.last().map_or(*first, |last| last.end);
+            if first.0.max(place.first) < plan.offsets.start.min(end).0 {
+                self.observer.warn(format!("{}/{partition}: the source has deleted the start of the transaction that was left out at offset {first}", topic.name));
+            }
             let mut missed = None;
             stretch::read(&plan.snapshot, plan.offsets.start.max(*first)..end, |_, record| {
                 let span = spans.get(spans.partition_point(|span| span.end <= record.offset));

@@ -1,7 +1,8 @@
 //! Names the topics that will protect their records less than the source did, whatever the reason is.
 
-use super::configs::MAX_MESSAGE_BYTES;
+use super::configs::{MAX_MESSAGE_BYTES, Target};
 use super::plan::{Plan, Restore, TopicPlan};
+use crate::client::Config;
 use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::selection::some_of;
@@ -25,6 +26,25 @@ impl Restore<'_> {
             plan.steps.push(format!("Review the settings that the warnings name for {}", some_of(&weaker)));
         }
     }
+}
+
+/// Names the settings that a broker applies in another way than planned. A service may ignore one, or tell its defaults only for a
+/// topic that exists.
+pub(super) fn unplanned(target: &Target, topic: &str, reported: &[Config]) -> Vec<String> {
+    let warning = |Config { name, value, .. }: &Config| {
+        let value = value.as_deref()?;
+        let planned = target.while_loading(name);
+        let is_surprise = match name.as_str() {
+            RETENTION_MS | RETENTION_BYTES => value != "-1" && planned != Some(value),
+            name => {
+                (MINIMUMS.contains(&name) || name == UNCLEAN_ELECTION)
+                    && planned.is_some_and(|planned| planned != value)
+            }
+        };
+        is_surprise
+            .then(|| format!("{topic} has {name}={value}, which the destination had not told the plan"))
+    };
+    reported.iter().filter_map(warning).collect()
 }
 
 fn of_replicas(topic: &TopicPlan) -> Vec<String> {
@@ -74,4 +94,29 @@ fn of_minimums(topic: &TopicPlan) -> Vec<String> {
         (new < old).then(|| format!("gets {name}={new}, and the source had {old}"))
     };
     MINIMUMS.into_iter().filter_map(loss).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::configs::owned;
+    use super::*;
+    use crate::client::ConfigSource;
+
+    #[test]
+    fn an_ignored_setting_and_an_untold_retention_are_named() {
+        let target = Target { configs: owned([(MIN_INSYNC_REPLICAS, "2")]), ..Target::default() };
+        for (name, value, count) in [
+            (MIN_INSYNC_REPLICAS, "2", 0),
+            (MIN_INSYNC_REPLICAS, "1", 1),
+            (RETENTION_MS, "-1", 0),
+            (RETENTION_MS, "9", 1),
+        ] {
+            let config = Config {
+                name: name.to_owned(),
+                value: Some(value.to_owned()),
+                source: ConfigSource::Default,
+            };
+            assert_eq!(unplanned(&target, "t", &[config]).len(), count, "{name}={value}");
+        }
+    }
 }
