@@ -211,7 +211,7 @@ fn kafkas_mechanisms_and_certificates_are_accepted() {
     let broker = Broker::with(&mut kafka, &properties);
     broker.start(&mut kafka);
     let boot = format!("127.0.0.1:{plain}");
-    kafka.run(&["create", &boot, "orders", "1"]);
+    kafka.run(&["create", &boot, "orders", "1", "retention.ms=-1"]);
     let jars = classes().expect("Kafka has been started");
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
         let user = format!("{mechanism}=[password=a secret]");
