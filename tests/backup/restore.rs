@@ -221,6 +221,7 @@ fn resuming_the_first_version(kafka: &mut Kafka, boot: &str, session: &Session) 
     );
     kafka.run(&[&["configure", boot, "early"], &lifted[..]].concat());
     assert_configs(kafka, boot, "early", &lifted);
+    session.says(0, "topicfs restore --resume b $K", "may delete the records that it has already");
     session.run(
         "add early 6 9; topicfs backup d b; topicfs restore --execute --resume b $K; holds 1 9 $K early",
     );

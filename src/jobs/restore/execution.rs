@@ -145,7 +145,7 @@ impl Restore<'_> {
         Ok(Loaded { plan, state, map, _lock: file })
     }
 
-    /// No step after the load depends on the success of another.
+    /// The groups are set even if a setting fails.
     fn finish(&self, plan: &Plan, mut loaded: Vec<Loaded<'_>>) -> anyhow::Result<Outcome> {
         let mut outcome = Outcome { faults: plan.faults.iter().cloned().collect(), ..Outcome::default() };
         outcome.faults.extend(self.tighten_topics(plan)?);

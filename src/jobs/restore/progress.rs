@@ -206,10 +206,16 @@ impl Restore<'_> {
         RestoreState { variant: variant.join(", "), map_bytes, configs: target.configs.clone(), sequel }
     }
 
-    /// A user who changes the retention now may hope for the records that it has deleted.
+    /// The plan doesn't count the expired records of earlier attempts, and a longer retention brings no deleted record back.
     fn warn_of_late_retention(&self, TopicPlan { name, target, progress, .. }: &TopicPlan) {
         let is_changed =
             changes(&target.present, &target.configs).keys().any(|name| name.starts_with("retention."));
+        let Cleanup { retention_ms, retention_bytes, .. } = target.cleanup();
+        if is_changed && progress.has_records() && retention_ms.or(retention_bytes).is_some() {
+            self.observer.warn(format!(
+                "{name} gets another retention now, which may delete the records that it has already"
+            ));
+        }
         if self.request.resume
             && is_changed
             && progress.present.values().any(|offsets| offsets.start > Offset(0))

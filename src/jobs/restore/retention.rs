@@ -1,6 +1,6 @@
 //! Finds the records that the destination's retention will delete at once. It goes by their timestamps, not by their arrival.
 //!
-//! Kafka deletes whole segments, so a topic usually has records beyond its limit. Those are no obstacle.
+//! Kafka deletes whole segments, so a topic usually has records beyond its limit. Such records don't stop a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -24,9 +24,9 @@ const LIMITS_IN_DAYS: [u64; 8] = [36_500, 3650, 365, 90, 30, 14, 7, 1];
 
 /// The records of a partition that one limit deletes.
 struct Expiry {
-    /// Those that the source's own limit had passed.
+    /// The number of records that had expired in the source too.
     overdue: u64,
-    /// The others, and their offsets.
+    /// The number of records that expire only in the destination, and their offsets.
     records: u64,
     offsets: Range<Offset>,
 }
@@ -59,7 +59,9 @@ impl Restore<'_> {
             .and_then(|first| first.noted(|note| Some(!note.copies.is_empty())));
         let is_archive =
             is_copy == Some(true) || self.source.source.backup().is_some_and(|run| run.is_history());
-        Cleanup::of(&topic.description).filter(|_| !is_archive).unwrap_or_default()
+        let cleanup = Cleanup::of(&topic.description).filter(|_| !is_archive).unwrap_or_default();
+        // A disk may lack its brokers' default, and a guess must not excuse a deletion.
+        Cleanup { retention_ms: topic.source_config(RETENTION_MS).and(cleanup.retention_ms), ..cleanup }
     }
 
     fn judge(

@@ -30,7 +30,8 @@ impl Subject<'_> {
 
     /// Returns the numbers of the versions that are not deleted.
     pub(in crate::decode::places) fn versions(&self) -> Result<Vec<i32>, String> {
-        Ok(serde_json::from_value(self.ask("GET", "subjects/{}/versions", None)?).unwrap_or_default())
+        let numbers = serde_json::from_value::<Option<_>>(self.ask("GET", "subjects/{}/versions", None)?);
+        numbers.map(Option::unwrap_or_default).map_err(|_| self.unreadable())
     }
 
     /// Returns the mode, if it is one that takes no new schemas. Not all registries have modes.
@@ -112,6 +113,7 @@ impl Subject<'_> {
     /// Returns null if the registry doesn't have it.
     fn ask(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value, String> {
         match self.send(method, path, body)? {
+            (200, Value::Null) => Err(self.unreadable()),
             (200, answer) => Ok(answer),
             (NOT_FOUND, _) => Ok(Value::Null),
             (status, _) => Err(self.refusal("a look-up", status)),
@@ -130,6 +132,10 @@ impl Subject<'_> {
             self.place.timeout,
         )?;
         Ok((status, serde_json::from_slice(&answer).unwrap_or_default()))
+    }
+
+    fn unreadable(&self) -> String {
+        format!("the answer of the destination's registry about {} can't be read", self.name)
     }
 
     fn refusal(&self, what: &str, status: u16) -> String {
