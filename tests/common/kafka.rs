@@ -215,12 +215,7 @@ impl Brokers {
     /// `more` has additional lines for `server.properties`.
     pub fn with(kafka: &mut Kafka, count: usize, more: &str) -> Self {
         let scratch = tempfile::tempdir().expect("temporary directory");
-        // The ports stay taken until all are chosen, so that no two are the same.
-        let mut taken = Vec::new();
-        let mut address = || {
-            taken.push(TcpListener::bind("127.0.0.1:0").expect("a port"));
-            taken[taken.len() - 1].local_addr().expect("its address").to_string()
-        };
+        let address = || format!("127.0.0.1:{}", free_ports::<1>()[0]);
         let controller = address();
         let nodes = (0..count).map(|_| {
             let (boot, behind_relay) = (address(), address());
