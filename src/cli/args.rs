@@ -354,6 +354,12 @@ pub struct SalvageArgs {
     /// Give all batches leader epoch 0: needed if the topic was deleted and created again
     #[arg(long)]
     pub reset_epochs: bool,
+    /// Write logs for another cluster: only committed records, at their offsets, without their old producers and epochs
+    #[arg(long)]
+    pub flatten: bool,
+    /// With --flatten, for dead brokers' disks: leave out what `restore --cut` does
+    #[arg(long, requires = "flatten")]
+    pub cut: bool,
     /// How the report is printed
     #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
     pub format: ReportFormat,

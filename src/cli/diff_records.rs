@@ -16,6 +16,7 @@ use crate::format::names::INTERNAL_TOPICS;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::jobs::compare::{Compared, compare};
+use crate::jobs::cut::disks;
 use crate::jobs::removals::Removed;
 use crate::jobs::selection::is_service_topic;
 use crate::log::gap::Gap;
@@ -40,6 +41,10 @@ pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<Exi
     }
     named::check(&args.partitions, &a.keys().chain(b.keys()))?;
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
+    if args.cut {
+        let topics: BTreeSet<_> = a.values().map(|partition| partition.name.topic.as_str()).collect();
+        disks::apply(&sources[0], &Vec::from_iter(topics))?;
+    }
     let common: Vec<_> = a.keys().filter(|name| b.contains_key(*name)).collect();
     let views = |fs: &Fs, all: &Partitions| fs.views_of_all(common.iter().map(|name| &*all[*name]));
     let pairs: Vec<_> =

@@ -9,6 +9,7 @@ use anyhow::{Context as _, bail, ensure};
 use super::args::RestoreArgs;
 use super::columns::{self, cell};
 use super::job::{Interruption, load_sides, print_faults};
+use super::ls::human;
 use super::messages::{counted, result_bytes};
 use super::status::FOUND_WRONG;
 use super::{local_time, own};
@@ -16,11 +17,15 @@ use crate::config::Config;
 use crate::fs::names::time_names::{Clock, argument};
 use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
-use crate::jobs::restore::plan::{Plan, Request, Restore, TopicPlan};
-use crate::jobs::selection::Selection;
+use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, TopicPlan};
+use crate::jobs::selection::{Selection, some_of};
+use crate::log::backup::manifest::Verdict;
 use crate::mount::sys;
 use crate::reader::opening::open_uncached;
 use crate::view::formats::record_json::iso;
+
+/// One core of a broker checks about so many fillers.
+const FILLERS_PER_SECOND: u64 = 10_000_000;
 
 pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     sys::share_arenas();
@@ -39,6 +44,11 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         let restore = Restore::new(source, &destination, &request, observer)?;
         let plan = restore.plan()?;
         print_plan(&plan);
+        print_offsets(&plan, &request);
+        print_transactions(&plan);
+        for step in plan.outside.iter().filter(|_| !args.execute) {
+            println!("afterwards: {step}");
+        }
         if !plan.obstacles.is_empty() {
             print_faults("refused", &plan.obstacles);
             bail!("nothing is changed");
@@ -94,6 +104,10 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
             .then(|| Selection::new(&args.allow_expired, &[]))
             .transpose()?,
         offsets_file: args.offsets_file.clone(),
+        keeps_offsets: args.keep_offsets,
+        cuts_disks: args.cut,
+        is_interim: args.interim,
+        only: args.only.as_ref().map(|stage| if stage == "topics" { Stage::Topics } else { Stage::Groups }),
     })
 }
 
@@ -140,5 +154,50 @@ fn print_plan(plan: &Plan) {
     }
     for question in &plan.unchecked {
         println!("not known beforehand: {question}");
+    }
+}
+
+fn print_offsets(plan: &Plan, request: &Request) {
+    if !request.keeps_offsets {
+        let moved = Vec::from_iter(
+            plan.topics.iter().filter(|topic| topic.extent.is_moved).map(|topic| topic.name.as_str()),
+        );
+        if !moved.is_empty() {
+            println!(
+                "offsets change in {}; --keep-offsets keeps them, and --offsets-file maps them",
+                some_of(&moved)
+            );
+        }
+    } else if plan.obstacles.is_empty() {
+        for TopicPlan { name, filling, .. } in &plan.topics {
+            for (partition, offset) in &filling.exact_from {
+                println!("{name}/{partition} has gaps, so its offsets are exact from {offset} on");
+            }
+        }
+        let count = plan.topics.iter().map(|topic| topic.filling.count).fold(0, u64::saturating_add);
+        let bytes = plan.topics.iter().map(|topic| topic.filling.bytes).fold(0, u64::saturating_add);
+        println!("partitions without gaps keep all their offsets");
+        println!(
+            "filling takes {}, {} of traffic to each replica, and about {} s of the brokers' processors",
+            counted(count, "filler"),
+            human(bytes),
+            count.div_ceil(FILLERS_PER_SECOND)
+        );
+    }
+}
+
+fn print_transactions(plan: &Plan) {
+    for TopicPlan { name, extent, .. } in plan.topics.iter().filter(|topic| topic.extent.cut_records > 0) {
+        println!(
+            "{name}: the cut leaves out {} of unfinished transactions",
+            counted(extent.cut_records, "record")
+        );
+    }
+    match &plan.verdict {
+        Verdict::Consistent { assumption: Some(condition) } => {
+            println!("transactions: consistent, if {condition}");
+        }
+        Verdict::Consistent { assumption: None } => println!("transactions: consistent"),
+        Verdict::Unknown { reason } => println!("transactions: unknown: {reason}"),
     }
 }

@@ -8,10 +8,12 @@ use anyhow::bail;
 use serde_json::{Value, json};
 
 use super::args::{ReportFormat, SalvageArgs};
+use super::job::Interruption;
 use super::messages::counted;
 use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::{Caller, Config};
+use crate::jobs::flatten;
 use crate::log::LogError;
 use crate::log::salvage::plan::{self, Job, Plan};
 use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report};
@@ -38,11 +40,22 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let writing = if args.dry_run { Writing::Nothing } else { Writing::Files };
     let leader_epochs = if args.reset_epochs { LeaderEpochs::Reset } else { LeaderEpochs::Keep };
     let options = salvage::Options { writing, leader_epochs, ..salvage::Options::default() };
-    if writing == Writing::Files {
-        plan.create(&args.out)?;
-    }
-    let partitions = copy_all(&plan, &options, source.archives.crew())?;
-    let report = plan.finish(partitions, &options)?;
+    let report = if args.flatten {
+        let fs = crate::reader::opening::uncached(source, config);
+        let request = flatten::Request { out: &args.out, options, cuts_disks: args.cut };
+        Interruption::default().observe(|observer| flatten::run(&fs, plan, &request, observer))?
+    } else {
+        if args.reset_epochs {
+            eprintln!(
+                "topicfs: the batches keep their producer ids. In another cluster, a broker may then drop a record that it has confirmed; use --flatten there"
+            );
+        }
+        if writing == Writing::Files {
+            plan.create(&args.out)?;
+        }
+        let partitions = copy_all(&plan, &options, source.archives.crew())?;
+        plan.finish(partitions, &options)?
+    };
     let text = match args.format {
         ReportFormat::Text => text_of(&report, writing),
         ReportFormat::Json => escape_json(&format!("{:#}\n", json_of(&report, writing))),

@@ -28,7 +28,7 @@
 //! | `named` | requests about many topics or groups |
 //! | `groups`, `descriptions`, `streams`, `transactions` | what the coordinators know |
 //! | `commits` | moves the offsets of a group |
-//! | `produce` | writes batches |
+//! | `produce`, `deleting` | writes batches; deletes the first records of partitions |
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
 //! | `error` | [`ClientError`] and Kafka's error codes |
 //! | `api` | the requests that the client sends, with their versions |
@@ -50,6 +50,7 @@ mod commits;
 mod connection;
 mod context;
 mod decode;
+mod deleting;
 mod descriptions;
 mod epochs;
 mod error;

@@ -18,6 +18,7 @@ const NO_OPERATION: i32 = 1;
 pub(crate) enum Operation {
     Read = 3,
     Write = 4,
+    Delete = 6,
     Alter = 7,
 }
 

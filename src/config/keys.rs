@@ -348,6 +348,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key("as_of", "show a backup as its last run before this time has saved it", Kind::Texts(archives::AS_OF)),
     key(
+        "nocut",
+        "show a backup without its cut, so transactions may be torn",
+        of_mount!(Flag, options.archives.nocut),
+    ),
+    key(
         "schema_registry",
         "a schema registry; else schema.registry.url of the client's file",
         Kind::Texts(schemas::REGISTRY),
@@ -451,6 +456,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "s3.list_interval",
             "tiered_key",
             "as_of",
+            "nocut",
         ],
     ),
     (

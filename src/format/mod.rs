@@ -10,6 +10,7 @@
 //! | `new_batch` | a complete batch that has no place in a log yet |
 //! | `key_hash` | the partition of a key |
 //! | [`batch_rewriter`] | writes a batch again with fewer records, for compaction |
+//! | `flat` | batches without the state of the cluster that has written them |
 //! | `recut` | compares and shortens batches by their records |
 //! | [`message_set`] | the differences of magic 0 and 1 (before KIP-98) |
 //! | [`record`] | one record and its headers |
@@ -49,6 +50,7 @@ pub mod compression;
 pub mod control;
 pub mod crc32c;
 pub mod file_kind;
+pub(crate) mod flat;
 pub mod index;
 pub mod kraft_control;
 pub mod message_set;

@@ -17,7 +17,7 @@ use crate::format::record::{Record, TimestampType};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// A batch on its way to a log. Its checksum is only valid after [`Self::for_broker`] or [`Self::for_log`].
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct NewBatch {
     bytes: Bytes,
     pub(crate) count: i32,

@@ -123,8 +123,9 @@ impl Views {
         let (scope, rendering) = (of_topic.scope(), of_topic.rendering());
         let mut view = PartitionView::new(partition.clone(), scope, rendering, self.shared.clone());
         view.renderer = view.renderer.with_schemas(of_topic.schemas.clone());
-        if let Some(outcomes) = self.transactions.of(partition.origin.path()) {
-            view.assume_transactions(outcomes);
+        if let Some(saved) = self.transactions.of(partition.origin.path()) {
+            saved.outcomes.into_iter().for_each(|outcomes| view.assume_transactions(outcomes));
+            view.set_cut(saved.cut);
         }
         Arc::new(view)
     }

@@ -13,6 +13,8 @@ pub(super) struct Cleanup {
     /// `None` if the limit deletes nothing.
     pub(super) retention_ms: Option<u64>,
     pub(super) retention_bytes: Option<u64>,
+    /// Whether `retention_ms` is only Kafka's default. A disk may lack that of its brokers.
+    pub(super) is_time_assumed: bool,
 }
 
 impl Cleanup {
@@ -24,6 +26,7 @@ impl Cleanup {
             compacts: policy.contains("compact"),
             retention_ms: limit(get(RETENTION_MS).unwrap_or(DEFAULT_RETENTION_MS)),
             retention_bytes: get(RETENTION_BYTES).and_then(limit),
+            is_time_assumed: get(RETENTION_MS).is_none(),
         }
     }
 

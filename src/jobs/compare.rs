@@ -127,6 +127,7 @@ fn examine(
                 compared.records = tally.records;
                 compared.removed = tally.removed;
                 compared.gaps.retain(|gap| gap.cause() != Cause::Deleted);
+                compared.gaps.extend(tally.assumptions);
             }
             Ok(())
         },

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `backup` | takes a run of a backup, and removes old ones |
 //! | `restore` | plans and performs a restore |
+//! | `cut` | finds the transactions to leave out, so that the rest is consistent |
+//! | `flatten` | `salvage --flatten`: the records of a restore as files, at their old offsets |
 //! | `copy` | transfers the records of one topic, also for a restore |
 //! | `compare` | compares the committed records of two sources |
 //! | `alignment` | pairs the equal records of two logs with different offsets |
@@ -27,9 +29,11 @@ mod commits;
 pub(crate) mod compare;
 mod continuity;
 pub(crate) mod copy;
+pub(crate) mod cut;
 mod descriptions;
 pub(crate) mod destination;
 mod faults;
+pub(crate) mod flatten;
 mod handover;
 pub(crate) mod observer;
 mod refused_configs;

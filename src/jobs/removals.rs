@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::alignment::{Alignment, Found, Print, Side, hash};
 use super::cleanup::Cleanup;
 use crate::log::append::now;
+use crate::log::gap::{Cause, Gap};
 use crate::reader::piece::NO_END;
 use crate::reader::plan::Plan;
 use crate::units::{Offset, Timestamp};
@@ -28,6 +29,8 @@ pub(crate) struct Removed {
 pub(super) struct Tally {
     pub(super) records: [u64; 2],
     pub(super) removed: [Removed; 2],
+    /// The limits that explain records, but could not be checked.
+    pub(super) assumptions: Vec<Gap>,
     cleanups: [Cleanup; 2],
     /// Retention explains the records before this time. `None` if it has deleted nothing.
     horizons: [Option<Timestamp>; 2],
@@ -77,6 +80,9 @@ pub(super) fn explain(plans: &[Plan; 2], cleanups: [Cleanup; 2]) -> anyhow::Resu
     if let Some(gap) = alignment.sides.iter().flat_map(|side| &side.gaps).find(|gap| gap.is_fault()) {
         anyhow::bail!("{gap}");
     }
+    for side in [0, 1].into_iter().filter(|side| tally.removed[*side].retention > 0) {
+        tally.assumptions.extend(assumption(&plans[side], cleanups[side]));
+    }
     let has_same_table = std::mem::take(&mut tally.tables).values().all(|[one, other]| one == other);
     Ok(if has_same_table { Verdict::Explained(Box::new(tally)) } else { Verdict::Different(starts) })
 }
@@ -93,6 +99,17 @@ fn horizon(Plan { snapshot, offsets, .. }: &Plan, cleanup: Cleanup) -> anyhow::R
         cleanup.horizon(now())
     };
     Ok((offsets.start > Offset(0)).then_some(horizon))
+}
+
+fn assumption(plan: &Plan, cleanup: Cleanup) -> Option<Gap> {
+    let partition = &plan.snapshot.partition;
+    let limit = if cleanup.retention_bytes.is_some() && partition.stored_bytes(0).is_none() {
+        "retention.bytes is taken as reached, since the size needs the right DESCRIBE on the cluster"
+    } else {
+        cleanup.is_time_assumed.then_some("retention.ms is not known, and is taken as seven days")?
+    };
+    let text = format!("{limit}. So the first records may be missing for another reason");
+    Some(Gap::at(partition.name.topic.as_ref(), Cause::Unexplained, text))
 }
 
 impl Tally {

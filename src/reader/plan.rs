@@ -122,6 +122,7 @@ impl Wanted {
         gaps.extend(tree.outdated_choice(&snapshot.partition));
         gaps.extend(self.doubt_about_commits(&snapshot)?);
         gaps.extend(self.doubt_about_offsets(&snapshot)?);
+        gaps.extend(self.doubt_about_cut(&snapshot, &offsets));
         if is_from_time && from > start {
             gaps.extend(snapshot.gaps_skipped_by_time(from)?);
         }
@@ -150,6 +151,15 @@ impl Wanted {
         let is_far_beyond = (1..offset.0 / 2).contains(&snapshot.end()?.0);
         let text = format!("the offset {offset} lies far beyond the log's end; as a time, write @{offset}");
         Ok(is_far_beyond.then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
+    }
+
+    /// A reader who names a start may be going on from its last offset, and would never get what a cut has hidden before that.
+    fn doubt_about_cut(&self, snapshot: &Snapshot, offsets: &Range<Offset>) -> Option<Gap> {
+        const TEXT: &str = "the run's cut hides records that a later run will have at offsets before this end. \
+            To go on from there later, use --bookmark or -o nocut";
+        let is_passed = snapshot.transactions()?.first_of_cut()? < offsets.end;
+        (is_passed && self.from.is_some() && !self.passes_open_transactions)
+            .then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, TEXT))
     }
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.

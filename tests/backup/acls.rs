@@ -45,6 +45,7 @@ fn check_rights(kafka: &mut Kafka, boot: &str, session: &Session) {
         session.says(2, restore, &format!("{subject}needs the right {operation}"));
         kafka.run(&["acl", boot, "ALLOW", operation, kind, name]);
     }
+    session.says(2, &format!("{restore} --keep-offsets"), "needs the right DELETE");
     session.run(&format!("{restore} --execute"));
     let said = session.run("topicfs backup $R c own 2>&1 >/dev/null");
     assert!(!said.contains("topicfs:"), "{said}");

@@ -108,7 +108,7 @@ fn check_drill(kafka: &mut Kafka, session: Session, restore: &str, expected: &[V
 #[ignore = "needs a JVM"]
 fn twenty_runs_in_a_row_are_complete_and_the_drill_passes() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat") && has("faketime")) else { return };
-    let cluster = LivedIn::start(&mut kafka);
+    let cluster = LivedIn::start(&mut kafka, 200);
     let boot = cluster.boot();
     let session = Session::new().with("OLD", format!("kafka://{boot}")).with("BACKUP", "b");
     let manual = document("docs/backup.md");

@@ -97,6 +97,7 @@ fn check_transaction(boot: &str, forgotten: &str, later_records: i64) {
         });
         (0..later_records).for_each(|_| log.append(vec![record(log.end, 0)]));
     });
+    session.says(0, "topicfs backup $S b", "transactions were active, and the run has no consistent cut");
     session.says(0, &format!("{restore} --execute; {restore} --execute"), "is open in the source");
     cluster.with(|state| state.logs[0].append_batch(Plan::marker(2 + later_records, 1, true)));
     if later_records > 0 {

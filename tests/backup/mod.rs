@@ -10,6 +10,8 @@
 //! | `history` | all runs as one source |
 //! | `stores` | shares, gateways and servers with other habits than MinIO |
 //! | `lived_in` | a real cluster with applications at work |
+//! | `bank` | the consistent cut of that cluster; `jobs/cut` has the seeded model |
+//! | `old_offsets`, `flatten` | `restore --keep-offsets`; `salvage --flatten` and its recipe |
 //! | `crashes`, `buckets` | writers that die, stall or compete; the same with S3 |
 //! | `format` | the files of the first version; `verify` |
 //! | `notes` | the notes that `copy` leaves in a directory |
@@ -19,9 +21,11 @@
 //! | `acls` | the ACLs of a cluster, and the rights that a restore needs |
 
 mod acls;
+mod bank;
 mod buckets;
 mod crashes;
 mod drill;
+mod flatten;
 mod format;
 mod history;
 mod law;
@@ -29,6 +33,7 @@ mod lived_in;
 mod losses;
 mod migration;
 mod notes;
+mod old_offsets;
 mod plans;
 mod proof;
 mod pruning;

@@ -59,6 +59,7 @@ fn retention_explains_only_the_first_records_and_only_expired_ones() {
             _ => session.says(1, &diff, "they differ"),
         }
         if start <= 20 {
+            session.says(0, &diff, "retention.ms is not known");
             write(&session, "b", "delete", start as i64, &rest[..rest.len() - 1]);
             session.says(1, &diff, "they differ from offset 39 of A and the end of B on");
         }

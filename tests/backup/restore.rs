@@ -6,10 +6,12 @@ use serde_json::{Value, json};
 
 use super::Session;
 use crate::brokers::topics::consume;
+use crate::common::batches::plain_batch;
 use crate::common::fixtures::{self, ExpectedRecord};
 use crate::common::kafka::{Broker, Kafka, free_ports};
 use crate::common::mounted::wait_until;
 use crate::common::process::lossy;
+use crate::common::shown::ShownRecord;
 
 pub(super) const PROPERTIES: &str = "offsets.topic.num.partitions=2\noffsets.topic.replication.factor=1\n\
     transaction.state.log.num.partitions=1\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
@@ -195,6 +197,14 @@ fn retention_and_a_point_in_time(kafka: &mut Kafka, boot: &str, session: &Sessio
         "retention.ms=604800000 would delete 6 of 6 records at once; -o aged:retention.ms=-1",
     );
     assert_configs(kafka, boot, "aged", &[]);
+    // The records of an earlier attempt count too, and so do those without a timestamp among them.
+    session.run("mkdir -p e/late-0");
+    let batches = (0..7).flat_map(|offset| {
+        plain_batch([ShownRecord::new(offset, if offset % 3 == 0 { -1 } else { 9 }, "v")])
+    });
+    std::fs::write(session.path("e/late-0/00000000000000000000.log"), Vec::from_iter(batches)).unwrap();
+    session.run("topicfs restore e $K --execute");
+    session.says(2, "topicfs restore e $K --resume -o retention.ms=1000", "would delete 7 of 7 records");
     let restore = "topicfs restore --execute b $K -o retention.ms=-1";
     session.says(2, &format!("{restore},retention.bytes=10"), "retention.bytes=10 would delete");
     session.says(
@@ -262,6 +272,14 @@ fn read_is_enough_for_the_records_and_each_missing_right_is_named() {
         "when the backup was taken: groups for which",
     );
     assert_eq!(consume(&mut kafka, &boot, "back"), consume(&mut kafka, &boot, "open"));
+
+    session.says(
+        0,
+        "topicfs backup --json $R b2",
+        r#""verdict":"unknown","reason":"__transaction_state is hidden"#,
+    );
+    kafka.run(&["acl", &boot, "ALLOW", "READ", "TOPIC", "__transaction_state"]);
+    session.says(0, "topicfs backup --json $R b2", r#"{"verdict":"consistent"}"#);
 
     // A user who has lost rights must not remove what an earlier run has saved.
     session.says(

@@ -14,17 +14,17 @@ class Bank {
     static CompletableFuture<Void> teller;
     static volatile boolean isClosing;
 
-    static String open(String boot, String stateDirectory) {
+    static String open(String boot, String stateDirectory, int purgeMs, boolean hasTeller) {
         var config = new Properties();
         config.putAll(Map.of("bootstrap.servers", boot, "application.id", "bank", "state.dir", stateDirectory));
-        config.putAll(Map.of("processing.guarantee", "exactly_once_v2", "commit.interval.ms", 200, "repartition.purge.interval.ms", 200));
+        config.putAll(Map.of("processing.guarantee", "exactly_once_v2", "commit.interval.ms", 200, "repartition.purge.interval.ms", purgeMs));
         config.putAll(Map.of("default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class));
         config.putAll(Map.of("replication.factor", 2, "topic.segment.ms", 1000, "topic.min.cleanable.dirty.ratio", "0.01"));
         config.put("dsl.store.suppliers.class", BuiltInDslStoreSuppliers.InMemoryDslStoreSuppliers.class);
         config.put("enable.metrics.push", false);
         streams = new KafkaStreams(topology(), config);
         streams.start();
-        isClosing = false;
+        isClosing = !hasTeller;
         teller = CompletableFuture.runAsync(() -> transfer(boot), task -> new Thread(task).start());
         return "{}";
     }

@@ -133,7 +133,7 @@ public class Driver {
             case "start" -> start(w[1], w[2]);
             case "stop" -> stop(w[1]);
             case "idle" -> String.valueOf(servers.isEmpty() && Member.all.isEmpty() && Witness.all.isEmpty() && Load.all.isEmpty() && Bank.streams == null);
-            case "open-bank" -> Bank.open(w[1], w[2]);
+            case "open-bank" -> Bank.open(w[1], w[2], Integer.parseInt(w[3]), Boolean.parseBoolean(w[4]));
             case "close-bank" -> Bank.close();
             case "create" -> create(w[1], w[2], w[3], Arrays.copyOfRange(w, 4, w.length));
             case "records" -> records(w[1], w[2], w[3]);

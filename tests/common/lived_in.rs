@@ -33,7 +33,8 @@ pub struct LivedIn {
 }
 
 impl LivedIn {
-    pub fn start(kafka: &mut Kafka) -> Self {
+    /// Kafka Streams purges its repartition topic every `purge_ms`.
+    pub fn start(kafka: &mut Kafka, purge_ms: u32) -> Self {
         let cluster = Self {
             brokers: Brokers::with(kafka, BROKERS.len(), PROPERTIES),
             scratch: tempfile::tempdir().unwrap(),
@@ -54,7 +55,13 @@ impl LivedIn {
         kafka.run(&["create", boot, "__amazon_msk_canary", "1:2:3"]);
         kafka.run(&["create", boot, "sessions", "3:2", "retention.ms=-1", "segment.ms=9000000000000"]);
         kafka.run(&["scatter", boot, "sessions", "100", "1", "lz4", "false"]);
-        kafka.run(&["open-bank", boot, &cluster.scratch.path().to_string_lossy()]);
+        kafka.run(&[
+            "open-bank",
+            boot,
+            &cluster.scratch.path().to_string_lossy(),
+            &purge_ms.to_string(),
+            "true",
+        ]);
         (0..8).for_each(|_| cluster.work());
         kafka.run(&["spread-groups", boot, "transfers", "12"]);
         kafka.run(&["join", boot, "abandoned", "classic", "clicks", "10"]);

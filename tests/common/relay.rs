@@ -3,6 +3,7 @@
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
+use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use parking_lot::{Condvar, Mutex};
@@ -28,6 +29,7 @@ struct Shared {
     answers_to_lose: Mutex<usize>,
     hides_groups: Mutex<bool>,
     has_held: Mutex<bool>,
+    delay: Mutex<Duration>,
 }
 
 impl Relay {
@@ -42,6 +44,7 @@ impl Relay {
             answers_to_lose: Mutex::new(0),
             hides_groups: Mutex::new(false),
             has_held: Mutex::new(false),
+            delay: Mutex::default(),
         });
         let serving = shared.clone();
         std::thread::spawn(move || {
@@ -52,6 +55,11 @@ impl Relay {
             }
         });
         Self { address, shared }
+    }
+
+    /// Makes each request take so much longer.
+    pub fn delay(&self, round_trip: Duration) {
+        *self.shared.delay.lock() = round_trip;
     }
 
     pub fn hold(&self, held: Held) {
@@ -88,6 +96,8 @@ impl Shared {
         loop {
             let request = read_frame(client)?;
             self.wait_while_held(&request);
+            let delay = *self.delay.lock();
+            std::thread::sleep(delay);
             broker.write_all(&request)?;
             let mut answer = read_frame(&broker)?;
             if has_key(&request, ApiKey::ListGroups) && *self.hides_groups.lock() {

@@ -110,6 +110,11 @@ pub(super) fn check_migration(boot: &str, seed: u64) {
         assert_eq!(new.lock().latest(), old.lock().latest(), "seed {seed}");
         assert_eq!(new.lock().level, level, "seed {seed}");
     }
+    // A restore that is killed at the wrong moment leaves this level.
+    new.lock().level = Some("NONE".into());
+    let said =
+        data.output(&format!("topicfs restore {to} b kafka://{boot} --register-schemas --resume 2>&1"));
+    assert!(said.contains("has the compatibility level NONE"), "{said}");
     let decoded = json_lines(&data.output(&format!("cat {to} kafka://{boot} {topic}/0@decoded/log")));
     assert_eq!(decoded, Vec::from_iter(used.iter().map(|id| json!({format!("f{id}"): 1}))), "seed {seed}");
 }

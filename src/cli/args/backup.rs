@@ -91,6 +91,19 @@ pub struct RestoreArgs {
     /// Write the map from old to new offsets, as CSV
     #[arg(long, value_name = "FILE")]
     pub(crate) offsets_file: Option<PathBuf>,
+    /// End each partition at its old offset, by fillers that are deleted again. Needs the right DELETE
+    #[arg(long)]
+    pub(crate) keep_offsets: bool,
+    /// For dead brokers' disks: leave out the transactions that they have only in part, and all that depends on them
+    #[arg(long, conflicts_with_all = ["to", "interim"])]
+    pub(crate) cut: bool,
+    /// End each partition before its first open transaction, so that --resume can go on from a later run
+    #[arg(long)]
+    pub(crate) interim: bool,
+    /// Load no records, since `salvage --flatten` brings them: create the topics before, and set the groups afterwards
+    #[arg(long, value_name = "STAGE", value_parser = ["topics", "groups"])]
+    #[arg(conflicts_with_all = ["to", "interim", "keep_offsets", "offsets_file", "register_schemas"])]
+    pub(crate) only: Option<String>,
     /// Register the schemas that the destination's registry lacks, and rewrite the ids in values
     #[arg(long)]
     pub(crate) register_schemas: bool,

@@ -53,7 +53,7 @@ Examples:
   topicfs restore --execute --acls -o orders:retention.ms=-1 /srv/backup kafka://localhost:9092
   topicfs restore --execute -o as_of=last-2h --rename orders=old --no-groups /srv/backup @ orders
 
-Topics get their partitions and configuration, which options such as -o retention.ms=-1 override. Records get new offsets, and each \
+Topics get their partitions and configuration, which options such as -o retention.ms=-1 override. Without --keep-offsets, records get new offsets. Each \
 group goes on at the record that it would have read next.
 
 The exit status is 1 if records or groups are missing, and 2 if the restore is refused or has failed.";

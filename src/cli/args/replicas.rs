@@ -20,6 +20,9 @@ pub struct DiffArgs {
     /// Compare only the committed records in their order, as after a restore or a copy
     #[arg(long)]
     pub ignore_offsets: bool,
+    /// A is dead brokers' disks: leave out what `restore --cut` does
+    #[arg(long, requires = "ignore_offsets")]
+    pub cut: bool,
     /// How the report is printed; json has one line per partition
     #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
     pub format: ReportFormat,

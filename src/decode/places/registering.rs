@@ -24,6 +24,7 @@ pub(crate) struct Registration<'a> {
     intent: Intent,
     /// By the new subject and the old id.
     known: RefCell<HashMap<(String, Option<u64>), Registered>>,
+    seen_subjects: RefCell<BTreeSet<String>>,
     /// The things that the user should look into.
     pub(crate) remarks: RefCell<BTreeSet<String>>,
 }
@@ -33,7 +34,14 @@ type Registered = Option<(u64, i32)>;
 
 impl<'a> Registration<'a> {
     pub(crate) fn new(source: Export, registry: &'a RegistryPlace, intent: Intent) -> Self {
-        Self { source, registry, intent, known: RefCell::default(), remarks: RefCell::default() }
+        Self {
+            source,
+            registry,
+            intent,
+            known: RefCell::default(),
+            seen_subjects: RefCell::default(),
+            remarks: RefCell::default(),
+        }
     }
 
     /// Returns the new id for each of `ids`, if it has one yet. The topic's subject is renamed from `old` to `new`.
@@ -142,6 +150,9 @@ impl<'a> Registration<'a> {
 
     fn find_or_add(&self, name: &str, version: &Version, schema: &Value) -> Result<Registered, String> {
         let subject = self.registry.subject(name);
+        if self.seen_subjects.borrow_mut().insert(name.to_owned()) && subject.is_unchecked() {
+            self.remark(format!("{name} has the compatibility level NONE, which an interrupted restore may have left; set the one that it should have"));
+        }
         if let Some(found @ (_, number)) = subject.find(schema)?
             && (version.deleted == Some(true) || subject.versions()?.contains(&number))
         {

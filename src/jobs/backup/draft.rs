@@ -6,7 +6,7 @@ use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
 use crate::log::backup::inventory::Inventory;
-use crate::log::backup::manifest::{Document, Run};
+use crate::log::backup::manifest::{Document, Run, Verdict};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
@@ -45,4 +45,5 @@ pub(super) struct DraftRun<'a> {
     pub(super) faults: Vec<String>,
     /// The other reasons: records that no run can get any more.
     pub(super) losses: Vec<String>,
+    pub(super) verdict: Verdict,
 }

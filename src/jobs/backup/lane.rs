@@ -11,10 +11,11 @@ use super::batches::{BatchFacts, Batches};
 use super::leftovers::Leftovers;
 use super::segment::{OpenSegment, Publisher};
 use crate::jobs::continuity::{Evidence, is_replaced};
+use crate::jobs::cut::trail::Trail;
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
-use crate::log::backup::topics::{Log, Succession};
+use crate::log::backup::topics::{Log, Succession, Topic};
 use crate::log::gap::{Cause, Gap};
 use crate::log::notes::Loss;
 use crate::reader::piece::NO_END;
@@ -33,12 +34,36 @@ pub(super) struct Lane {
     pub(super) tombstone_time: Duration,
     /// Whether Kafka Streams deletes the records that it has processed.
     pub(super) is_purged: bool,
+    pub(super) precedence: Precedence,
+    /// The length of its trail.
+    pub(super) max_markers: usize,
     /// The reason why the saved log is replaced.
     pub(super) renewal: Option<Renewal>,
     /// The first offset that no earlier run has. `None` until a new partition is planned.
     pub(super) first_unsaved: Option<Offset>,
     pub(super) step: Step,
     pub(super) attempt: Attempt,
+}
+
+/// The order in which partitions get their ends. A program writes its output before it notes its progress, so the notes must end first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Precedence {
+    /// The output of Kafka Connect may be compacted too, so its offsets are told by their usual names.
+    Offsets,
+    Compacted,
+    Other,
+}
+
+impl Precedence {
+    pub(super) fn of(name: &str, topic: &Topic) -> Self {
+        if topic.may_be_compacted() && name.to_lowercase().contains("offset") {
+            Self::Offsets
+        } else if topic.is_compacted() {
+            Self::Compacted
+        } else {
+            Self::Other
+        }
+    }
 }
 
 /// The reasons to take a partition anew although it was not truncated.
@@ -83,6 +108,7 @@ pub(super) struct Attempt {
     pub(super) log: Log,
     pub(super) segments: Vec<SavedSegment>,
     pub(super) open: Option<OpenSegment>,
+    pub(super) trail: Trail,
     /// When this process has begun the log. `None` if it has older records.
     begun: Option<Instant>,
     has_met_compaction: bool,
@@ -96,6 +122,10 @@ pub(super) type Beginning = (Log, Vec<SavedSegment>);
 impl Lane {
     pub(super) fn name(&self) -> &TopicPartition {
         &self.view.partition.name
+    }
+
+    pub(super) const fn has_step(&self) -> bool {
+        !matches!(self.step, Step::Done | Step::Failed)
     }
 
     pub(super) fn id(&self) -> LogId {
@@ -172,9 +202,15 @@ impl Lane {
             observer.warn(format!("{name} was truncated or replaced, and is taken anew; only earlier runs have the records that it has lost"));
         }
         self.first_unsaved.get_or_insert(start);
+        let mut trail = std::mem::take(&mut self.attempt.trail);
+        match &beginning {
+            Some((log, _)) if !is_catching_up => trail.continue_log(log),
+            Some(_) => {}
+            None => trail = Trail::default(),
+        }
         let (log, segments) = beginning.unwrap_or_else(|| (self.empty_at(start), Vec::new()));
         let log = Log { leader_epoch: self.empty.leader_epoch, ..log };
-        self.attempt = Attempt { log, segments, begun, ..Attempt::default() };
+        self.attempt = Attempt { log, segments, trail, begun, ..Attempt::default() };
         // The names of leftovers don't tell whether their batches were compacted.
         if !is_catching_up && !self.attempt.segments.is_empty() && self.seam().is_some() {
             self.note_unseen_compaction(self.attempt.log.end);
@@ -262,6 +298,9 @@ impl Lane {
             };
             open.note(name);
             event.inspect(|event| open.events.add(*event));
+            let whole = if *is_thinned { name.end } else { name.base }..name.end;
+            self.attempt.trail.add(whole, name.last_epoch, *event);
+            self.attempt.trail.keep_last(self.max_markers);
             unwritten.end += len;
         }
         self.attempt.open.as_mut().map_or(Ok(()), |open| open.draft.write(&batches.bytes[unwritten]))?;
@@ -271,6 +310,7 @@ impl Lane {
     /// Notes compacted offsets below `end`. Returns whether the records before them are recent enough to stay.
     fn takes_compaction(&mut self, end: Offset) -> bool {
         self.note_unseen_compaction(end);
+        self.precedence = self.precedence.min(Precedence::Compacted);
         self.attempt.has_met_compaction = true;
         self.attempt
             .begun
@@ -302,6 +342,7 @@ impl Lane {
 
     /// Chooses the next step, after all offsets below `end` were read.
     pub(super) fn reach(&mut self, end: Offset) {
+        self.attempt.trail.reach(end);
         let rest = self.attempt.log.end..end;
         let is_outdated = !rest.is_empty() && !self.attempt.close_losses(rest) && !self.takes_compaction(end);
         let Attempt { log, open_losses, has_met_compaction, .. } = &mut self.attempt;
@@ -372,6 +413,7 @@ impl Attempt {
 
     /// Ends the log at the source's start. The markers of open transactions may be among the deleted offsets.
     fn go_on_at(&mut self, start: Offset) {
+        self.trail.skip_to(start);
         self.log.end = start;
         self.log.last_batch = None;
         self.log.open_transactions = self.log.has_transactions.then(Vec::new);

@@ -14,6 +14,7 @@
 //! | `partitions` | prepares the partitions, and adds them to the run |
 //! | `compaction` | finds saved records that the cleaner has removed |
 //! | `streams` | tells the purges of Kafka Streams from losses |
+//! | `rounds` | reads the groups and the partitions until they belong together, and cuts them |
 //! | `waves` | reads the partitions, some at a time |
 //! | `lane` | one partition: where it goes on, and what it lacks |
 //! | `batches` | the reader's work with each batch |
@@ -38,6 +39,7 @@ mod orphans;
 mod partitions;
 pub(crate) mod pruning;
 mod removal;
+mod rounds;
 pub(crate) mod run;
 mod segment;
 pub(super) mod streams;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::draft::DraftRun;
-use super::lane::{Attempt, Lane, Renewal, Shortfall, Step};
+use super::lane::{Attempt, Lane, Precedence, Renewal, Shortfall, Step};
 use super::leftovers::Leftovers;
-use super::{compaction, streams, waves};
+use super::rounds::Watching;
+use super::{compaction, streams};
 use crate::client::Cluster;
 use crate::fs::gaps;
 use crate::jobs::observer::path_of;
@@ -15,14 +16,21 @@ use crate::log::backup::topics::{DEFAULT_TOMBSTONE_TIME, Log, Succession};
 
 /// A segment has no offset index, so a look-up may read all of it.
 const SEGMENT_BYTES: u64 = 16 << 20;
+/// The recent markers that all partitions keep for the cut together, and the bounds for one. Each takes 56 bytes.
+const MARKERS: usize = 500_000;
+const MIN_MARKERS: usize = 120;
+const MAX_MARKERS: usize = 4000;
 
-impl DraftRun<'_> {
-    pub(super) fn take_partitions(&mut self, topics: &[String], leftovers: &Leftovers) -> anyhow::Result<()> {
+impl<'a> DraftRun<'a> {
+    pub(super) fn take_partitions(
+        &mut self,
+        topics: &[String],
+        watch: Watching<'a>,
+        leftovers: &Leftovers,
+    ) -> anyhow::Result<()> {
         let mut lanes = self.lanes(topics)?;
-        // Streams purges every 30 seconds, so its records can't wait behind large topics.
-        lanes.sort_by_key(|lane| !lane.is_purged);
         compaction::find_outdated(self, &mut lanes);
-        waves::read(self, &mut lanes, leftovers)?;
+        self.read_in_rounds(topics, &mut lanes, watch, leftovers)?;
         self.report_renewals(&lanes);
         let mut all_deleted = Vec::new();
         for mut lane in lanes {
@@ -39,6 +47,7 @@ impl DraftRun<'_> {
             topic.logs.insert(lane.name().partition, lane.attempt.log);
         }
         self.judge_deleted(all_deleted);
+        self.qualify_verdict(topics);
         Ok(())
     }
 
@@ -46,6 +55,8 @@ impl DraftRun<'_> {
         let call = self.fs.call();
         let cluster = Vec::from_iter(self.fs.source.cluster_ids()).concat();
         let metadata = self.fs.source.services().brokers.map(Cluster::last_metadata);
+        let count: usize = topics.iter().map(|name| call.tree().numbered(name).count()).sum();
+        let max_markers = (MARKERS / count.max(1)).clamp(MIN_MARKERS, MAX_MARKERS);
         let mut lanes = Vec::new();
         for name in topics {
             let gaps = [call.tree().mixed_topics(name), gaps::absent_partitions(&call, name)];
@@ -77,6 +88,8 @@ impl DraftRun<'_> {
                     empty,
                     segment_bytes,
                     tombstone_time: topic.tombstone_time().unwrap_or(DEFAULT_TOMBSTONE_TIME),
+                    precedence: Precedence::of(name, topic),
+                    max_markers,
                     is_purged: streams::is_repartition_topic(name),
                     renewal: self.anew.then_some(Renewal::Requested).or(lost_files),
                     step: Step::GoOn,

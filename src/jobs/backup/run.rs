@@ -18,7 +18,7 @@ use crate::log::append::now;
 use crate::log::backup::clock::RunTimes;
 use crate::log::backup::directory::SINGLE_WRITER_ADVICE;
 use crate::log::backup::inventory::{Inventory, starts};
-use crate::log::backup::manifest::{Contents, Document, Run, Summary};
+use crate::log::backup::manifest::{Contents, Document, Run, Summary, Verdict};
 use crate::log::backup::names;
 use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::{Published, Store, or_damage};
@@ -77,6 +77,7 @@ pub(crate) fn take(
             .map_or(Ok(0), |keep| expiry::first_young_run(&runs, &times, keep, observer))?,
         faults: Vec::new(),
         losses: Vec::new(),
+        verdict: Verdict::default(),
     };
     let leftovers = Leftovers::find(store, number, observer)?;
     let (run, survey) = draft.make(&runs, times, &leftovers).map_err(explain)?;
@@ -161,17 +162,18 @@ impl DraftRun<'_> {
         let before = self.topics.clone();
         let mut survey = Ok(None);
         // The store and the cluster may both be far away, so they are asked at the same time.
-        let taken = std::thread::scope(|scope| {
+        let (taken, watch) = std::thread::scope(|scope| {
             if self.needs_survey(runs, &times) {
                 scope.spawn(|| survey = Survey::of(runs).map(Some));
             }
             let taken = self.choose_topics()?;
-            self.claim_place().map(|()| taken)
+            let watch = self.begin_first_round(&taken);
+            self.claim_place().map(|()| (taken, watch))
         })?;
         let mut survey = survey?;
         survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
         self.adopt_orphans(Stamp { number: runs.last, time_ms: times.previous() }, &taken)?;
-        self.take_partitions(&taken, leftovers)?;
+        self.take_partitions(&taken, watch, leftovers)?;
         let (contents, summary) = self.write_documents(runs, survey.as_ref(), &before)?;
         let check = survey.as_ref().map(|survey| survey.check(runs, times.own())).transpose()?;
         let incomplete = runs.newest.as_ref().filter(|newest| !newest.summary.faults.is_empty());
@@ -248,6 +250,7 @@ impl DraftRun<'_> {
             new_segments,
             new_bytes,
             faults: self.faults.iter().chain(&self.losses).take(MAX_FAULTS).cloned().collect(),
+            transactions: self.verdict.clone(),
         };
         Ok((Contents { topics, inventories, schemas, acls, lost }, summary))
     }

@@ -30,7 +30,7 @@ pub(in crate::jobs) fn is_purged(name: &TopicPartition, start: Offset, commits: 
         && own_commit(name, commits).is_some_and(|(_, commit)| commit.offset >= start)
 }
 
-pub(super) fn is_repartition_topic(name: &str) -> bool {
+pub(in crate::jobs) fn is_repartition_topic(name: &str) -> bool {
     REPARTITION_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
         || name.contains(UNNAMED_JOIN) && name.ends_with("-topic")
 }
@@ -82,12 +82,12 @@ impl DraftRun<'_> {
 }
 
 /// Returns the group of the application that owns a topic, and its commit.
-fn own_commit(name: &TopicPartition, commits: &Commits) -> Option<(String, Commit)> {
+pub(super) fn own_commit(name: &TopicPartition, commits: &Commits) -> Option<(String, Commit)> {
     let (group, own) = commits.iter().rfind(|(group, _)| is_owner(group, &name.topic))?;
     Some((group.clone(), own.get(&name.partition)?.clone()))
 }
 
 /// The names of an application's topics begin with that of its group.
-fn is_owner(group: &str, topic: &str) -> bool {
+pub(in crate::jobs) fn is_owner(group: &str, topic: &str) -> bool {
     topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-'))
 }

@@ -29,13 +29,12 @@ impl DraftRun<'_> {
         for name in &taken {
             self.begin_topic(name, id_of(&tree, name));
         }
-        self.save_groups(&taken);
         self.save_descriptions(&taken);
         Ok(taken.into_iter().map(str::to_owned).collect())
     }
 
     /// The records of any topic may need the registry's topic.
-    fn is_selected(&self, topic: &str) -> bool {
+    pub(super) fn is_selected(&self, topic: &str) -> bool {
         let selection = &self.request.selection;
         selection.has(topic) || topic == self.fs.options.schemas_topic && !selection.excludes(topic)
     }
@@ -95,18 +94,17 @@ impl DraftRun<'_> {
         });
         topic.id = id.or(topic.id.take());
         topic.taken_by = None;
+        topic.drop_cut();
     }
 
-    fn save_groups(&mut self, taken: &[&str]) {
-        let saved = taken.iter().filter_map(|name| self.topics.current.get(*name));
+    pub(super) fn save_groups(&mut self, taken: &[String]) {
+        let saved = taken.iter().filter_map(|name| self.topics.current.get(name));
         let mut groups = handover::read(self.fs, &saved.flat_map(|topic| topic.commits.keys()).collect());
         for name in taken {
-            let commits = &mut self.topics.current.entry((*name).to_owned()).or_default().commits;
+            let commits = &mut self.topics.current.entry(name.clone()).or_default().commits;
             commits.retain(|group, _| groups.may_lack_groups && !groups.members.contains_key(group));
-            commits.append(&mut groups.by_topic.remove(*name).unwrap_or_default());
+            commits.append(&mut groups.by_topic.remove(name).unwrap_or_default());
         }
-        groups.warnings.iter().for_each(|warning| self.observer.warn(warning));
-        self.faults.extend_from_slice(&groups.faults);
         self.topics.group_faults = groups.faults;
         self.topics.group_warnings = groups.warnings;
     }
@@ -128,7 +126,7 @@ impl DraftRun<'_> {
             None if self.fs.source.has_local_files() => {
                 self.observer.warn(format!("{text}: the source doesn't have it"));
             }
-            None => self.observer.warn(format!("{text}: the user lacks the right DESCRIBE_CONFIGS")),
+            None => self.observer.warn(format!("{text}: the user lacks the right DESCRIBE_CONFIGS. So a compacted topic may also end later than the others")),
         }
     }
 

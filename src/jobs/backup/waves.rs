@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use super::batches::{Batches, Collecting};
 use super::draft::DraftRun;
-use super::lane::{Beginning, Lane, Step};
+use super::lane::{Beginning, Lane, Precedence, Step};
 use super::leftovers::Leftovers;
 use super::segment::Publisher;
 use crate::fs::mounted::Fs;
@@ -29,19 +29,16 @@ const WAVE_BYTES: u64 = 256 << 20;
 const WAVE_PARTITIONS: usize = 512;
 /// How often a partition is read while its cleaner keeps overtaking the backup.
 const MAX_PASSES: usize = 10;
-/// How often all partitions are read on while Kafka Streams keeps purging.
-const MAX_PURGES: usize = 5;
 
 /// The partitions of a run while they are read.
-struct Waves<'a> {
+pub(super) struct Waves<'a> {
     fs: &'a Fs,
     observer: Observer<'a>,
     publisher: &'a Publisher<'a>,
-    lanes: &'a mut [Lane],
+    leftovers: &'a Leftovers,
+    pub(super) lanes: &'a mut [Lane],
     /// The lanes of the current wave that want no more turns.
     is_dropped: Vec<bool>,
-    /// Whether Kafka Streams has purged records since they were planned.
-    has_met_purge: bool,
     open_bytes: u64,
     /// The bytes and the offsets that were read. They begin with a guess.
     read: (u64, u64),
@@ -50,39 +47,12 @@ struct Waves<'a> {
 }
 
 /// A partition before its wave.
-struct Waiting {
+pub(super) struct Waiting {
     lane: usize,
     plan: Plan,
     beginnings: Vec<Beginning>,
     /// Whether the beginnings are only compared, and all records are read.
     is_renewed: bool,
-}
-
-/// Reads all partitions, and returns when their segments are durable.
-pub(super) fn read(draft: &DraftRun<'_>, lanes: &mut [Lane], leftovers: &Leftovers) -> anyhow::Result<()> {
-    Publisher::run(draft.store, draft.number, |publisher| {
-        let DraftRun { fs, observer, .. } = *draft;
-        let is_dropped = vec![false; lanes.len()];
-        let mut waves = Waves {
-            fs,
-            observer,
-            publisher,
-            lanes,
-            is_dropped,
-            has_met_purge: false,
-            open_bytes: 0,
-            read: (256, 1),
-            warnings: BTreeSet::new(),
-        };
-        waves.read_all(leftovers)
-    })?;
-    for lane in lanes.iter_mut().filter(|lane| !matches!(lane.step, Step::Done | Step::Failed)) {
-        lane.fail(format!(
-            "{}: its batches have changed during each of {MAX_PASSES} readings",
-            path_of(lane.name())
-        ));
-    }
-    Ok(())
 }
 
 impl Waiting {
@@ -101,26 +71,64 @@ impl Waiting {
     }
 }
 
-impl Waves<'_> {
-    /// The output of records that Streams purges during a pass may lie behind the planned ends. So all partitions go on then.
-    fn read_all(&mut self, leftovers: &Leftovers) -> anyhow::Result<()> {
-        for _ in 0..MAX_PURGES {
-            for lane in self.lanes.iter_mut().filter(|lane| lane.step == Step::Done) {
-                lane.step = Step::CatchUp;
-            }
-            (0..MAX_PASSES).try_for_each(|_| self.pass(leftovers))?;
-            if !std::mem::take(&mut self.has_met_purge) {
-                return Ok(());
-            }
+impl<'a> Waves<'a> {
+    pub(super) fn new(
+        draft: &DraftRun<'a>,
+        publisher: &'a Publisher<'a>,
+        lanes: &'a mut [Lane],
+        leftovers: &'a Leftovers,
+    ) -> Self {
+        Self {
+            fs: draft.fs,
+            observer: draft.observer,
+            publisher,
+            leftovers,
+            is_dropped: vec![false; lanes.len()],
+            lanes,
+            open_bytes: 0,
+            read: (256, 1),
+            warnings: BTreeSet::new(),
         }
-        self.observer
-            .warn("Kafka Streams has purged records during each reading, so the run may lack their output");
+    }
+
+    /// Has the chosen partitions go on to later ends.
+    pub(super) fn reopen(&mut self, is_chosen: impl Fn(Precedence) -> bool) {
+        for lane in self.lanes.iter_mut().filter(|lane| lane.step == Step::Done && is_chosen(lane.precedence))
+        {
+            lane.step = Step::CatchUp;
+        }
+    }
+
+    /// Reads the partitions that have a step left until they have none.
+    pub(super) fn finish(&mut self) -> anyhow::Result<()> {
+        for _ in 0..MAX_PASSES {
+            let queue = self.plan();
+            self.read(queue)?;
+        }
+        for lane in self.lanes.iter_mut().filter(|lane| lane.has_step()) {
+            lane.fail(format!(
+                "{}: its batches have changed during each of {MAX_PASSES} readings",
+                path_of(lane.name())
+            ));
+        }
         Ok(())
     }
 
-    /// Reads all partitions that have a step left, up to the ends that they have now.
-    fn pass(&mut self, leftovers: &Leftovers) -> anyhow::Result<()> {
-        let is_open = |lane: &usize| !matches!(self.lanes[*lane].step, Step::Done | Step::Failed);
+    /// Gets the current ends of the partitions that have a step left.
+    pub(super) fn plan(&mut self) -> VecDeque<Waiting> {
+        let mut queue = Vec::from_iter(
+            [Precedence::Offsets, Precedence::Compacted, Precedence::Other]
+                .into_iter()
+                .flat_map(|one| self.plan_some(one)),
+        );
+        // Streams purges every 30 seconds, so its records can't wait behind large topics.
+        queue.sort_by_key(|waiting| !self.lanes[waiting.lane].is_purged);
+        queue.into()
+    }
+
+    fn plan_some(&mut self, precedence: Precedence) -> VecDeque<Waiting> {
+        let is_open =
+            |lane: &usize| self.lanes[*lane].has_step() && self.lanes[*lane].precedence == precedence;
         let open: Vec<_> = (0..self.lanes.len()).filter(is_open).collect();
         let wanted: Vec<_> = open
             .iter()
@@ -131,13 +139,17 @@ impl Waves<'_> {
             match plan {
                 Ok(plan) => queue.push_back(Waiting {
                     lane,
-                    beginnings: self.lanes[lane].beginnings(&plan.offsets, leftovers),
+                    beginnings: self.lanes[lane].beginnings(&plan.offsets, self.leftovers),
                     is_renewed: self.lanes[lane].renewal.is_some() && self.lanes[lane].step == Step::GoOn,
                     plan,
                 }),
                 Err(gap) => self.lanes[lane].fail(gap.problem.cause),
             }
         }
+        queue
+    }
+
+    pub(super) fn read(&mut self, mut queue: VecDeque<Waiting>) -> anyhow::Result<()> {
         self.observer.begin("saving", queue.iter().map(|waiting| count(&waiting.offsets())).sum());
         while !queue.is_empty() {
             let wave = queue.drain(..self.size_of_wave(&queue)).collect();
@@ -236,7 +248,6 @@ impl Receiver<Batches> for Waves<'_> {
         }
         if let Some(deleted) = deleted {
             lane.end_segment(self.publisher)?;
-            self.has_met_purge |= lane.is_purged;
             lane.skip_to(Offset(deleted.end));
         }
         if !piece.is_open() || self.open_bytes > 2 * WAVE_BYTES {

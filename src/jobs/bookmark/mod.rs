@@ -147,6 +147,7 @@ impl Bookmark {
             HashSet::<&String>::from_iter(&names).len() == names.len(),
             "with --bookmark, each partition can be named only once"
         );
+        wanted.iter().for_each(|one| one.view.stop_at_cut());
         self.lanes.extend(names.into_iter().map(|name| Lane { name, is_held: false }));
         if self.is_new {
             return Ok(plan::plan(fs, &wanted));

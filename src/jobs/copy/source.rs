@@ -79,6 +79,9 @@ impl Source {
     pub(crate) fn wanted(&self, view: Arc<PartitionView>, from: Option<Bound>) -> Wanted {
         let id = view.partition.name.partition;
         let Self { isolation, passes_open_transactions, .. } = *self;
+        if !passes_open_transactions {
+            view.stop_at_cut();
+        }
         let [_, typed_end] = self.bounds.of(&view.partition.name);
         let to = self.planned_ends.get(&id).copied().map(Bound::Offset).or(typed_end);
         Wanted { view, isolation, passes_open_transactions, from, to }

@@ -114,9 +114,12 @@ impl Restore<'_> {
         }
         for topic in &mut plan.topics {
             let reads = !topic.commits.is_empty() || topic.progress.has_records();
-            for (operation, word) in
-                [(Operation::Write, "WRITE")].into_iter().chain(reads.then_some((Operation::Read, "READ")))
-            {
+            let needs = [
+                Some((Operation::Write, "WRITE")),
+                reads.then_some((Operation::Read, "READ")),
+                self.request.keeps_offsets.then_some((Operation::Delete, "DELETE for --keep-offsets")),
+            ];
+            for (operation, word) in needs.into_iter().flatten() {
                 if rights.on_topic(&topic.name, operation) == Some(false) {
                     plan.obstacles.push(format!("{}: a restore needs the right {word}", topic.name));
                     topic.is_refused = true;

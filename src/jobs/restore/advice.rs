@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::offsets::Loaded;
-use super::plan::{Plan, Restore};
+use super::plan::{Plan, Restore, Stage};
+use crate::jobs::backup::streams::{is_owner, is_repartition_topic};
 use crate::jobs::selection::some_of;
 
 impl Plan {
@@ -31,8 +32,35 @@ impl Plan {
 }
 
 impl Restore<'_> {
+    /// Programs keep state outside Kafka, which is newer than the source or has its old offsets.
+    pub(super) fn note_outside_state(&self, plan: &mut Plan) {
+        let names = plan.topics.iter().map(|topic| topic.name.as_str());
+        let of_streams =
+            Vec::from_iter(names.filter(|name| name.ends_with("-changelog") || is_repartition_topic(name)));
+        if !of_streams.is_empty() {
+            let groups = plan.groups().into_keys();
+            let owners =
+                Vec::from_iter(groups.filter(|group| of_streams.iter().any(|topic| is_owner(group, topic))));
+            let names = some_of(if owners.is_empty() { &of_streams } else { &owners });
+            plan.outside.push(format!("Delete the local state (state.dir) of each Kafka Streams instance, as for {names}. With it, results are wrong"));
+        }
+        if self.source.source.has_local_files() || self.request.to.is_some() {
+            plan.outside.push(
+                "Set back the offsets that programs such as Flink and Spark store themselves, if they lie beyond the restored ends. \
+                 Such a program would skip new records"
+                    .to_owned(),
+            );
+        }
+    }
+
     /// Returns the steps in their order. `grown` are the topics that the source has added records to.
     pub(super) fn steps(&self, plan: &Plan, loaded: &[Loaded<'_>], grown: &[&str]) -> Vec<String> {
+        if self.request.only == Some(Stage::Topics) {
+            return vec!["Give the brokers the files of `topicfs salvage --flatten`, and repeat the restore with --only groups".to_owned()];
+        }
+        if self.request.is_interim {
+            return vec!["Stop the applications, take another run, and repeat the restore with --resume and without --interim".to_owned()];
+        }
         let mut steps = Vec::new();
         if !grown.is_empty() {
             steps.push(format!(
@@ -46,7 +74,14 @@ impl Restore<'_> {
             && plan.topics.iter().all(|topic| topic.new_ids.is_empty())
         {
             let topics = if is_whole { "" } else { " TOPIC..." };
-            steps.push(format!("Check the records before anybody writes: topicfs diff --ignore-offsets SOURCE DESTINATION{topics}"));
+            let cut = if self.request.cuts_disks {
+                " --cut"
+            } else if self.source.options.archives.nocut {
+                " -o nocut"
+            } else {
+                ""
+            };
+            steps.push(format!("Check the records before anybody writes: topicfs diff --ignore-offsets{cut} SOURCE DESTINATION{topics}"));
         }
         let moved: Vec<_> = loaded
             .iter()
@@ -59,9 +94,14 @@ impl Restore<'_> {
             } else {
                 "--resume --offsets-file FILE writes"
             };
-            steps.push(format!("Correct the offsets that programs store outside Kafka: they have changed in {}. {map} the map", some_of(&moved)));
+            let effect = if self.request.keeps_offsets {
+                "With --keep-offsets, an old offset skips nothing, but repeats some records before a gap"
+            } else {
+                "A new restore with --keep-offsets would keep them"
+            };
+            steps.push(format!("Correct the offsets that programs store outside Kafka: they have changed in {}. {map} the map. {effect}", some_of(&moved)));
         }
-        steps.extend_from_slice(&plan.steps);
+        steps.extend(plan.outside.iter().chain(&plan.steps).cloned());
         steps.push(match plan.groups().is_empty() {
             true => {
                 "Start the applications. No group was set, so consumers begin by auto.offset.reset".to_owned()

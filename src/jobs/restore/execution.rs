@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context as _, ensure};
 
 use super::offsets::Loaded;
-use super::plan::{CREW, Plan, Restore, TopicPlan};
+use super::plan::{CREW, Plan, Restore, Stage, TopicPlan};
 use crate::client::At;
 use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::request::Request;
@@ -42,11 +42,15 @@ impl Restore<'_> {
         self.wake_coordinators(&plan)?;
         self.register_schemas(&mut plan)?;
         self.create_topics(&plan)?;
+        if let Some(stage) = self.request.only {
+            return self.execute_stage(plan, stage);
+        }
         let mut begun = Vec::new();
         CREW.each(&plan.topics, |topic| self.begin(topic, &plan), |one| one.map(|one| begun.push(one)))?;
         begun.iter().find_map(|one| one.file.warning()).inspect(|warning| self.observer.warn(warning));
         let changed = self.changed_topics(&plan)?;
         self.configure_topics(&mut plan)?;
+        self.fill_topics(&plan)?;
         self.observer.begin("restoring", plan.topics.iter().map(TopicPlan::offsets).sum());
         let transfers = AtomicUsize::new(0);
         let mut open = plan.topics.iter().zip(begun);
@@ -66,7 +70,27 @@ impl Restore<'_> {
         self.finish(&plan, loaded)
     }
 
-    fn check_running(&self) -> anyhow::Result<()> {
+    fn execute_stage(&self, mut plan: Plan, stage: Stage) -> anyhow::Result<Outcome> {
+        self.configure_topics(&mut plan)?;
+        let mut outcome = Outcome {
+            faults: plan.faults.iter().chain(&plan.unread).cloned().collect(),
+            ..Outcome::default()
+        };
+        outcome.faults.extend(self.tighten_topics(&plan)?);
+        outcome.steps = self.steps(&plan, &[], &[]);
+        if stage == Stage::Groups {
+            outcome.groups = self.set_groups(plan.unchanged_commits(), &mut outcome.faults)?;
+            outcome.faults.extend(self.create_acls(&plan));
+        }
+        Ok(outcome)
+    }
+
+    /// Returns a fault. The first ACL of a resource may lock this user out, so no request may follow.
+    fn create_acls(&self, plan: &Plan) -> Option<String> {
+        self.remote.cluster.create_acls(&plan.acls).err().map(|error| format!("some ACLs: {error}"))
+    }
+
+    pub(super) fn check_running(&self) -> anyhow::Result<()> {
         ensure!(!(self.observer.is_stopped)(), "interrupted");
         Ok(())
     }
@@ -163,10 +187,11 @@ impl Restore<'_> {
         }
         outcome.groups = self.commit_groups(&loaded, &mut outcome.faults)?;
         outcome.steps = self.steps(plan, &loaded, &self.grown_topics(plan)?);
-        // The first ACL of a resource may lock this user out.
-        outcome.faults.extend(
-            self.remote.cluster.create_acls(&plan.acls).err().map(|error| format!("some ACLs: {error}")),
-        );
+        outcome
+            .faults
+            .extend(loaded.iter().filter(|_| self.request.keeps_offsets).filter_map(Loaded::check_ends));
+        self.warn_of_later_expiry(&loaded);
+        outcome.faults.extend(self.create_acls(plan));
         self.write_offsets_file(&loaded)?;
         Ok(outcome)
     }

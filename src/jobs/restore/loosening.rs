@@ -69,11 +69,18 @@ impl Restore<'_> {
         };
         let need = format!("the record at offset {offset} of partition {partition} has no key");
         self.observer.warn(format!("{}: {need}, so compaction will remove it", topic.name));
+        self.suspend_compaction(topic, &need)
+    }
+
+    pub(super) fn suspend_compaction(&self, topic: &mut TopicPlan, need: &str) -> anyhow::Result<()> {
+        if !topic.target.cleanup().compacts {
+            return Ok(());
+        }
         let mut ways = vec![owned(KEEPING)];
         if topic.target.get(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
             ways.push(owned([(CLEANUP_POLICY, "delete")]));
         }
-        self.lift(topic, &need, &ways, &topic.exclusion())
+        self.lift(topic, need, &ways, &topic.exclusion())
     }
 
     fn admit_timestamps(&self, topic: &mut TopicPlan, scans: &Scans) -> anyhow::Result<()> {

@@ -9,6 +9,9 @@
 //! | `target`, `durability` | the real configuration of a topic in the destination; its replicas |
 //! | `survey`, `scan` | the source's offsets and schema ids; the sizes, keys and ages of its records |
 //! | `progress`, `catching_up` | the state of an earlier attempt; the records that the destination has behind it |
+//! | `consistency` | the verdict on the transactions, and the cut of disks |
+//! | `old_offsets`, `filling`, `fillers` | plans `--keep-offsets`; sends and deletes the fillers; their batches |
+//! | `moved_files` | `--only groups`, for topics whose records have come as files |
 //! | `loosening` | the settings that differ during the load |
 //! | `retention` | the records that the destination will delete at once |
 //! | `weakening` | the ways in which a topic protects its records less than in the source |
@@ -24,10 +27,15 @@ mod admin;
 mod advice;
 mod catching_up;
 pub(crate) mod configs;
+mod consistency;
 mod durability;
 pub(crate) mod execution;
+mod fillers;
+mod filling;
 mod loosening;
+mod moved_files;
 mod offsets;
+mod old_offsets;
 pub(crate) mod plan;
 mod planning;
 mod preparing;

@@ -30,7 +30,7 @@ pub(super) struct Loaded<'a> {
 }
 
 /// The partitions of a group, each with its new offset and its metadata.
-type NewCommits<'a> = Vec<(TopicPartition, Offset, &'a str)>;
+pub(super) type NewCommits<'a> = Vec<(TopicPartition, Offset, &'a str)>;
 
 impl Loaded<'_> {
     /// Returns the new offset for each one that a group has committed.
@@ -102,6 +102,14 @@ impl Restore<'_> {
                 }));
             }
         }
+        self.set_groups(groups, faults)
+    }
+
+    pub(super) fn set_groups(
+        &self,
+        groups: BTreeMap<&str, NewCommits<'_>>,
+        faults: &mut BTreeSet<String>,
+    ) -> anyhow::Result<usize> {
         let present = if self.request.resume && !groups.is_empty() {
             commits::read(&self.present)
         } else {

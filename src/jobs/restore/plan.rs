@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::admin::Admin;
 use super::configs::Target;
+use super::fillers::Fillers;
 use crate::client::Acl;
 use crate::decode::places::Places;
 use crate::decode::{Conflict, NewIds, UsedIds};
@@ -19,6 +20,7 @@ use crate::jobs::destination::Destination;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
 use crate::log::append::remote::RemoteCluster;
+use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::Description;
 use crate::log::side_by_side::Crew;
@@ -42,6 +44,19 @@ pub(crate) struct Request {
     /// The topics whose expired records may be lost, by their new names.
     pub(crate) allows_expired: Option<Selection>,
     pub(crate) offsets_file: Option<PathBuf>,
+    pub(crate) keeps_offsets: bool,
+    pub(crate) cuts_disks: bool,
+    /// Whether a later run will follow, so that no record may pass an open transaction.
+    pub(crate) is_interim: bool,
+    /// `None` unless the records come as files.
+    pub(crate) only: Option<Stage>,
+}
+
+/// The parts of a restore before and after the files are moved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    Topics,
+    Groups,
 }
 
 /// The two sides of a restore.
@@ -68,11 +83,14 @@ pub(crate) struct Plan {
     pub(crate) faults: Vec<String>,
     /// The records that the plan could not read. The load finds that out for itself.
     pub(crate) unread: Vec<String>,
+    pub(crate) verdict: Verdict,
     /// The ACLs to create.
     pub(crate) acls: Vec<Acl>,
     /// The questions that the destination can't answer beforehand.
     pub(crate) unchecked: Vec<String>,
-    /// The things that the operator has to do afterwards.
+    /// The steps for state outside Kafka, which no restore can mend.
+    pub(crate) outside: Vec<String>,
+    /// The other things that the operator has to do afterwards.
     pub(super) steps: Vec<String>,
     /// All topics share one producer id.
     pub(super) producer: Option<(ProducerId, i16)>,
@@ -85,6 +103,7 @@ pub(crate) struct TopicPlan {
     pub(crate) description: Description,
     pub(crate) target: Target,
     pub(crate) extent: Extent,
+    pub(crate) filling: Filling,
     pub(crate) commits: Commits,
     pub(super) progress: Progress,
     pub(super) ids: Option<UsedIds>,
@@ -104,9 +123,30 @@ pub(crate) struct Extent {
     pub(crate) older_left_out: u64,
     /// The records that the destination may delete at once, and that the source could have deleted too.
     pub(crate) overdue: u64,
-    /// The first offset of each transaction that has no end.
+    /// Those and all others that retention may delete at once.
+    pub(super) expiring: u64,
+    /// Whether some records get another offset.
+    pub(crate) is_moved: bool,
+    /// The records that only a consistent cut leaves out.
+    pub(crate) cut_records: u64,
+    /// Also true if some records were not read.
+    pub(super) has_transactions: bool,
+    /// The first offset of each transaction that has no end, and of a cut.
     pub(super) open_transactions: Vec<(PartitionId, Offset)>,
     pub(super) codecs: BTreeSet<&'static str>,
+}
+
+/// The fillers of `--keep-offsets`.
+#[derive(Debug, Default)]
+pub(crate) struct Filling {
+    /// The offset of the first record in each partition that has or gets fillers.
+    pub(super) starts: BTreeMap<PartitionId, Offset>,
+    pub(crate) count: u64,
+    /// Their size in each replica.
+    pub(crate) bytes: u64,
+    pub(super) fillers: Option<Fillers>,
+    /// The partitions with gaps, each with the offset from which on its records keep theirs.
+    pub(crate) exact_from: BTreeMap<PartitionId, Offset>,
 }
 
 /// The records that the destination has already.

@@ -7,7 +7,8 @@ use anyhow::{Context as _, bail, ensure};
 
 use super::admin::{ADMIN_CREW, Admin};
 use super::configs::Target;
-use super::plan::{Extent, Plan, Progress, Request, Restore, TopicPlan};
+use super::plan::{Extent, Filling, Plan, Progress, Request, Restore, Stage, TopicPlan};
+use super::survey::Lane;
 use crate::client::Intent;
 use crate::decode::NewIds;
 use crate::fs::mounted::Fs;
@@ -54,26 +55,54 @@ impl<'a> Restore<'a> {
     pub(crate) fn plan(&self) -> anyhow::Result<Plan> {
         let mut plan = self.first_plan()?;
         self.read_destination(&mut plan)?;
+        self.prepare_fillers(&mut plan)?;
         self.leave_out_schemas_topic(&mut plan)?;
         self.plan_groups(&mut plan);
+        self.cut_disks(&mut plan)?;
         self.plan_targets(&mut plan)?;
         let rights = self.check_rights(&mut plan);
         self.plan_acls(&mut plan, &rights)?;
         self.watch_ids(&mut plan);
         let lanes = self.survey(&mut plan)?;
         self.plan_schemas(&mut plan)?;
-        self.find_progress(&mut plan, &lanes)?;
-        let scans = self.scan(&mut plan, &lanes)?;
-        plan.check_topics(ADMIN_CREW, &|index, topic| {
-            self.check_schemas_offsets(topic, &scans[index])?;
-            self.loosen(topic, &scans[index])?;
-            self.check_retention(topic, &scans[index])
-        });
+        if self.request.only == Some(Stage::Groups) {
+            plan.check_moved_files();
+        } else {
+            self.plan_records(&mut plan, &lanes)?;
+        }
         self.warn_of_weakening(&mut plan);
+        self.judge_transactions(&mut plan);
+        self.note_outside_state(&mut plan);
         plan.note_unchecked();
         plan.obstacles.extend(self.check_offsets_file().err().map(|error| format!("{error:#}")));
         self.observer.begin("", 0);
         Ok(plan)
+    }
+
+    fn plan_records(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
+        self.find_progress(plan, lanes)?;
+        let scans = self.scan(plan, lanes, TopicPlan::rest)?;
+        let rescans = self.scan(plan, lanes, |topic, partition| {
+            if topic.is_judged_anew() { topic.extent.ranges[&partition].clone() } else { Default::default() }
+        })?;
+        plan.check_topics(ADMIN_CREW, &|index, topic| {
+            let own = &scans[index];
+            topic.extent.cut_records = own.values().map(|scan| scan.cut_records).sum();
+            topic.extent.has_transactions =
+                topic.progress.has_records() || own.values().any(|scan| scan.has_transactions);
+            if self.request.only.is_none() {
+                self.plan_fillers(topic, own)?;
+                topic.extent.is_moved = own.iter().any(|(partition, scan)| {
+                    let rest = topic.rest(*partition);
+                    topic.progress.state.partitions[partition].end != rest.start.0
+                        || scan.gapless_before(rest.end) > rest.start
+                });
+                self.check_schemas_offsets(topic, own)?;
+                self.loosen(topic, own)?;
+            }
+            self.check_retention(topic, if topic.is_judged_anew() { &rescans[index] } else { own })
+        });
+        Ok(())
     }
 
     /// Returns the topics as the source describes them.
@@ -93,6 +122,7 @@ impl<'a> Restore<'a> {
                 description,
                 target: Target::default(),
                 extent: Extent::default(),
+                filling: Filling::default(),
                 commits: Commits::new(),
                 progress: Progress::default(),
                 ids: None,
@@ -153,7 +183,7 @@ impl<'a> Restore<'a> {
         let source = Source {
             // A record may be older than its schema.
             bounds: TopicBounds::until(self.request.to.filter(|_| topic != options.schemas_topic)),
-            passes_open_transactions: true,
+            passes_open_transactions: !self.request.is_interim,
             ..Source::new(self.source.clone(), topic, options.chosen_for(topic).isolation)
         };
         source.check_usable()?;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 
 use super::configs::changes;
 use super::plan::{CREW, Plan, Restore, TopicPlan};
@@ -104,18 +104,20 @@ impl Restore<'_> {
             state = self.continued(topic, saved.clone())?.unwrap_or(state);
         }
         for (partition, Range { start: Offset(first), .. }) in extent.ranges.clone() {
-            let start = progress
-                .present
-                .get(&partition)
-                .filter(|_| !self.request.resume)
-                .map_or(0, |offsets| offsets.end.0);
-            state.partitions.entry(partition).or_insert(Place {
-                first,
-                next: first,
-                start,
-                end: start,
-                ..Place::default()
-            });
+            let present = progress.present.get(&partition).cloned().unwrap_or_default();
+            let place =
+                state.partitions.entry(partition).or_insert(Place { first, next: first, ..Place::default() });
+            if !self.request.resume || self.request.keeps_offsets && place.records == 0 && present.is_empty()
+            {
+                place.first = place.first.min(first);
+                place.next = place.next.min(first);
+                place.start = present.end.0;
+                place.end = present.end.0;
+            }
+            ensure!(
+                place.records > 0 || place.end <= present.end.0,
+                "an earlier attempt has begun to fill it, so add --keep-offsets"
+            );
         }
         Ok(state)
     }
@@ -174,7 +176,8 @@ impl Restore<'_> {
             })?;
             if let Some(offset) = missed {
                 bail!(
-                    "the transaction at offset {offset} of partition {partition} has committed since the records behind it were restored"
+                    "the transaction at offset {offset} of partition {partition} has committed since the records behind it were restored. \
+                     With --interim in all attempts but the last, that doesn't happen"
                 );
             }
             place.next = place.next.min(end.0).max(place.first);
@@ -206,19 +209,21 @@ impl Restore<'_> {
         RestoreState { variant: variant.join(", "), map_bytes, configs: target.configs.clone(), sequel }
     }
 
-    /// The plan doesn't count the expired records of earlier attempts, and a longer retention brings no deleted record back.
-    fn warn_of_late_retention(&self, TopicPlan { name, target, progress, .. }: &TopicPlan) {
+    /// The plan counts only the records that the source still has, and a longer retention brings no deleted record back.
+    fn warn_of_late_retention(&self, topic @ TopicPlan { name, target, progress, .. }: &TopicPlan) {
         let is_changed =
             changes(&target.present, &target.configs).keys().any(|name| name.starts_with("retention."));
         let Cleanup { retention_ms, retention_bytes, .. } = target.cleanup();
-        if is_changed && progress.has_records() && retention_ms.or(retention_bytes).is_some() {
+        if topic.is_judged_anew() && retention_ms.or(retention_bytes).is_some() {
             self.observer.warn(format!(
                 "{name} gets another retention now, which may delete the records that it has already"
             ));
         }
         if self.request.resume
             && is_changed
-            && progress.present.values().any(|offsets| offsets.start > Offset(0))
+            && progress.present.iter().any(|(id, offsets)| {
+                progress.state.partitions.get(id).is_some_and(|place| offsets.start.0 > place.start)
+            })
         {
             self.observer.warn(format!(
                 "{name} has deleted records already. Only a restore into a new topic brings all of them back"

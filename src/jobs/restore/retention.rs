@@ -8,9 +8,10 @@ use std::ops::Range;
 use anyhow::bail;
 
 use super::configs::{Configs, DAY_MS, joined, owned};
+use super::offsets::Loaded;
 use super::plan::{Restore, TopicPlan};
 use super::scan::{Age, Scan, Scans};
-use crate::client::ClientError;
+use crate::client::{At, ClientError};
 use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::observer::counted;
@@ -41,9 +42,11 @@ impl Restore<'_> {
             self.judge(topic, (RETENTION_MS, limit), &all, scans)?;
         }
         if let Some(limit) = retention_bytes {
+            let scanned =
+                |id| if topic.is_judged_anew() { topic.extent.ranges[&id].clone() } else { topic.rest(id) };
             let all = scans
                 .iter()
-                .map(|(id, scan)| (*id, by_size(scan, &topic.rest(*id), old_bytes, limit)))
+                .map(|(id, scan)| (*id, by_size(scan, &scanned(*id), old_bytes, limit)))
                 .collect();
             self.judge(topic, (RETENTION_BYTES, limit), &all, scans)?;
         }
@@ -60,8 +63,8 @@ impl Restore<'_> {
         let is_archive =
             is_copy == Some(true) || self.source.source.backup().is_some_and(|run| run.is_history());
         let cleanup = Cleanup::of(&topic.description).filter(|_| !is_archive).unwrap_or_default();
-        // A disk may lack its brokers' default, and a guess must not excuse a deletion.
-        Cleanup { retention_ms: topic.source_config(RETENTION_MS).and(cleanup.retention_ms), ..cleanup }
+        // A guess must not excuse a deletion.
+        Cleanup { retention_ms: cleanup.retention_ms.filter(|_| !cleanup.is_time_assumed), ..cleanup }
     }
 
     fn judge(
@@ -73,11 +76,13 @@ impl Restore<'_> {
     ) -> anyhow::Result<()> {
         topic.extent.overdue = topic.extent.overdue.max(all.values().map(|expiry| expiry.overdue).sum());
         let expired: u64 = all.values().map(|expiry| expiry.records).sum();
+        topic.extent.expiring = topic.extent.expiring.max(topic.extent.overdue + expired);
         if expired == 0 {
             return Ok(());
         }
         let name = &topic.name;
-        let total = scans.values().map(Scan::records).sum::<u64>() + topic.progress.state.records();
+        let unscanned = if topic.is_judged_anew() { 0 } else { topic.progress.state.records() };
+        let total = scans.values().map(Scan::records).sum::<u64>() + unscanned;
         let about = if config == RETENTION_BYTES { "about " } else { "" };
         let mut fact =
             format!("{config}={limit} would delete {about}{expired} of {} at once", counted(total, "record"));
@@ -93,6 +98,38 @@ impl Restore<'_> {
             .keeping_value(topic, config, scans)?
             .map(|value| format!("-o {name}:{config}={value} keeps them, and "));
         bail!("{fact}; {}--allow-expired={name} accepts their loss", keeping.unwrap_or_default())
+    }
+
+    /// Records go on aging during a long load.
+    pub(super) fn warn_of_later_expiry(&self, loaded: &[Loaded<'_>]) {
+        let mut owners = Vec::new();
+        let mut names = Vec::new();
+        for (index, Loaded { plan, state, .. }) in loaded.iter().enumerate() {
+            for (partition, place) in &state.partitions {
+                let planned = plan
+                    .progress
+                    .present
+                    .get(partition)
+                    .map_or(place.start, |offsets| offsets.start.0.max(place.start));
+                owners.push((index, Offset(planned)));
+                names.push(plan.in_destination(*partition));
+            }
+        }
+        let mut deleted = vec![0; loaded.len()];
+        for ((index, planned), start) in
+            owners.into_iter().zip(self.remote.cluster.offsets(&names, At::Start))
+        {
+            deleted[index] += start.ok().flatten().map_or(0, |(start, _)| count(&(planned..start)));
+        }
+        for (topic, deleted) in
+            loaded.iter().zip(deleted).filter(|(topic, deleted)| *deleted > topic.plan.extent.expiring)
+        {
+            let records = counted(deleted, "record");
+            self.observer.warn(format!(
+                "{}: retention has deleted {records} during the restore, which is more than planned",
+                topic.plan.name
+            ));
+        }
     }
 
     /// Returns a value of the limit that keeps all records, if the destination accepts one.
@@ -136,9 +173,23 @@ impl Restore<'_> {
     }
 }
 
+impl TopicPlan {
+    /// Whether the records of earlier attempts come under another cleanup, and so have to be counted again.
+    pub(super) fn is_judged_anew(&self) -> bool {
+        let Self { target, progress, .. } = self;
+        let present = Cleanup::new(|name| {
+            target.present.get(name).or_else(|| target.defaults.get(name)).map(String::as_str)
+        });
+        progress.has_records() && present != target.cleanup()
+    }
+}
+
 fn by_time(scan: &Scan, start: Offset) -> Expiry {
-    let overdue = scan.of_age(Age::Overdue);
-    let expired = scan.of_age(Age::Expired);
+    let mut overdue = scan.of_age(Age::Overdue);
+    let mut expired = scan.of_age(Age::Expired);
+    if let Some(first) = [&mut overdue, &mut expired].into_iter().find(|count| count.records > 0) {
+        first.records += scan.of_age(Age::Undated).records;
+    }
     Expiry {
         overdue: overdue.records,
         records: expired.records,

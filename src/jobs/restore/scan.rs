@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
+use std::sync::Arc;
 
 use anyhow::bail;
 
@@ -23,6 +25,7 @@ use crate::log::append::load::Packer;
 use crate::log::append::now;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::{Layer, TopicInCluster};
+use crate::log::transactions::TransactionOutcomes;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, count};
 use crate::reader::rounds::{self, Receiver};
@@ -51,7 +54,12 @@ pub(super) struct Scan {
     /// Whether a key names its own offset, as those of Redpanda's registry do.
     pub(super) has_sequence_keys: bool,
     codecs: BTreeSet<&'static str>,
-    ages: [Count; 3],
+    pub(super) has_transactions: bool,
+    /// The records that only a consistent cut hides.
+    pub(super) cut_records: u64,
+    /// The last records that have consecutive offsets.
+    gapless: Range<Offset>,
+    ages: [Count; 4],
     /// The age of the youngest record so far. It keeps all later ones, since retention deletes only from the start.
     youngest: Age,
 }
@@ -59,8 +67,10 @@ pub(super) struct Scan {
 /// The state of a record under the destination's `retention.ms`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Age {
-    /// It had expired in the source too.
+    /// It has no timestamp, so it is deleted with the records around it.
     #[default]
+    Undated,
+    /// It had expired in the source too.
     Overdue,
     Expired,
     Kept,
@@ -88,8 +98,8 @@ struct Rules {
     needs_records: bool,
 }
 
-/// The rules of each lane.
-struct Scanning(Vec<Rules>);
+/// The rules and the transactions of each lane.
+struct Scanning(Vec<(Rules, Option<Arc<TransactionOutcomes>>)>);
 
 struct Results<'a> {
     all: Vec<(Scan, Vec<Gap>)>,
@@ -98,7 +108,12 @@ struct Results<'a> {
 
 impl Restore<'_> {
     /// Returns the results in the order of the topics. Refused ones are not read.
-    pub(super) fn scan(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<Vec<Scans>> {
+    pub(super) fn scan(
+        &self,
+        plan: &mut Plan,
+        lanes: &[Lane],
+        offsets: fn(&TopicPlan, PartitionId) -> Range<Offset>,
+    ) -> anyhow::Result<Vec<Scans>> {
         let source_time = self.source_time(plan, lanes);
         let rules: Vec<_> = plan.topics.iter().map(|topic| self.rules(topic, source_time)).collect();
         let piece = |(index, lane): (usize, &Lane)| {
@@ -106,7 +121,7 @@ impl Restore<'_> {
             let plan::Plan { snapshot, limit, .. } = &lane.plan;
             let rest = plan::Plan {
                 snapshot: snapshot.clone(),
-                offsets: topic.rest(lane.partition()),
+                offsets: offsets(topic, lane.partition()),
                 limit: *limit,
                 gaps: Vec::new(),
             };
@@ -117,7 +132,12 @@ impl Restore<'_> {
         let mut results = Results { all: vec![Default::default(); lanes.len()], observer: self.observer };
         rounds::read(
             &self.source,
-            &Scanning(lanes.iter().map(|lane| rules[lane.topic]).collect()),
+            &Scanning(
+                lanes
+                    .iter()
+                    .map(|lane| (rules[lane.topic], lane.plan.snapshot.transactions().cloned()))
+                    .collect(),
+            ),
             pieces,
             &mut results,
         )?;
@@ -191,7 +211,18 @@ impl Scan {
 
     /// Returns the offset behind the last record.
     pub(super) fn end(&self) -> Offset {
-        self.ages.iter().map(|count| count.end).max().unwrap_or_default()
+        self.gapless.end
+    }
+
+    /// Returns the offset from which on each one before `end` has a record.
+    pub(super) fn gapless_before(&self, end: Offset) -> Offset {
+        if self.gapless.end == end { self.gapless.start } else { end }
+    }
+
+    fn note_offsets(&mut self, offsets: Range<Offset>) {
+        if !offsets.is_empty() {
+            self.gapless = self.gapless_before(offsets.start)..offsets.end;
+        }
     }
 
     pub(super) const fn of_age(&self, age: Age) -> Count {
@@ -210,11 +241,14 @@ impl Scan {
     }
 
     fn append(&mut self, mut later: Self) {
-        for age in [Age::Overdue, Age::Expired, Age::Kept] {
+        for age in [Age::Undated, Age::Overdue, Age::Expired, Age::Kept] {
             self.count(age, later.of_age(age));
         }
         self.youngest = self.youngest.max(later.youngest);
         later.oldest.into_iter().chain(later.newest).for_each(|time| self.note_time(time));
+        self.note_offsets(later.gapless);
+        self.has_transactions |= later.has_transactions;
+        self.cut_records += later.cut_records;
         self.largest = self.largest.max(later.largest);
         self.keyless = self.keyless.or(later.keyless);
         self.old_bytes += later.old_bytes;
@@ -243,20 +277,18 @@ impl Rules {
         }
         scan.youngest = Age::Kept;
         scan.count(Age::Kept, Count { records: count(&offsets), end: offsets.end });
+        scan.note_offsets(offsets);
         scan.note_time(header.max_timestamp);
         true
     }
 
     fn add_record(&self, record: &Record<'_>, codec: Codec, scan: &mut Scan) -> io::Result<()> {
-        let one = Count { records: 1, end: record.offset.next() };
-        if record.timestamp.is_none() {
-            // It doesn't expire by itself, but it keeps no segment either.
-            scan.count(Age::Kept, one);
-        } else {
+        if !record.timestamp.is_none() {
             scan.youngest = scan.youngest.max(self.age_of(record.timestamp));
-            scan.count(scan.youngest, one);
             scan.note_time(record.timestamp);
         }
+        scan.count(scan.youngest, Count { records: 1, end: record.offset.next() });
+        scan.note_offsets(record.offset..record.offset.next());
         match record.key {
             None => scan.keyless = scan.keyless.or(Some(record.offset)),
             Some(key) if self.is_schemas_topic => {
@@ -317,7 +349,14 @@ impl Work for Scanning {
 
     fn add(&self, input: InBatch<'_>, scan: &mut Scan) -> Result<Option<BatchDamage>, LogError> {
         let InBatch { lane, reader, batch, .. } = input;
-        let rules = &self.0[lane];
+        let (rules, outcomes) = &self.0[lane];
+        let header = &batch.header;
+        if let Some(producer) = header.producer_id.filter(|_| header.is_transactional && !header.is_control) {
+            scan.has_transactions = true;
+            if outcomes.as_ref().is_some_and(|outcomes| outcomes.is_cut(producer, header.first_known())) {
+                scan.cut_records += u64::from(header.record_count.unwrap_or(0));
+            }
+        }
         let codec = rules.codec_for(batch.header.codec);
         let before = scan.records();
         let mut unpacked_bytes = 0;

@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, ensure};
 
-use super::plan::{Plan, Restore, TopicPlan};
+use super::plan::{Plan, Restore, Stage, TopicPlan};
 use super::scan::Scans;
 use crate::client::Intent;
 use crate::decode::places::registering::Registration;
@@ -134,7 +134,9 @@ impl Restore<'_> {
         let Some(index) = index.filter(|_| !self.request.selection.spells(name)) else { return Ok(()) };
         let topic = &plan.topics[index];
         if self.present_places.registry.is_some()
-            || topic.progress.has_records() && !self.is_resumed(topic)?
+            || topic.progress.has_records()
+                && self.request.only != Some(Stage::Groups)
+                && !self.is_resumed(topic)?
         {
             self.observer.warn(format!(
                 "{name} is left out, since the destination has a registry. Name it to restore it all the same"

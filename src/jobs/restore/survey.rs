@@ -107,8 +107,15 @@ impl Restore<'_> {
                 .behind_open_transaction()
                 .map(|gap| format!("{gap}; --resume adds them later")));
         }
-        if snapshot.isolation() == Isolation::ReadCommitted {
+        if self.request.is_interim {
+            topic.source.planned_ends.insert(partition.name.partition, offsets.end);
+        } else if snapshot.isolation() == Isolation::ReadCommitted {
             let whole = snapshot.with_isolation(Isolation::ReadCommitted)?;
+            let cut = whole
+                .transactions()
+                .and_then(|outcomes| outcomes.first_of_cut())
+                .filter(|first| *first < offsets.end);
+            topic.extent.open_transactions.extend(cut.map(|first| (partition.name.partition, first)));
             for open in whole
                 .transactions()
                 .iter()

@@ -1,6 +1,6 @@
 //! Names the topics that will protect their records less than the source did, whatever the reason is.
 
-use super::configs::{MAX_MESSAGE_BYTES, Target};
+use super::configs::{MAX_MESSAGE_BYTES, TIMESTAMP_TYPE, Target};
 use super::plan::{Plan, Restore, TopicPlan};
 use crate::client::Config;
 use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
@@ -36,6 +36,7 @@ pub(super) fn unplanned(target: &Target, topic: &str, reported: &[Config]) -> Ve
         let planned = target.while_loading(name);
         let is_surprise = match name.as_str() {
             RETENTION_MS | RETENTION_BYTES => value != "-1" && planned != Some(value),
+            TIMESTAMP_TYPE => value == "LogAppendTime" && planned != Some(value),
             name => {
                 (MINIMUMS.contains(&name) || name == UNCLEAN_ELECTION)
                     && planned.is_some_and(|planned| planned != value)
@@ -110,6 +111,8 @@ mod tests {
             (MIN_INSYNC_REPLICAS, "1", 1),
             (RETENTION_MS, "-1", 0),
             (RETENTION_MS, "9", 1),
+            (TIMESTAMP_TYPE, "CreateTime", 0),
+            (TIMESTAMP_TYPE, "LogAppendTime", 1),
         ] {
             let config = Config {
                 name: name.to_owned(),

@@ -26,11 +26,18 @@ use crate::log::files::{self, ReadAt};
 use crate::log::notes::{Loss, Notes, TopicNote};
 use crate::log::transactions::outcomes::TransactionOutcomes;
 use crate::net::s3::ListedObject;
-use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 
 /// The transactions that backups have saved, by the real path of the partition's directory.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct SavedTransactions(HashMap<PathBuf, Arc<TransactionOutcomes>>);
+pub(crate) struct SavedTransactions(HashMap<PathBuf, SavedLog>);
+
+#[derive(Debug, Clone)]
+pub(crate) struct SavedLog {
+    /// `None` if only a scan can tell.
+    pub(crate) outcomes: Option<Arc<TransactionOutcomes>>,
+    pub(crate) cut: BTreeMap<ProducerId, Offset>,
+}
 
 /// The data directory while it is made.
 struct Directory<'a> {
@@ -76,9 +83,11 @@ pub(super) fn open(
     for (partition, log) in logs {
         let folder = PathBuf::from(partition.to_string());
         directory.add_segments(&folder, log.segments);
+        let saved = topics.get(&partition.topic).and_then(|topic| topic.logs.get(&partition.partition));
+        let cut = saved.iter().flat_map(|log| &log.cut).copied().collect();
         transactions
             .0
-            .extend(log.outcomes.map(|outcomes| (real.join(&name).join(&folder), Arc::new(outcomes))));
+            .insert(real.join(&name).join(&folder), SavedLog { outcomes: log.outcomes.map(Arc::new), cut });
     }
     for (name, topic) in topics {
         directory.add_topic(name, topic);
@@ -97,8 +106,8 @@ pub(super) fn open(
 }
 
 impl SavedTransactions {
-    /// `None` if the directory is not in a backup, or if only a scan can tell.
-    pub(crate) fn of(&self, directory: &Path) -> Option<Arc<TransactionOutcomes>> {
+    /// `None` if the directory is not in a backup.
+    pub(crate) fn of(&self, directory: &Path) -> Option<SavedLog> {
         if self.0.is_empty() { None } else { self.0.get(&files::real(directory)).cloned() }
     }
 }

@@ -65,6 +65,8 @@ pub struct ArchiveOptions {
     pub(crate) keys: Vec<PathBuf>,
     /// The time that chooses the run of a backup, as the user wrote it.
     pub(crate) as_of: Option<String>,
+    /// Whether readers of a backup ignore the cut of its run.
+    pub(crate) nocut: bool,
 }
 
 /// Everything that is needed to open an archive.
@@ -97,6 +99,7 @@ impl Default for ArchiveOptions {
             list_interval: Duration::from_secs(60),
             keys: Vec::new(),
             as_of: None,
+            nocut: false,
         }
     }
 }
@@ -187,7 +190,12 @@ impl Archives {
             .remote
             .as_ref()
             .map(|remote| Arc::new(Remote::new(remote.bucket.clone(), cache_in(&access.room))));
-        let (run, logs) = OpenRun::new(Runs::open_existing(&Arc::new(store))?, wanted)?;
+        let (mut run, logs) = OpenRun::new(Runs::open_existing(&Arc::new(store))?, wanted)?;
+        if access.options.nocut {
+            run.ignore_cut();
+        } else {
+            run.obey_cut();
+        }
         let run = Arc::new(run);
         let archive = backup::open(&run, logs, remote.as_ref(), &mut self.transactions)?.attach();
         problems_of(&archive).iter().for_each(|problem| tracing::warn!("{}", problem.cause));

@@ -95,6 +95,42 @@ pub(crate) struct Summary {
     pub(crate) new_bytes: u64,
     /// The first reasons why the run is incomplete.
     pub(crate) faults: Vec<String>,
+    #[serde(default)]
+    pub(crate) transactions: Verdict,
+}
+
+/// Whether each transaction is whole or absent, and the groups' offsets agree with the output.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "verdict", rename_all = "snake_case")]
+pub(crate) enum Verdict {
+    Consistent {
+        /// The condition that no record can prove, if there is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        assumption: Option<String>,
+    },
+    Unknown {
+        reason: String,
+    },
+}
+
+impl Verdict {
+    pub(crate) fn consistent(assumption: Option<&str>) -> Self {
+        Self::Consistent { assumption: assumption.map(str::to_owned) }
+    }
+
+    pub(crate) fn unknown(reason: impl Into<String>) -> Self {
+        Self::Unknown { reason: reason.into() }
+    }
+
+    pub(crate) const fn is_unknown(&self) -> bool {
+        matches!(self, Self::Unknown { .. })
+    }
+}
+
+impl Default for Verdict {
+    fn default() -> Self {
+        Self::unknown("an earlier release has taken the run")
+    }
 }
 
 #[derive(Deserialize)]

@@ -4,13 +4,13 @@ use std::sync::OnceLock;
 
 use crate::log::LogError;
 use crate::log::backup::history;
-use crate::log::backup::manifest::Run;
+use crate::log::backup::manifest::{Run, Verdict};
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::Runs;
 use crate::log::backup::shown::ShownLogs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::survey::newest_whole_run;
-use crate::log::backup::topics::{Log, Stamp, Topics};
+use crate::log::backup::topics::{Log, Stamp, Topics, change_commits};
 use crate::log::gap::{Cause, Gap};
 use crate::units::{Offset, Timestamp, TopicPartition};
 
@@ -69,6 +69,35 @@ impl OpenRun {
             Self { runs, stamp, holder, topics, wanted, oldest: OnceLock::new(), way_out: OnceLock::new() },
             logs,
         ))
+    }
+
+    pub(in crate::log) fn obey_cut(&mut self) {
+        for topic in self.topics.current.values_mut() {
+            change_commits(&mut topic.commits, std::mem::take(&mut topic.cut_commits));
+        }
+    }
+
+    pub(in crate::log) fn ignore_cut(&mut self) {
+        for topic in self.topics.current.values_mut() {
+            if !topic.cut_commits.is_empty() || topic.logs.values().any(|log| !log.cut.is_empty()) {
+                self.holder.summary.transactions = Verdict::unknown("-o nocut turns the cut off");
+            }
+            topic.drop_cut();
+        }
+    }
+
+    /// Returns the verdict on these topics together.
+    pub(crate) fn verdict<'a>(&self, mut topics: impl Iterator<Item = &'a str>) -> Verdict {
+        let is_older = |name: &&str| {
+            self.stamp != self.holder.stamp()
+                || self.topics.current.get(*name).is_some_and(|topic| topic.taken_by.is_some())
+        };
+        match topics.find(is_older) {
+            Some(name) => {
+                Verdict::unknown(format!("{name} is of an earlier run than {}", self.holder.number))
+            }
+            None => self.holder.summary.transactions.clone(),
+        }
     }
 
     /// Returns the name under which it is shown in its backup.

@@ -22,6 +22,9 @@ pub(crate) const DEFAULT_TOMBSTONE_TIME: Duration = Duration::from_secs(24 * 360
 /// The offsets that groups have committed in one topic, by group.
 pub(crate) type Commits = BTreeMap<String, BTreeMap<PartitionId, Commit>>;
 
+/// The offsets that replace some of [`Commits`]. `None` removes one.
+pub(crate) type CommitChanges = BTreeMap<String, BTreeMap<PartitionId, Option<Commit>>>;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Topics {
     pub(crate) current: BTreeMap<String, Topic>,
@@ -47,6 +50,9 @@ pub(crate) struct Topic {
     pub(crate) description: Description,
     pub(crate) logs: BTreeMap<PartitionId, Log>,
     pub(crate) commits: Commits,
+    /// The offsets that belong to the cut. A reader who doesn't obey it must not use them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) cut_commits: CommitChanges,
     /// The last run that has taken the topic, if this one has not.
     pub(crate) taken_by: Option<Stamp>,
 }
@@ -82,6 +88,9 @@ pub(crate) struct Log {
     /// The producer and the first offset of each transaction without a marker. `None` if no writer has noted a transaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) open_transactions: Option<Vec<(ProducerId, Offset)>>,
+    /// The offset from which on the run's cut leaves each producer's transactions out. The next run doesn't build on it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) cut: Vec<(ProducerId, Offset)>,
     /// The number of small segments at the end that were not merged yet.
     pub(crate) small_segments: usize,
     /// Records below `end` that the source couldn't give.
@@ -162,7 +171,21 @@ impl Topics {
     }
 }
 
+pub(crate) fn change_commits(commits: &mut Commits, changes: CommitChanges) {
+    for (group, changes) in changes {
+        let own = commits.entry(group).or_default();
+        own.retain(|partition, _| !changes.contains_key(partition));
+        own.extend(changes.into_iter().filter_map(|(partition, commit)| Some((partition, commit?))));
+    }
+    commits.retain(|_, own| !own.is_empty());
+}
+
 impl Topic {
+    pub(crate) fn drop_cut(&mut self) {
+        self.cut_commits.clear();
+        self.logs.values_mut().for_each(|log| log.cut.clear());
+    }
+
     /// Returns `delete.retention.ms`, for which the cleaner keeps tombstones and markers.
     pub(crate) fn tombstone_time(&self) -> Option<Duration> {
         self.config("delete.retention.ms")?.parse().ok().map(Duration::from_millis)

@@ -258,6 +258,6 @@ pub(crate) fn is_commit_of(key: &[u8], group: &[u8]) -> bool {
     is_offset_commit(key) && owner_of(key) == Some(group)
 }
 
-fn is_offset_commit(key: &[u8]) -> bool {
+pub(crate) fn is_offset_commit(key: &[u8]) -> bool {
     key.first_chunk().is_some_and(|number| OFFSET_COMMITS.contains(&i16::from_be_bytes(*number)))
 }

@@ -30,15 +30,20 @@ impl TransactionalId {
     /// Reads the transaction of `id`; `None` if its record is from a later release.
     pub fn new(id: &[u8], owned: &OwnerRecords) -> Option<Self> {
         let (key, record) = owned.iter().next()?;
+        Some(Self { id: text(id), ..Self::decode(key, &record.value)? })
+    }
+
+    /// Reads one record of `__transaction_state`.
+    pub(crate) fn decode(key: &[u8], value: &[u8]) -> Option<Self> {
         let key = decode_key(InternalTopic::Transactions, key).ok()?;
-        let value = decode_value(InternalTopic::Transactions, key.number, &record.value).ok()?;
+        let value = decode_value(InternalTopic::Transactions, key.number, value).ok()?;
         let data = value.data;
         let partitions = data.list("transactionPartitions").iter().flat_map(|topic| {
             let name = text_of(topic, "topic");
             numbers(topic.list("partitionIds")).map(move |partition| (name.clone(), partition))
         });
         Some(Self {
-            id: text(id),
+            id: text_of(&key.data, "transactionalId"),
             producer: ProducerId(data.number("producerId")?),
             epoch: i16::try_from(data.number("producerEpoch")?).ok()?,
             state: state_of(&data),

@@ -245,20 +245,9 @@ impl<'a> Copier<'a> {
         if let Some(epoch) = epoch {
             self.epochs.append(epoch, first);
         }
-        self.count(&new_batch, contents.records);
+        self.kept.add(&new_batch, contents.records);
+        self.end = last.next();
         Ok(())
-    }
-
-    fn count(&mut self, new_batch: &NewBatch<'_>, records: u64) {
-        let kept = &mut self.kept;
-        kept.batches += 1;
-        kept.records += records;
-        kept.bytes += new_batch.bytes.len() as u64;
-        if kept.offsets.is_some() {
-            kept.absent += u64::try_from(new_batch.first.0 - self.end.0).unwrap_or(0);
-        }
-        kept.offsets = Some((kept.offsets.map_or(new_batch.first, |(first, _)| first), new_batch.last));
-        self.end = new_batch.last.next();
     }
 
     /// Begins a new segment, and writes a producer snapshot at its base offset. The first segment only gets one if the source has one

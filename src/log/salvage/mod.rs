@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`plan`] | decides which partitions are copied, and where to |
 //! | [`copy`] | copies one partition, batch by batch |
+//! | `flat` | writes the committed batches of a partition for another cluster |
 //! | `segments` | writes the new segments with their indexes |
 //! | `files` | copies a partition's small files, such as its topic id |
 //! | [`report`] | says what was copied and what was left out |
@@ -25,6 +26,7 @@
 
 pub mod copy;
 mod files;
+pub(crate) mod flat;
 pub mod plan;
 pub mod report;
 mod segments;

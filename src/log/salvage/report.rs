@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::log::salvage::segments::NewBatch;
 use crate::units::{Offset, ProducerId, TopicPartition};
 
 #[doc(hidden)]
@@ -106,6 +107,17 @@ pub enum Weight {
     Harmless,
     /// It should have been copied.
     Loss,
+}
+
+impl CopiedCounts {
+    pub(super) fn add(&mut self, batch: &NewBatch<'_>, records: u64) {
+        self.batches += 1;
+        self.records += records;
+        self.bytes += batch.bytes.len() as u64;
+        self.absent +=
+            self.offsets.map_or(0, |(_, last)| u64::try_from(batch.first.0 - last.next().0).unwrap_or(0));
+        self.offsets = Some((self.offsets.map_or(batch.first, |(first, _)| first), batch.last));
+    }
 }
 
 impl Report {

@@ -19,6 +19,7 @@ pub mod outcomes;
 mod scanned;
 mod unlisted;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -33,7 +34,9 @@ use crate::log::batches::scan::Start;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
+use crate::log::transactions::outcomes::LogCut;
 use crate::log::transactions::scanned::Scanned;
+use crate::units::{Offset, ProducerId};
 
 #[doc(hidden)]
 pub use {TransactionOutcomes as Decided, outcomes as decided};
@@ -43,6 +46,8 @@ pub use {TransactionOutcomes as Decided, outcomes as decided};
 pub struct Transactions {
     state: Mutex<ScanState>,
     assumed: OnceLock<Arc<TransactionOutcomes>>,
+    /// The cut of a log that never grows, and the outcomes with it.
+    cut: Mutex<(LogCut, Option<Arc<TransactionOutcomes>>)>,
 }
 
 /// The transactions so far, and where the next scan continues.
@@ -63,12 +68,38 @@ impl Transactions {
         self.assumed.get_or_init(|| outcomes);
     }
 
+    /// Hides each producer's transactions from an offset on. Readers go on behind them, or they would tear other transactions.
+    pub(crate) fn set_cut(&self, firsts: BTreeMap<ProducerId, Offset>) {
+        *self.cut.lock() = (LogCut { firsts, stops_readers: false }, None);
+    }
+
+    /// Ends the log before the cut, for a reader who remembers an offset. A later run has the records that it would pass.
+    pub(crate) fn stop_at_cut(&self) {
+        let (cut, outcomes) = &mut *self.cut.lock();
+        if !std::mem::replace(&mut cut.stops_readers, true) {
+            *outcomes = None;
+        }
+    }
+
     /// Returns the current transactions of `partition`. Continues where the last scan ended. The results for sealed segments are saved
     /// in the cache.
     ///
     /// # Errors
     /// If the log can't be read.
     pub fn outcomes(
+        &self,
+        partition: &Partition,
+        sidecars: Option<&Sidecars>,
+    ) -> Result<Arc<TransactionOutcomes>, LogError> {
+        let uncut = self.uncut_outcomes(partition, sidecars)?;
+        let (cut, outcomes) = &mut *self.cut.lock();
+        if cut.firsts.is_empty() {
+            return Ok(uncut);
+        }
+        Ok(outcomes.get_or_insert_with(|| Arc::new(uncut.with_cut(cut.clone()))).clone())
+    }
+
+    fn uncut_outcomes(
         &self,
         partition: &Partition,
         sidecars: Option<&Sidecars>,

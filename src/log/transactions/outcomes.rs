@@ -61,6 +61,22 @@ pub struct TransactionOutcomes {
     floor: Offset,
     /// All records below this offset were taken into account.
     pub scanned_to: Offset,
+    cut: LogCut,
+}
+
+/// The transactions that a consistent cut leaves out of a log. To readers, they are aborted.
+#[derive(Debug, Clone, Default)]
+pub(super) struct LogCut {
+    /// Each producer's first offset.
+    pub(super) firsts: BTreeMap<ProducerId, Offset>,
+    /// Whether they hold the last stable offset back.
+    pub(super) stops_readers: bool,
+}
+
+impl LogCut {
+    fn has(&self, producer: ProducerId, offset: Offset) -> bool {
+        self.firsts.get(&producer).is_some_and(|first| *first <= offset)
+    }
 }
 
 impl TransactionOutcomes {
@@ -83,14 +99,35 @@ impl TransactionOutcomes {
         self
     }
 
+    pub(super) fn with_cut(&self, cut: LogCut) -> Self {
+        let mut outcomes = Self { cut, ..self.clone() };
+        outcomes.open.retain(|producer, txn| !outcomes.cut.has(*producer, txn.first));
+        outcomes
+    }
+
+    /// Returns the first offset that a cut leaves out.
+    pub(crate) fn first_of_cut(&self) -> Option<Offset> {
+        self.cut.firsts.values().min().copied()
+    }
+
+    /// Whether only the cut hides the transactional batch of `producer` at `offset`.
+    pub(crate) fn is_cut(&self, producer: ProducerId, offset: Offset) -> bool {
+        self.cut.has(producer, offset) && !self.has_abort_marker(producer, offset)
+    }
+
     /// The last stable offset: where the oldest open transaction begins, or else the end of the scanned records.
     pub fn last_stable(&self) -> Offset {
-        let first = self.open.values().map(|txn| txn.first).min();
+        let of_cut = self.first_of_cut().filter(|_| self.cut.stops_readers);
+        let first = self.open.values().map(|txn| txn.first).chain(of_cut).min();
         first.map_or(self.scanned_to, |first| first.max(self.floor))
     }
 
     /// Whether the transactional batch of `producer` at `offset` belongs to an aborted transaction.
     pub fn is_aborted(&self, producer: ProducerId, offset: Offset) -> bool {
+        self.cut.has(producer, offset) || self.has_abort_marker(producer, offset)
+    }
+
+    fn has_abort_marker(&self, producer: ProducerId, offset: Offset) -> bool {
         self.aborted.get(&producer).is_some_and(|ranges| {
             let after = ranges.partition_point(|(first, _)| *first <= offset);
             after.checked_sub(1).and_then(|at| ranges.get(at)).is_some_and(|(_, last)| offset <= *last)
@@ -102,6 +139,12 @@ impl TransactionOutcomes {
         let all = self.aborted.iter().flat_map(|(producer, ranges)| {
             ranges.iter().map(|(first, last)| Aborted { producer: *producer, first: *first, last: *last })
         });
+        let of_cut = self
+            .cut
+            .firsts
+            .iter()
+            .map(|(producer, first)| Aborted::from((*producer, *first, self.scanned_to)));
+        let all = all.filter(|txn| !self.cut.has(txn.producer, txn.first)).chain(of_cut);
         let mut touching: Vec<_> = all.filter(|txn| txn.first <= to && txn.last >= from).collect();
         touching.sort_unstable_by_key(|txn| (txn.last, txn.producer));
         touching

@@ -1,6 +1,6 @@
 //! The state of a partition that outlives a request: its renderer, its caches, and the damage that was found.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -13,6 +13,7 @@ use crate::log::keys::{KeyIndex, Keying};
 use crate::log::partition::Partition;
 use crate::log::transactions::nearby::NearbyTransactions;
 use crate::log::transactions::{TransactionOutcomes, Transactions};
+use crate::units::{Offset, ProducerId};
 use crate::view::caches::shared::Shared;
 use crate::view::caches::suspect_batches::FoundSuspects;
 use crate::view::formats::format::Format;
@@ -116,6 +117,16 @@ impl PartitionView {
     /// See [`Transactions::assume`].
     pub(crate) fn assume_transactions(&self, outcomes: Arc<TransactionOutcomes>) {
         self.transactions.assume(outcomes);
+    }
+
+    /// See [`Transactions::set_cut`].
+    pub(crate) fn set_cut(&self, firsts: BTreeMap<ProducerId, Offset>) {
+        self.transactions.set_cut(firsts);
+    }
+
+    /// See [`Transactions::stop_at_cut`].
+    pub(crate) fn stop_at_cut(&self) {
+        self.transactions.stop_at_cut();
     }
 
     /// Returns the transactions that have ended. The first call scans the log.

@@ -7,6 +7,8 @@ use crate::decode::places::registry::{RegistryPlace, escaped};
 
 const NOT_FOUND: u16 = 404;
 const INCOMPATIBLE: u16 = 409;
+/// The level of a subject in Apicurio's own API.
+const RULE: &str = "groups/default/artifacts/{}/rules/COMPATIBILITY";
 
 /// A subject of a registry. The schemas are the bodies of Confluent's requests.
 pub(in crate::decode::places) struct Subject<'a> {
@@ -68,6 +70,16 @@ impl Subject<'_> {
         registered
     }
 
+    /// Whether the subject has the level NONE of its own, as after a `kill -9` during [`Self::register_unchecked`].
+    pub(in crate::decode::places) fn is_unchecked(&self) -> bool {
+        if self.place.is_apicurio() {
+            return Self { api: Api::Apicurio, ..*self }
+                .ask("GET", RULE, None)
+                .is_ok_and(|rule| rule["config"] == "NONE");
+        }
+        self.ask("GET", "config/{}", None).is_ok_and(|answer| answer["compatibilityLevel"] == "NONE")
+    }
+
     /// Call this after a refusal. Apicurio reports NONE for a subject without a level, although the global one applies.
     fn own_level(&self) -> Result<Option<String>, String> {
         let answer = self.ask("GET", "config/{}", None)?;
@@ -91,7 +103,6 @@ impl Subject<'_> {
 
     /// Through Confluent's API, Apicurio 2 can't exempt a subject from the global rule.
     fn set_rule(&self, level: Option<&str>) -> Result<(), String> {
-        const RULE: &str = "groups/default/artifacts/{}/rules/COMPATIBILITY";
         let Some(level) = level else { return self.change("DELETE", RULE, None) };
         let rule = json!({"type": "COMPATIBILITY", "config": level});
         self.change("POST", "groups/default/artifacts/{}/rules", Some(&rule))

@@ -1,0 +1,209 @@
+//! The cut of dead brokers' disks. Their logs end in any order, so a marker may be newer than all records of its coordinator.
+//!
+//! Only transactions from shortly before the first disk's end on are checked. A record's own timestamp may be anything, so the
+//! topics are read whole for their markers.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use anyhow::{anyhow, ensure};
+
+use super::evidence::{Doubt, Evidence, MAX_SKEW_MS};
+use super::reading::{self, MARGINS, Reading};
+use super::rules::{self, Cut};
+use super::trail::{Earlier, Positions};
+use crate::format::names::INTERNAL_TOPICS;
+use crate::fs::gaps;
+use crate::fs::mounted::Fs;
+use crate::jobs::commits;
+use crate::log::LogError;
+use crate::log::backup::topics::CommitChanges;
+use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::log::partition::Partition;
+use crate::reader::piece::NO_END;
+use crate::reader::plan::Plan;
+use crate::units::{Offset, Timestamp};
+
+/// A disk may lack what was written so long before its end: a follower lags, and the page cache is lost with the power.
+const UNSAFE_MS: i64 = 3 * 60 * 1000;
+
+/// The conditions of a verdict that disks can't prove.
+pub(in crate::jobs) const ASSUMPTION: &str = "the brokers' clocks ran steadily within 30 s of each other, and no replica lagged by more than 2 minutes";
+
+/// Whether a source is made of data directories that no broker uses.
+pub(crate) fn are_dead(fs: &Fs) -> bool {
+    let tree = fs.source.tree();
+    fs.source.has_local_files()
+        && fs.source.backup().is_none()
+        && !tree.topics.values().flatten().any(|one| one.is_in_use())
+}
+
+/// Makes committed readers of these topics obey their cut. Returns the changes of the groups' offsets, by topic.
+pub(crate) fn apply(fs: &Fs, topics: &[&str]) -> anyhow::Result<BTreeMap<String, CommitChanges>> {
+    ensure!(are_dead(fs), "--cut needs the disks of stopped brokers. A backup has its own cut");
+    ensure!(
+        !topics.iter().any(|topic| INTERNAL_TOPICS.contains(topic)),
+        "--cut doesn't apply to Kafka's internal topics"
+    );
+    let Cut { mut firsts, commits, .. } =
+        find(fs, topics).map_err(|doubt| anyhow!("--cut: no cut is known: {doubt}"))?;
+    for topic in topics {
+        for view in fs.views_of(topic)? {
+            view.set_cut(firsts.remove(&view.partition.name).unwrap_or_default());
+        }
+    }
+    Ok(commits)
+}
+
+/// Whether the topics and their groups are consistent without a cut.
+pub(in crate::jobs) fn are_consistent(fs: &Fs, topics: &[&str]) -> Result<bool, Doubt> {
+    find(fs, topics).map(|cut| cut.hidden.is_empty() && cut.commits.is_empty())
+}
+
+fn find(fs: &Fs, topics: &[&str]) -> Result<Cut, Doubt> {
+    let disks = Disks::open(fs, topics)?;
+    let groups = commits::read(fs);
+    if let Some(fault) = groups.faults.first() {
+        return Err(Doubt::Unreadable(fault.clone()));
+    }
+    let groups = groups.by_topic.iter().map(|(topic, commits)| (topic.as_str(), commits)).collect();
+    let logs = disks.read_logs()?;
+    let mut doubt = Doubt::TooMany;
+    for margin in MARGINS {
+        let evidence = match disks.read_internal_topics(&logs, margin) {
+            Err(Doubt::TooMany) => break,
+            evidence => evidence?,
+        };
+        match rules::find(&evidence, &groups) {
+            Ok(cut) => return disks.check_removals(&evidence, &cut).map(|()| cut),
+            Err(other) => doubt = other,
+        }
+    }
+    Err(doubt)
+}
+
+struct Disks<'a> {
+    fs: &'a Fs,
+    horizon: Timestamp,
+    settled: Positions,
+    journals: Vec<Plan>,
+    commit_logs: Vec<Plan>,
+    logs: Vec<Plan>,
+}
+
+impl<'a> Disks<'a> {
+    fn open(fs: &'a Fs, topics: &[&str]) -> Result<Self, Doubt> {
+        let journals = reading::plans(fs, &[TRANSACTIONS_TOPIC])?;
+        if journals.is_empty() {
+            return Err(Doubt::Unreadable(format!("the source has no {TRANSACTIONS_TOPIC}")));
+        }
+        let call = fs.call();
+        if let Some(gap) =
+            topics.iter().chain(&[TRANSACTIONS_TOPIC]).find_map(|topic| gaps::absent_partitions(&call, topic))
+        {
+            return Err(Doubt::Unreadable(gap.to_string()));
+        }
+        let commit_logs = reading::plans(fs, &[OFFSETS_TOPIC])?;
+        let logs = reading::plans(fs, topics)?;
+        let horizon =
+            Timestamp(first_end(fs, journals.iter().chain(&commit_logs).chain(&logs)).0 - UNSAFE_MS);
+        let settled = journals
+            .iter()
+            .map(|plan| Ok((plan.snapshot.partition.name.partition, offset_at(plan, horizon)?)));
+        let settled = Positions::new(settled.collect::<Result<_, Doubt>>()?);
+        Ok(Self { fs, horizon, settled, journals, commit_logs, logs })
+    }
+
+    /// Returns a time that lies before the horizon by all clocks.
+    const fn long_ago(&self) -> Timestamp {
+        Timestamp(self.horizon.0 - 2 * MAX_SKEW_MS)
+    }
+
+    fn read_logs(&self) -> Result<Evidence<'static>, Doubt> {
+        let mut reading = Reading::new(Evidence::default());
+        reading.long_ago = Some((self.long_ago(), self.settled.clone()));
+        for plan in &self.logs {
+            reading
+                .add_trail(plan, plan.offsets.clone(), Earlier::Finished)
+                .add_anchor_at(Offset(0), &self.settled);
+        }
+        reading.run(self.fs)
+    }
+
+    fn read_internal_topics<'b>(&self, logs: &'b Evidence<'_>, margin: i64) -> Result<Evidence<'b>, Doubt> {
+        let trails =
+            logs.trails.iter().map(|(name, trail)| (name.clone(), Cow::Borrowed(&**trail))).collect();
+        let mut reading =
+            Reading::new(Evidence { trails, horizon: Some(self.horizon), ..Evidence::default() });
+        reading.long_ago = Some((self.long_ago(), self.settled.clone()));
+        for plan in &self.journals {
+            let offsets = offset_at(plan, self.long_ago())?.plus(-margin)..plan.offsets.end;
+            reading.add_journal(plan, offsets, self.settled[&plan.snapshot.partition.name.partition]);
+        }
+        for plan in &self.commit_logs {
+            let recent = offset_at(plan, self.long_ago())?;
+            let trail =
+                reading.add_commit_log(plan, recent.plus(-margin)..plan.offsets.end, NO_END, Earlier::Unread);
+            trail.add_anchor_at(Offset(0), &self.settled);
+        }
+        let evidence = reading.run(self.fs)?;
+        for (plan, journal) in self.journals.iter().zip(evidence.journals.values()) {
+            if journal.offsets.start > offset_at(plan, self.long_ago())? {
+                return Err(Doubt::Overtaken);
+            }
+        }
+        Ok(evidence)
+    }
+
+    /// Fails if Kafka may have removed records that the cut needs again. The cleaner goes only by sealed segments.
+    fn check_removals(&self, evidence: &Evidence<'_>, cut: &Cut) -> Result<(), Doubt> {
+        for Plan { snapshot, offsets, .. } in &self.logs {
+            let name = &snapshot.partition.name;
+            let active = snapshot.segments()?.last().map_or(offsets.end, |last| last.base);
+            let is_cleaned =
+                evidence.trails[name].is_cleaned && cut.hidden.get(name).is_some_and(|first| *first < active);
+            let mut changed = cut
+                .commits
+                .get(&name.topic)
+                .into_iter()
+                .flatten()
+                .filter_map(|(_, own)| own.get(&name.partition));
+            if is_cleaned
+                || changed
+                    .any(|commit| commit.as_ref().map_or(Offset(0), |commit| commit.offset) < offsets.start)
+            {
+                return Err(Doubt::BeyondReach(name.clone()));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl From<LogError> for Doubt {
+    fn from(error: LogError) -> Self {
+        Self::Unreadable(error.to_string())
+    }
+}
+
+fn offset_at(plan: &Plan, time: Timestamp) -> Result<Offset, LogError> {
+    Ok(plan.snapshot.first_at(time.max(Timestamp(0)))?.unwrap_or(plan.offsets.end))
+}
+
+/// Returns a time at which the data directories of all these logs were still written to.
+fn first_end<'a>(fs: &Fs, plans: impl Iterator<Item = &'a Plan>) -> Timestamp {
+    let mut ends: BTreeMap<_, _> = plans
+        .map(|plan| (plan.snapshot.partition.origin.path().parent().map(ToOwned::to_owned), Timestamp(0)))
+        .collect();
+    for partition in fs.source.tree().topics.values().flatten() {
+        if let Some(end) = ends.get_mut(&partition.origin.path().parent().map(ToOwned::to_owned)) {
+            *end = last_time_of_broker(partition).map_or(*end, |time| time.max(*end));
+        }
+    }
+    ends.into_values().min().unwrap_or(Timestamp(0))
+}
+
+fn last_time_of_broker(partition: &Partition) -> Option<Timestamp> {
+    let header = partition.find(partition.log_end().ok()?.plus(-1)).ok()??.header;
+    (header.is_control || INTERNAL_TOPICS.contains(&partition.name.topic.as_str()))
+        .then_some(header.max_timestamp)
+}

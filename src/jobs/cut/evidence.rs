@@ -1,0 +1,97 @@
+//! All that a cut goes by, and the reasons why that may not be enough.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+
+use super::clocks::Leader;
+use super::commit_log::CommitLog;
+use super::journal::Journal;
+use super::trail::Trail;
+use crate::jobs::observer::path_of;
+use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
+
+/// The cut of disks assumes that the brokers' clocks differed by less. That of a live cluster needs no such limit.
+pub(super) const MAX_SKEW_MS: i64 = 30_000;
+
+#[derive(Default)]
+pub(super) struct Evidence<'a> {
+    /// The saved partitions, and those of `__consumer_offsets`.
+    pub(super) trails: BTreeMap<TopicPartition, Cow<'a, Trail>>,
+    pub(super) journals: BTreeMap<PartitionId, Journal>,
+    pub(super) commits: BTreeMap<PartitionId, CommitLog>,
+    pub(super) leaders: HashMap<TopicPartition, Leader>,
+    /// On disks, any log may lack what was written from this time on. The journals of a live cluster end after all other logs.
+    pub(super) horizon: Option<Timestamp>,
+}
+
+/// The reason why no cut is known.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(in crate::jobs) enum Doubt {
+    #[error("{0} is hidden or missing, or the user lacks the right READ on it")]
+    Hidden(&'static str),
+    #[error("{0}")]
+    Unreadable(String),
+    #[error(
+        "the internal topics have too many recent records, as behind a transaction that hangs in {OFFSETS_TOPIC}"
+    )]
+    TooMany,
+    #[error("{}: the recent records of {TRANSACTIONS_TOPIC} don't tell of the transaction at offset {}", path_of(.0), .1)]
+    UnknownProducer(TopicPartition, Offset),
+    #[error("{}: the brokers' clocks and epochs don't tell which transactions the last markers belong to", path_of(.0))]
+    Unmatched(TopicPartition),
+    #[error("{}: an unfinished transaction reaches back to records that are deleted, compacted or not read", path_of(.0))]
+    BeyondReach(TopicPartition),
+    #[error("the cleaner or Kafka Streams has removed recent records")]
+    Overtaken,
+    #[error("the first transactions have begun during the run")]
+    Unexpected,
+}
+
+impl Doubt {
+    /// Whether later ends of the same cluster may have a cut.
+    pub(in crate::jobs) const fn may_pass(&self) -> bool {
+        matches!(self, Self::Unmatched(_) | Self::BeyondReach(_) | Self::Overtaken | Self::Unexpected)
+    }
+}
+
+pub(super) fn internal(topic: &str, partition: PartitionId) -> TopicPartition {
+    TopicPartition { topic: topic.to_owned(), partition }
+}
+
+impl Evidence<'_> {
+    /// Fails if a transaction may lack markers although no journal has its Prepare record.
+    pub(super) fn check(&self) -> Result<(), Doubt> {
+        for (partition, journal) in &self.journals {
+            if journal.offsets.start > journal.settled_below {
+                return Err(Doubt::Overtaken);
+            }
+            if journal.chains.values().filter_map(|chain| chain.past).any(|past| !past.is_settled) {
+                return Err(Doubt::BeyondReach(internal(TRANSACTIONS_TOPIC, *partition)));
+            }
+            let mut listed =
+                journal.chains.values().flat_map(|chain| &chain.transactions).flat_map(|one| &one.partitions);
+            if listed.any(|name| name.topic == OFFSETS_TOPIC && !self.trails.contains_key(name)) {
+                return Err(Doubt::Hidden(OFFSETS_TOPIC));
+            }
+        }
+        self.check_producers()
+    }
+
+    fn check_producers(&self) -> Result<(), Doubt> {
+        let has_unread = self.journals.values().any(|journal| journal.has_unread);
+        let is_known = |producer| self.journals.values().any(|journal| journal.producers.contains(&producer));
+        // Disks that don't know the producer of such a marker lack a journal.
+        let witnessed = self.horizon.map_or(0..0, |horizon| horizon.0 - MAX_SKEW_MS..horizon.0);
+        for (name, trail) in &self.trails {
+            // An open transaction that no coordinator knows will never commit.
+            let open = trail.open.iter().filter(|_| has_unread).map(|(producer, first)| (*producer, *first));
+            let ended = trail.markers.iter().filter(|marker| witnessed.contains(&marker.stamp.time.0));
+            let mut all = open.chain(ended.map(|marker| (marker.producer, marker.offset)));
+            if let Some((_, offset)) = all.find(|(producer, _)| !is_known(*producer)) {
+                return Err(Doubt::UnknownProducer(name.clone(), offset));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+//! The cut of a running cluster. The order of its questions takes the place of a common clock.
+//!
+//! | step | it proves |
+//! |---|---|
+//! | the last stable offsets of `__consumer_offsets` | the groups will show each earlier commit |
+//! | the ends of `__transaction_state` | a later transaction has no marker in the batches that are saved so far |
+//! | the groups | |
+//! | the ends of `__transaction_state` | a transaction that is complete by then has all its markers in the logs |
+//! | the ends of the logs, and of `__consumer_offsets` | |
+//! | the ends of `__transaction_state` | each marker in the logs has its Prepare record before them |
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::time::Duration;
+
+use super::clocks::Leader;
+use super::evidence::{Doubt, Evidence, internal};
+use super::reading::{self, MARGINS, Reading};
+use super::rules::{self, Cut, Groups};
+use super::trail::{Earlier, Positions, Trail};
+use crate::client::{At, Cluster};
+use crate::fs::mounted::Fs;
+use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::reader::plan::Plan;
+use crate::units::TopicPartition;
+
+/// An internal partition without a leader must not hold the backup up for long.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The positions of the internal topics around one reading of groups and ends.
+pub(in crate::jobs) struct Watch<'a> {
+    fs: &'a Fs,
+    cluster: Cluster,
+    stable_commits: Positions,
+    begun: Positions,
+    /// The last ends of `__transaction_state` before those of the logs.
+    pub(in crate::jobs) settled: Positions,
+    commit_logs: Vec<Plan>,
+    journals: Vec<Plan>,
+}
+
+impl<'a> Watch<'a> {
+    pub(in crate::jobs) fn before_groups(fs: &'a Fs) -> Result<Self, Doubt> {
+        let cluster =
+            fs.source.services().coordinators.filter(|cluster| cluster.settings().replica.is_none());
+        let cluster =
+            cluster.ok_or_else(|| Doubt::Unreadable("the source is not a whole live cluster".to_owned()))?;
+        if fs.source.tree().numbered(TRANSACTIONS_TOPIC).next().is_none() {
+            return Err(Doubt::Hidden(TRANSACTIONS_TOPIC));
+        }
+        let cluster = cluster.with_timeout(PATIENCE);
+        let stable_commits = positions(fs, &cluster, OFFSETS_TOPIC, At::Committed)?;
+        let begun = positions(fs, &cluster, TRANSACTIONS_TOPIC, At::End)?;
+        Ok(Self {
+            fs,
+            cluster,
+            stable_commits,
+            settled: begun.clone(),
+            begun,
+            commit_logs: Vec::new(),
+            journals: Vec::new(),
+        })
+    }
+
+    pub(in crate::jobs) fn before_ends(self) -> Result<Self, Doubt> {
+        Ok(Self { settled: positions(self.fs, &self.cluster, TRANSACTIONS_TOPIC, At::End)?, ..self })
+    }
+
+    pub(in crate::jobs) fn after_ends(self) -> Result<Self, Doubt> {
+        let commit_logs = reading::plans(self.fs, &[OFFSETS_TOPIC])?;
+        let journals = reading::plans(self.fs, &[TRANSACTIONS_TOPIC])?;
+        Ok(Self { commit_logs, journals, ..self })
+    }
+
+    /// Only an old open transaction is worth a long search. Other doubts pass sooner with later ends.
+    pub(in crate::jobs) fn cut(
+        &self,
+        trails: &[(&TopicPartition, &Trail)],
+        groups: &Groups<'_>,
+    ) -> Result<Cut, Doubt> {
+        let mut doubt = Doubt::TooMany;
+        for margin in MARGINS {
+            let evidence = match self.read(trails, margin) {
+                Err(Doubt::TooMany) => break,
+                evidence => evidence?,
+            };
+            doubt = match rules::find(&evidence, groups) {
+                Err(doubt @ Doubt::UnknownProducer(..)) => doubt,
+                Err(doubt @ Doubt::Unmatched(_)) if margin == MARGINS[0] => doubt,
+                result => return result,
+            };
+        }
+        Err(doubt)
+    }
+
+    fn read<'b>(&self, trails: &[(&TopicPartition, &'b Trail)], margin: i64) -> Result<Evidence<'b>, Doubt> {
+        let trails = trails.iter().map(|(name, trail)| ((*name).clone(), Cow::Borrowed(*trail))).collect();
+        let mut reading = Reading::new(Evidence { trails, leaders: self.leaders(), ..Evidence::default() });
+        let own = |positions: &Positions, plan: &Plan| {
+            positions.get(&plan.snapshot.partition.name.partition).copied().unwrap_or_default()
+        };
+        for plan in &self.journals {
+            reading.add_journal(
+                plan,
+                own(&self.begun, plan).plus(-margin)..plan.offsets.end,
+                own(&self.settled, plan),
+            );
+        }
+        for plan in &self.commit_logs {
+            let stable = own(&self.stable_commits, plan);
+            let offsets = stable.plus(-margin.min(MARGINS[1]))..plan.offsets.end;
+            reading
+                .add_commit_log(plan, offsets, stable, Earlier::Finished)
+                .add_anchor_at(stable, &self.begun);
+        }
+        let evidence = reading.run(self.fs)?;
+        let is_compacted = |plan: &Plan| evidence.trails[&plan.snapshot.partition.name].anchor().is_none();
+        if self.commit_logs.iter().any(is_compacted) { Err(Doubt::Overtaken) } else { Ok(evidence) }
+    }
+
+    fn leaders(&self) -> HashMap<TopicPartition, Leader> {
+        let mut leaders = HashMap::new();
+        for topic in &self.cluster.last_metadata().topics {
+            leaders.extend(topic.partitions.iter().filter_map(|one| {
+                let name = TopicPartition { topic: topic.name.clone(), partition: one.id };
+                Some((name, Leader { epoch: one.leader_epoch?.0, broker: one.leader? }))
+            }));
+        }
+        leaders
+    }
+}
+
+fn positions(fs: &Fs, cluster: &Cluster, topic: &str, at: At) -> Result<Positions, Doubt> {
+    let names: Vec<_> =
+        fs.source.tree().numbered(topic).map(|one| internal(topic, one.name.partition)).collect();
+    let answers = names.iter().zip(cluster.offsets(&names, at)).map(|(name, answer)| {
+        let answer = answer.map_err(|error| Doubt::Unreadable(error.to_string()))?;
+        Ok((name.partition, answer.map(|(offset, _)| offset).unwrap_or_default()))
+    });
+    answers.collect::<Result<_, _>>().map(Positions::new)
+}

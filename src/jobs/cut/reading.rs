@@ -1,0 +1,255 @@
+//! Reads the evidence for a cut from any source.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use super::clocks::Stamp;
+use super::commit_log::{CommitLog, Key};
+use super::evidence::{Doubt, Evidence};
+use super::journal::Journal;
+use super::trail::{Earlier, Positions, Trail};
+use crate::format::batch::Header;
+use crate::format::record::Record;
+use crate::format::schema::{InternalTopic, decode_key, decode_value};
+use crate::fs::mounted::Fs;
+use crate::jobs::observer::path_of;
+use crate::log::LogError;
+use crate::log::backup::topics::Commit;
+use crate::log::coordinators::last_records::is_offset_commit;
+use crate::log::coordinators::transactional_ids::TransactionalId;
+use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::log::transactions::events::TxnEvent;
+use crate::reader::piece::{Piece, Turn};
+use crate::reader::plan::{self, Plan, Wanted};
+use crate::reader::rounds::{self, Receiver};
+use crate::reader::work::{InBatch, Order, Work};
+use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::view::records::visible::BatchDamage;
+use crate::view::scope::Isolation;
+
+/// So many offsets are read before those that a cut surely needs. A doubt leads to the next margin.
+pub(super) const MARGINS: [i64; 4] = [128, 2048, 32_768, i64::MAX];
+/// The most records of the internal topics in one reading. Each takes about 200 bytes.
+const MAX_RECORDS: usize = 1_000_000;
+const TURN_BATCHES: usize = 4096;
+
+/// One reading of some logs.
+pub(super) struct Reading<'a> {
+    evidence: Evidence<'a>,
+    pieces: Vec<Piece>,
+    records: usize,
+    /// On disks, all that brokers have written before this time is older than these positions of the journals.
+    pub(super) long_ago: Option<(Timestamp, Positions)>,
+}
+
+struct Decoding;
+
+struct DecodedBatch {
+    header: Header,
+    event: Option<TxnEvent>,
+    /// Only internal topics have some. A record that can't be decoded has no content.
+    records: Vec<(Offset, Option<Content>)>,
+}
+
+enum Content {
+    State(Option<TransactionalId>),
+    Commit(Key, Option<Commit>),
+}
+
+/// Returns the current offsets of all partitions of these topics. A topic that the source lacks has none.
+pub(super) fn plans(fs: &Fs, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
+    let mut wanted = Vec::new();
+    for topic in topics {
+        let views = fs.views_of(topic).map_err(|error| Doubt::Unreadable(format!("{topic}: {error}")))?;
+        wanted.extend(views.into_iter().map(|view| Wanted::all(view, Isolation::ReadUncommitted)));
+    }
+    let checked = |plan: Plan| plan.gaps.iter().find(|gap| gap.is_fault()).cloned().map_or(Ok(plan), Err);
+    let all = plan::plan_anew(fs, &wanted).into_iter().map(|plan| plan.and_then(checked));
+    all.collect::<Result<_, _>>().map_err(|gap| Doubt::Unreadable(gap.to_string()))
+}
+
+impl<'a> Reading<'a> {
+    pub(super) const fn new(evidence: Evidence<'a>) -> Self {
+        Self { evidence, pieces: Vec::new(), records: 0, long_ago: None }
+    }
+
+    pub(super) fn add_journal(&mut self, plan: &Plan, offsets: Range<Offset>, settled_below: Offset) {
+        let journal = Journal::new(self.add_piece(plan, offsets), plan.offsets.start, settled_below);
+        self.evidence.journals.insert(plan.snapshot.partition.name.partition, journal);
+    }
+
+    pub(super) fn add_commit_log(
+        &mut self,
+        plan: &Plan,
+        offsets: Range<Offset>,
+        seen_below: Offset,
+        earlier: Earlier,
+    ) -> &mut Trail {
+        let log = CommitLog::new(offsets.start, plan.offsets.start, seen_below);
+        self.evidence.commits.insert(plan.snapshot.partition.name.partition, log);
+        self.add_trail(plan, offsets, earlier)
+    }
+
+    pub(super) fn add_trail(&mut self, plan: &Plan, offsets: Range<Offset>, earlier: Earlier) -> &mut Trail {
+        let trail = Trail::new(self.add_piece(plan, offsets), earlier);
+        self.evidence.trails.entry(plan.snapshot.partition.name.clone()).or_insert(Cow::Owned(trail)).to_mut()
+    }
+
+    /// Returns the first of the offsets that the log has.
+    fn add_piece(&mut self, plan: &Plan, offsets: Range<Offset>) -> Offset {
+        let start = offsets.start.max(plan.offsets.start);
+        self.pieces.extend(
+            (start < offsets.end)
+                .then_some(self.pieces.len())
+                .map(|lane| plan.window(lane, start..offsets.end)),
+        );
+        start
+    }
+
+    pub(super) fn run(mut self, fs: &Fs) -> Result<Evidence<'a>, Doubt> {
+        rounds::read(fs, &Decoding, std::mem::take(&mut self.pieces), &mut self)?;
+        Ok(self.evidence)
+    }
+
+    fn add_batch(
+        &mut self,
+        name: &TopicPartition,
+        DecodedBatch { header, event, records }: DecodedBatch,
+    ) -> Result<(), Doubt> {
+        let Evidence { trails, journals, commits, .. } = &mut self.evidence;
+        let stamp =
+            Stamp { time: header.max_timestamp, leader_epoch: header.leader_epoch.map(|epoch| epoch.0) };
+        for (offset, content) in records {
+            let undecodable = || {
+                Doubt::Unreadable(format!(
+                    "{}: the record at offset {offset} can't be decoded",
+                    path_of(name)
+                ))
+            };
+            match content.ok_or_else(undecodable)? {
+                Content::State(state) => {
+                    journals.entry(name.partition).or_default().add(offset, stamp, state);
+                }
+                Content::Commit(key, commit) => {
+                    commits.entry(name.partition).or_default().add(
+                        offset,
+                        event.map(|event| event.producer),
+                        key,
+                        commit,
+                    );
+                }
+            }
+        }
+        if let Some(marker) = event.filter(|_| header.is_control && name.topic == OFFSETS_TOPIC) {
+            commits.entry(name.partition).or_default().end_transaction(&marker);
+        }
+        let Some(trail) = trails.get_mut(name).map(Cow::to_mut) else { return Ok(()) };
+        let end = header.last_offset.next();
+        let start = if header.lacks_offsets(trail.offsets.end..end) && !header.is_control {
+            end
+        } else {
+            header.first_known()
+        };
+        trail.add(start..end, stamp.leader_epoch, event);
+        match self.long_ago.as_ref().filter(|(time, _)| stamp.time < *time) {
+            Some((_, positions)) if name.topic == OFFSETS_TOPIC => trail.add_anchor(positions),
+            // Other records have the times of their producers. A topic is read whole, so its old markers are dropped.
+            Some((_, positions)) if header.is_control => {
+                trail.keep_last(0);
+                trail.add_anchor(positions);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl Receiver<Vec<DecodedBatch>> for Reading<'_> {
+    type Error = Doubt;
+
+    fn take(&mut self, piece: &Piece, turn: Turn<Vec<DecodedBatch>>) -> Result<(), Doubt> {
+        // A crash leaves half a batch, which only makes the log end earlier.
+        if let Some(gap) = turn.gaps.iter().find(|gap| gap.is_fault() && !gap.is_torn_end()) {
+            return Err(Doubt::Unreadable(gap.to_string()));
+        }
+        self.records += turn.output.iter().map(|batch| batch.records.len()).sum::<usize>();
+        let name = &piece.snapshot.partition.name;
+        turn.output.into_iter().try_for_each(|batch| self.add_batch(name, batch))?;
+        match self.evidence.trails.get_mut(name) {
+            Some(trail) => trail.to_mut().reach(turn.offsets.end),
+            None => self.evidence.journals.entry(name.partition).or_default().reach(turn.offsets.end),
+        }
+        if self.records > MAX_RECORDS { Err(Doubt::TooMany) } else { Ok(()) }
+    }
+
+    fn is_done(&self) -> bool {
+        false
+    }
+}
+
+impl Work for Decoding {
+    type Output = Vec<DecodedBatch>;
+
+    const DONE: &'static str = "read";
+
+    fn order(&self) -> Order {
+        Order::Interleaved
+    }
+
+    fn begin(&self, _partitions: usize) -> Self::Output {
+        Vec::new()
+    }
+
+    fn add(&self, input: InBatch<'_>, batches: &mut Self::Output) -> Result<Option<BatchDamage>, LogError> {
+        let InBatch { reader, batch, .. } = input;
+        let event = TxnEvent::of(batch, &mut input.workspace.decoder, &reader.segment.limits());
+        let mut records = Vec::new();
+        let damage = match reader.view.partition.name.topic.as_str() {
+            TRANSACTIONS_TOPIC => {
+                input.visit(|all| records.extend(all.map(|record| (record.offset, state_in(&record)))))?
+            }
+            OFFSETS_TOPIC => input.visit(|all| {
+                let commits = all.filter(|record| record.key.is_some_and(is_offset_commit));
+                records.extend(commits.map(|record| (record.offset, commit_in(&record))));
+            })?,
+            _ => None,
+        };
+        batches.push(DecodedBatch { header: batch.header, event, records });
+        Ok(damage)
+    }
+
+    fn is_full(&self, batches: &Self::Output) -> bool {
+        batches.len() >= TURN_BATCHES
+    }
+}
+
+fn state_in(record: &Record<'_>) -> Option<Content> {
+    let Some(value) = record.value else { return Some(Content::State(None)) };
+    // A state of a later release has a number for its name.
+    let state =
+        TransactionalId::decode(record.key?, value).filter(|one| one.state.parse::<i64>().is_err())?;
+    Some(Content::State(Some(state)))
+}
+
+fn commit_in(record: &Record<'_>) -> Option<Content> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let key = decode_key(InternalTopic::Offsets, record.key?).ok()?;
+    let input = TopicPartition {
+        topic: text(key.data.text("topic")?),
+        partition: key.data.number("partition")?.try_into().ok()?,
+    };
+    let commit = match record.value {
+        Some(value) => {
+            let value = decode_value(InternalTopic::Offsets, key.number, value).ok()?.data;
+            Some(Commit {
+                offset: Offset(value.number("offset")?),
+                metadata: text(value.text("metadata").unwrap_or_default()),
+            })
+        }
+        None => None,
+    };
+    Some(Content::Commit(
+        (text(key.data.text("group")?), input),
+        commit.filter(|commit| commit.offset >= Offset(0)),
+    ))
+}

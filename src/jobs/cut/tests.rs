@@ -1,0 +1,304 @@
+//! The law of the cut: it is right, or it is in doubt. The windows are far smaller than real ones, so that their edges matter.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::commit_log::CommitLog;
+use super::evidence::{Evidence, MAX_SKEW_MS, internal};
+use super::journal::Journal;
+use super::model::{Model, START_MS, home_of};
+use super::rules::{self, Cut};
+use super::trail::{Earlier, Positions, Trail};
+use crate::log::backup::topics::{Commit, Commits, change_commits};
+use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::log::transactions::events::TxnEventKind;
+use crate::units::{Offset, Timestamp, TopicPartition};
+
+type Ends = BTreeMap<TopicPartition, Offset>;
+
+/// The logs and the groups as a backup or a set of disks has them.
+struct Case {
+    ends: Ends,
+    groups: BTreeMap<String, Commits>,
+    evidence: Evidence<'static>,
+}
+
+fn is_saved(topic: &str) -> bool {
+    !topic.starts_with("__")
+}
+
+fn positions(ends: &Ends) -> Positions {
+    Positions::new(
+        ends.iter()
+            .filter(|(name, _)| name.topic == TRANSACTIONS_TOPIC)
+            .map(|(name, end)| (name.partition, *end))
+            .collect(),
+    )
+}
+
+impl Model {
+    /// Asks for one partition after the other, while the cluster works.
+    fn read_ends(&mut self, is_wanted: impl Fn(&str) -> bool, delay: i64) -> Ends {
+        let mut names = Vec::from_iter(self.logs.keys().filter(|name| is_wanted(&name.topic)).cloned());
+        self.random.shuffle(&mut names);
+        let end = |name| {
+            self.pass(delay);
+            let end = self.end(&name);
+            (name, end)
+        };
+        names.into_iter().map(end).collect()
+    }
+
+    fn groups(&self, ends: &Ends) -> BTreeMap<String, Commits> {
+        let mut groups = BTreeMap::<_, Commits>::new();
+        for input in self.logs.keys().filter(|name| is_saved(&name.topic)) {
+            let commit = self
+                .commit(input, ends[&home_of(input)])
+                .map(|offset| (input.partition, Commit { offset, metadata: String::new() }));
+            groups
+                .entry(input.topic.clone())
+                .or_default()
+                .entry(input.topic.clone())
+                .or_default()
+                .extend(commit);
+        }
+        groups
+    }
+
+    fn extend_trail(&self, trail: &mut Trail, name: &TopicPartition, end: Offset) {
+        for entry in &self.logs[name][trail.offsets.end.0 as usize..end.0 as usize] {
+            trail.add(trail.offsets.end..trail.offsets.end.next(), entry.stamp.leader_epoch, entry.event);
+        }
+    }
+
+    /// The cleaner has left only the last record of each id below `cleaned`.
+    fn journal(
+        &self,
+        name: &TopicPartition,
+        offsets: Range<Offset>,
+        cleaned: i64,
+        settled: Offset,
+    ) -> Journal {
+        let log = &self.logs[name];
+        let id = |offset: i64| &log[offset as usize].state.as_ref().unwrap().id;
+        let mut journal = Journal::new(offsets.start.max(Offset(0)), Offset(0), settled);
+        for offset in (offsets.start.0.max(0)..offsets.end.0)
+            .filter(|offset| (offset + 1..cleaned).all(|later| id(later) != id(*offset)))
+        {
+            journal.add(Offset(offset), log[offset as usize].stamp, log[offset as usize].state.clone());
+        }
+        journal.reach(offsets.end);
+        journal
+    }
+
+    fn commit_log(&self, name: &TopicPartition, offsets: Range<Offset>, seen_below: Offset) -> CommitLog {
+        let mut log = CommitLog::new(offsets.start, Offset(0), seen_below);
+        for entry in &self.logs[name][offsets.start.0 as usize..offsets.end.0 as usize] {
+            let event = entry.event.unwrap();
+            match entry.place.clone() {
+                Some((input, offset)) => log.add(
+                    event.offset,
+                    Some(event.producer),
+                    (input.topic.clone(), input),
+                    Some(Commit { offset, metadata: String::new() }),
+                ),
+                None => log.end_transaction(&event),
+            }
+        }
+        log
+    }
+
+    /// Takes the steps of `live`. A previous run has the first records.
+    fn back_up(&mut self) -> Case {
+        let delay = self.random.choice([1, 3, 10]).unwrap();
+        let margin = self.random.choice([0, 5, 40, 1000]).unwrap();
+        let previous = self.read_ends(is_saved, delay);
+        let pause = self.random.choice([0, 30, 100]).unwrap();
+        self.pass(pause);
+        let stable = self.read_ends(|topic| topic == OFFSETS_TOPIC, delay);
+        let begun = self.read_ends(|topic| topic == TRANSACTIONS_TOPIC, delay);
+        let groups = self.read_ends(|topic| topic == OFFSETS_TOPIC, delay);
+        let settled = self.read_ends(|topic| topic == TRANSACTIONS_TOPIC, delay);
+        let ends = self.read_ends(|topic| topic != TRANSACTIONS_TOPIC, delay);
+        let mut evidence = Evidence::default();
+        for (name, end) in self.read_ends(|topic| topic == TRANSACTIONS_TOPIC, delay) {
+            let cleaned = if self.random.u8(..8) == 0 { self.random.i64(0..=end.0) } else { 0 };
+            evidence.journals.insert(
+                name.partition,
+                self.journal(&name, begun[&name].plus(-margin)..end, cleaned, settled[&name]),
+            );
+        }
+        for (name, end) in &ends {
+            let mut trail = Trail::default();
+            if let Some(previous) = previous.get(name) {
+                self.extend_trail(&mut trail, name, *previous);
+                trail.keep_last(0);
+                trail.add_anchor(&positions(&begun));
+            } else {
+                let stable = self.committed(name, stable[name]).1;
+                trail = Trail::new(stable.plus(-margin).max(Offset(0)), Earlier::Finished);
+                trail.add_anchor_at(stable, &positions(&begun));
+                evidence
+                    .commits
+                    .insert(name.partition, self.commit_log(name, trail.offsets.start..*end, stable));
+            }
+            self.extend_trail(&mut trail, name, *end);
+            trail.keep_last(if is_saved(&name.topic) && self.random.u8(..20) == 0 { 3 } else { usize::MAX });
+            evidence.trails.insert(name.clone(), Cow::Owned(trail));
+        }
+        evidence.leaders.extend(self.leaders.clone());
+        Case { ends, groups: self.groups(&groups), evidence }
+    }
+
+    /// Each log ends at another time. The logs are read from `2 * MAX_SKEW_MS` before the horizon on, as by `disks`.
+    fn lose_disks(&mut self) -> Case {
+        let horizon = START_MS + self.tick - 3 * MAX_SKEW_MS;
+        let delay = self.random.choice([1, 3, 10]).unwrap();
+        let ends = self.read_ends(|_| true, delay);
+        let offset_at = |name: &TopicPartition, time| {
+            Offset(self.logs[name].iter().take_while(|entry| entry.stamp.time.0 < time).count() as i64)
+        };
+        let settled = ends.keys().map(|name| (name.clone(), offset_at(name, horizon))).collect();
+        let mut evidence = Evidence { horizon: Some(Timestamp(horizon)), ..Evidence::default() };
+        for (name, end) in &ends {
+            let start = offset_at(name, horizon - 2 * MAX_SKEW_MS);
+            let mut trail = Trail::default();
+            if name.topic == TRANSACTIONS_TOPIC {
+                evidence
+                    .journals
+                    .insert(name.partition, self.journal(name, start..*end, 0, offset_at(name, horizon)));
+                continue;
+            } else if name.topic == OFFSETS_TOPIC {
+                evidence.commits.insert(name.partition, self.commit_log(name, start..*end, *end));
+                trail = Trail::new(start, Earlier::Unread);
+            }
+            self.extend_trail(&mut trail, name, start);
+            trail.keep_last(0);
+            trail.add_anchor(&positions(&settled));
+            self.extend_trail(&mut trail, name, *end);
+            evidence.trails.insert(name.clone(), Cow::Owned(trail));
+        }
+        Case { groups: self.groups(&ends), ends, evidence }
+    }
+
+    /// Returns the first promise that the saved logs break under a cut. All that was committed at the tick `sure` must stay.
+    fn judge(&self, case: &Case, cut: &Cut, sure: i64) -> Result<(), &'static str> {
+        let mut transactions = [BTreeSet::new(), BTreeSet::new()];
+        let mut consumed = Vec::new();
+        let mut processed = Vec::new();
+        for (name, log) in self.logs.iter().filter(|(name, _)| is_saved(&name.topic)) {
+            let committed = self.committed(name, case.ends[name]).0;
+            let mut groups = case.groups[&name.topic].clone();
+            change_commits(&mut groups, cut.commits.get(&name.topic).cloned().unwrap_or_default());
+            let commit =
+                groups.get(&name.topic).and_then(|own| own.get(&name.partition)).map(|commit| commit.offset);
+            for (entry, event) in log.iter().filter_map(|entry| Some((entry, entry.event?))) {
+                if event.kind != TxnEventKind::Data {
+                    continue;
+                }
+                let first = cut.firsts.get(name).and_then(|firsts| firsts.get(&event.producer));
+                let is_committed = committed.binary_search(&event.offset).is_ok();
+                let is_shown = is_committed && first.is_none_or(|first| event.offset < *first);
+                if is_committed && !is_shown && entry.tick < sure {
+                    return Err("an old record is left out");
+                }
+                transactions[usize::from(is_shown)].insert(entry.transaction);
+                consumed
+                    .extend((is_shown && Some(event.offset) < commit).then(|| (name.clone(), event.offset)));
+                processed.extend(entry.place.clone().filter(|_| is_shown));
+            }
+        }
+        processed.sort();
+        match transactions[0].is_disjoint(&transactions[1]) {
+            false => Err("half a transaction"),
+            true if consumed != processed => Err("the groups don't agree with the output"),
+            true => Ok(()),
+        }
+    }
+}
+
+impl Case {
+    fn cut(&self) -> Option<Cut> {
+        rules::find(
+            &self.evidence,
+            &self.groups.iter().map(|(topic, commits)| (topic.as_str(), commits)).collect(),
+        )
+        .ok()
+    }
+}
+
+/// Asserts the law, and that doubt is not the usual answer. It is the only right one for some producers that work like a clock.
+fn check(new: impl Fn(u64) -> Model, take: fn(&mut Model) -> Case) {
+    let percent: u64 = std::env::var("TOPICFS_TEST_PERCENT").map_or(10, |text| text.parse().unwrap());
+    let seeds = 3 * percent.max(10);
+    let mut mended = 0;
+    let mut doubtful = 0;
+    for seed in 0..seeds {
+        let mut model = new(seed);
+        model.pass(if seed % 4 == 0 { 20 } else { 400 });
+        for _ in 0..3 {
+            let sure = model.tick - 250 * model.pace;
+            let case = take(&mut model);
+            let Some(cut) = case.cut() else {
+                doubtful += u64::from(!model.is_regular);
+                continue;
+            };
+            assert_eq!(model.judge(&case, &cut, sure), Ok(()), "seed {seed}: {cut:?}");
+            mended += u64::from(model.judge(&case, &Cut::default(), sure).is_err());
+        }
+    }
+    assert!(
+        mended > seeds && doubtful < mended,
+        "of {} cases, {mended} are mended and {doubtful} in doubt",
+        3 * seeds
+    );
+}
+
+#[test]
+fn a_cut_of_a_running_cluster_is_never_wrong_whatever_the_skew_of_the_clocks() {
+    check(|seed| Model::new(seed, &[1, 3, 20], &[0, 2, 50, 1000, 60_000, 86_400_000]), Model::back_up);
+}
+
+#[test]
+fn a_cut_of_disks_is_never_wrong_within_the_limit_of_the_clocks() {
+    check(|seed| Model::new(seed, &[5, 1000, 3000], &[0, 2, 1000, MAX_SKEW_MS / 2 - 500]), Model::lose_disks);
+}
+
+#[test]
+fn a_cut_that_names_no_assumption_is_right_even_if_clocks_jump() {
+    let mut checked = 0;
+    for seed in 0..200 {
+        let mut model = Model::new(seed, &[3], &[1000]);
+        model.has_jumping_clocks = true;
+        let case = model.back_up();
+        if let Some(cut) = case.cut().filter(|cut| !cut.needs_clocks) {
+            assert_eq!(model.judge(&case, &cut, 0), Ok(()), "seed {seed}");
+            checked += usize::from(!cut.hidden.is_empty());
+        }
+    }
+    assert!(checked > 10);
+}
+
+/// The input of such a commit may lie behind the ends, and so may its output.
+#[test]
+fn a_commit_without_a_transaction_counts_only_if_it_is_older_than_the_ends() {
+    let mut checked = 0;
+    for seed in 0..20 {
+        let mut model = Model::new(seed, &[3], &[0]);
+        let mut case = model.back_up();
+        let Some(before) = case.cut() else { continue };
+        for group in ["0", "plain"] {
+            let commit = Some(Commit { offset: Offset(999), metadata: String::new() });
+            case.evidence.commits.entry(0).or_default().add(
+                Offset(9999),
+                None,
+                (group.to_owned(), internal("0", 0)),
+                commit,
+            );
+        }
+        assert_eq!(case.cut().unwrap().commits, before.commits);
+        checked += before.commits.len();
+    }
+    assert!(checked > 0);
+}

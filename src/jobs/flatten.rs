@@ -1,0 +1,151 @@
+//! `salvage --flatten`: writes the records that a restore would load as files for a broker, each at its old offset.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{anyhow, bail, ensure};
+
+use super::cut::disks;
+use super::observer::Observer;
+use crate::format::flat::FlatBatch;
+use crate::format::names::INTERNAL_TOPICS;
+use crate::fs::mounted::Fs;
+use crate::log::LogError;
+use crate::log::gap::Gap;
+use crate::log::salvage::flat::FlatLog;
+use crate::log::salvage::plan::{Job, Plan};
+use crate::log::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
+use crate::log::salvage::{Options, Writing};
+use crate::reader::piece::{Piece, Progress, Turn};
+use crate::reader::plan::{self, Wanted, count};
+use crate::reader::rounds::{self, Receiver};
+use crate::reader::work::{InBatch, Order, Work};
+use crate::view::records::visible::BatchDamage;
+use crate::view::scope::Isolation;
+
+pub(crate) struct Request<'a> {
+    pub(crate) out: &'a Path,
+    pub(crate) options: Options,
+    pub(crate) cuts_disks: bool,
+}
+
+struct Flattening;
+
+struct Writer<'a> {
+    log: FlatLog<'a>,
+    gaps: Vec<Gap>,
+    observer: Observer<'a>,
+}
+
+pub(crate) fn run(
+    fs: &Fs,
+    mut plan: Plan,
+    request: &Request<'_>,
+    observer: Observer<'_>,
+) -> anyhow::Result<Report> {
+    // The internal topics and `meta.properties` belong to the old cluster.
+    plan.jobs.retain(|job| !INTERNAL_TOPICS.contains(&job.partition.name.topic.as_str()));
+    plan.directories.iter_mut().for_each(|directory| directory.source = None);
+    ensure!(
+        !plan.jobs.is_empty(),
+        "--flatten leaves Kafka's internal topics out, and no other partition is chosen"
+    );
+    if request.cuts_disks {
+        let topics: BTreeSet<_> = plan.jobs.iter().map(|job| job.partition.name.topic.as_str()).collect();
+        disks::apply(fs, &Vec::from_iter(topics))?;
+    }
+    let views = fs.views_of_all(plan.jobs.iter().map(|job| &*job.partition))?;
+    let committed =
+        |view| Wanted { passes_open_transactions: true, ..Wanted::all(view, Isolation::ReadCommitted) };
+    let logs = plan::plan(fs, &Vec::from_iter(views.into_iter().map(committed)));
+    let logs: Vec<_> = logs.into_iter().collect::<Result<_, _>>().map_err(|gap| anyhow!("{gap}"))?;
+    if request.options.writing == Writing::Files {
+        plan.create(request.out)?;
+    }
+    observer.begin("flattening", logs.iter().map(|log| count(&log.offsets)).sum());
+    let mut gaps = fs.source.tree().archive_gaps().to_vec();
+    let mut reports = Vec::new();
+    for (job, log) in plan.jobs.iter().zip(logs) {
+        let (report, own) = write(fs, job, log, request.options, observer)?;
+        reports.push(report);
+        gaps.extend(own);
+    }
+    plan.left_out.extend(gaps.iter().map(|gap| OmittedFile {
+        path: gap.place().to_owned(),
+        name: None,
+        cause: gap.problem.cause.clone(),
+        weight: if gap.is_fault() { Weight::Loss } else { Weight::Harmless },
+    }));
+    plan.left_out.dedup();
+    Ok(plan.finish(reports, &request.options)?)
+}
+
+fn write(
+    fs: &Fs,
+    job: &Job,
+    plan: plan::Plan,
+    options: Options,
+    observer: Observer<'_>,
+) -> anyhow::Result<(PartitionReport, Vec<Gap>)> {
+    let whole = plan.snapshot.with_isolation(Isolation::ReadCommitted)?;
+    let unfinished = whole
+        .transactions()
+        .and_then(|all| all.open().iter().map(|open| open.first).chain(all.first_of_cut()).min());
+    let gaps = plan.gaps.iter().cloned().chain(plan.behind_open_transaction()).collect();
+    let mut writer = Writer { log: FlatLog::create(job, options, plan.offsets.clone())?, gaps, observer };
+    rounds::read(fs, &Flattening, Vec::from_iter(plan.into_piece(0)), &mut writer)?;
+    let mut report = writer.log.finish()?;
+    report.notes.extend(
+        unfinished.map(|first| format!("unfinished transactions from offset {first} on are left out")),
+    );
+    Ok((report, writer.gaps))
+}
+
+impl Work for Flattening {
+    type Output = Vec<FlatBatch>;
+
+    const DONE: &'static str = "copied";
+
+    fn order(&self) -> Order {
+        Order::Consecutive
+    }
+
+    fn begin(&self, _partitions: usize) -> Self::Output {
+        Vec::new()
+    }
+
+    fn add(&self, input: InBatch<'_>, batches: &mut Self::Output) -> Result<Option<BatchDamage>, LogError> {
+        let InBatch { reader, batch, end, .. } = input;
+        let mut flat = None;
+        let damage = input.visit(|records| {
+            let records = Vec::from_iter(records);
+            flat =
+                (!records.is_empty()).then(|| FlatBatch::of(batch, &(reader.offsets.start..end), &records));
+        })?;
+        batches
+            .extend(flat.transpose().map_err(|error| LogError::io(&reader.segment.path, "flatten", error))?);
+        Ok(damage)
+    }
+
+    /// The reader ends a turn by the bytes that it has read, and the output is no larger.
+    fn is_full(&self, _batches: &Self::Output) -> bool {
+        false
+    }
+}
+
+impl Receiver<Vec<FlatBatch>> for Writer<'_> {
+    type Error = anyhow::Error;
+
+    fn take(&mut self, piece: &Piece, mut turn: Turn<Vec<FlatBatch>>) -> anyhow::Result<()> {
+        if let (Progress::Failed, Some(gap)) = (piece.progress, turn.gaps.last()) {
+            bail!("{gap}. A salvage without --flatten reads on, and its result can be flattened");
+        }
+        self.observer.advance(count(&turn.offsets));
+        self.gaps.append(&mut turn.gaps);
+        Ok(turn.output.iter().try_for_each(|batch| self.log.add(batch))?)
+    }
+
+    fn is_done(&self) -> bool {
+        false
+    }
+}

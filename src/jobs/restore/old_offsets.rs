@@ -1,0 +1,124 @@
+//! Plans `--keep-offsets`: so many fillers come before the records that each partition ends where it did in the source.
+//!
+//! Gaps within a log are not filled, since consumers would see those fillers. So a record's offset is the old one or higher.
+
+use anyhow::{Context as _, ensure};
+
+use super::fillers::{Fillers, are_fillers};
+use super::offsets::Loaded;
+use super::plan::{CREW, Filling, Plan, Restore, TopicPlan};
+use super::scan::Scans;
+use crate::format::batch::Codec;
+use crate::units::Offset;
+
+const REMEDY: &str = "without --keep-offsets, --offsets-file FILE maps the old offsets to new ones";
+
+impl Restore<'_> {
+    /// Checks the requests that filling needs, and finds the fillers of an earlier attempt. These count as deleted from now on.
+    pub(super) fn prepare_fillers(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        if !self.request.keeps_offsets {
+            return Ok(());
+        }
+        let cluster = &self.remote.cluster;
+        if let Err(error) = cluster.check_deleting() {
+            plan.obstacles.push(format!("--keep-offsets needs the request DeleteRecords: {error}; {REMEDY}"));
+        }
+        if !cluster.settings().is_idempotent {
+            plan.obstacles.push(
+                "--keep-offsets needs enable.idempotence, since a filler too many can't be taken back"
+                    .to_owned(),
+            );
+        }
+        let mut doubtful = Vec::new();
+        for (index, topic) in plan.topics.iter().enumerate().filter(|_| self.request.resume) {
+            let is_loaded = |id| {
+                topic
+                    .progress
+                    .saved
+                    .iter()
+                    .filter_map(|saved| saved.partitions.get(id))
+                    .any(|place| place.records > 0)
+            };
+            let own =
+                topic.progress.present.iter().filter(|(id, offsets)| !offsets.is_empty() && !is_loaded(*id));
+            doubtful.extend(own.map(|(id, offsets)| (index, topic.in_destination(*id), offsets.clone())));
+        }
+        CREW.each(
+            &doubtful,
+            |(index, name, offsets)| {
+                (are_fillers(cluster, name, offsets.clone()), *index, name.partition, offsets.end)
+            },
+            |(are_fillers, index, partition, end)| {
+                let topic = &mut plan.topics[index];
+                if are_fillers? {
+                    topic.progress.present.insert(partition, end..end);
+                    topic.filling.starts.insert(partition, end);
+                }
+                Ok(())
+            },
+        )
+    }
+
+    pub(super) fn plan_fillers(&self, topic: &mut TopicPlan, scans: &Scans) -> anyhow::Result<()> {
+        if !self.request.keeps_offsets {
+            return Ok(());
+        }
+        let TopicPlan { progress, extent, filling, .. } = topic;
+        for (partition, scan) in scans {
+            let old_end = extent.ranges[partition].end;
+            let needed = Offset(old_end.0.saturating_sub_unsigned(scan.records()));
+            let present = progress.present.get(partition).cloned().unwrap_or_default();
+            let place = progress.state.partitions.entry(*partition).or_default();
+            if place.records == 0 && place.end < needed.0 {
+                filling.count += needed.0.abs_diff(place.end);
+                filling.starts.insert(*partition, needed);
+                place.start = needed.0;
+                place.end = needed.0;
+            } else if progress.state.restore.is_none() {
+                // Without a saved state, the deleted fillers were counted as records.
+                place.start = place.start.max(present.start.0);
+                place.records = place.end.abs_diff(place.start);
+            }
+            ensure!(
+                place.end == needed.0,
+                "partition {partition} would have to go on at offset {needed} to end at {old_end}, but it is at {}, and fillers can \
+                 only come before the first record. Restore into a new topic; or {REMEDY}",
+                place.end
+            );
+            if place.first < place.start && place.records + scan.records() > 0 {
+                filling.exact_from.insert(*partition, scan.gapless_before(old_end));
+            }
+        }
+        self.make_fillers(topic).with_context(|| format!("--keep-offsets can't fill it ({REMEDY})"))
+    }
+
+    fn make_fillers(&self, topic: &mut TopicPlan) -> anyhow::Result<()> {
+        if topic.filling.starts.is_empty() {
+            return Ok(());
+        }
+        self.suspend_compaction(topic, "a compacted topic can't delete fillers")?;
+        let configs = self.loading_configs(topic);
+        let config = configs.log_config();
+        // A broker would compress any other codec than the topic's again.
+        let codec = if configs.keeps_codec() { Codec::Zstd } else { config.compression.codec };
+        let max_bytes = config.max_batch_bytes().min(self.remote.cluster.max_batch_bytes(&topic.name));
+        let Filling { count, bytes, fillers, .. } = &mut topic.filling;
+        let fillers = fillers.insert(Fillers::new(*count, codec, max_bytes)?);
+        *bytes = count.div_ceil(fillers.per_batch()).saturating_mul(fillers.batch_bytes());
+        topic.extent.codecs.extend((codec != Codec::None).then(|| codec.name()));
+        Ok(())
+    }
+}
+
+impl Loaded<'_> {
+    /// Returns a fault if a partition has not reached its old end, as when a running source has removed records since the plan.
+    pub(super) fn check_ends(&self) -> Option<String> {
+        let new_end = |partition| self.state.partitions.get(partition).map(|place| Offset(place.end));
+        let (partition, old) =
+            self.plan.extent.ranges.iter().find(|(partition, old)| new_end(*partition) != Some(old.end))?;
+        Some(format!(
+            "the old offsets of {}/{partition}: it doesn't end at {}, so a stored offset may skip records. --offsets-file has the true map",
+            self.plan.name, old.end
+        ))
+    }
+}

@@ -1,0 +1,99 @@
+//! `salvage --flatten`, and the recipe of `docs/salvage.md` for another cluster.
+
+use std::fs;
+
+use super::Session;
+use super::old_offsets::{consumed, write_log};
+use super::restore::PROPERTIES;
+use crate::cli::cookbook::{document, scripts};
+use crate::common::batches::Plan;
+use crate::common::fixtures;
+use crate::common::kafka::{Brokers, Kafka};
+use crate::common::mounted::{has, wait_until};
+use crate::common::shown::ShownRecord;
+use crate::common::size::some_of;
+
+const BROKERS: [&str; 2] = ["1", "2"];
+
+#[test]
+fn a_flat_log_has_what_kafkas_committed_consumer_has_read() {
+    for name in
+        some_of(["txn", "txn-v1", "codecs", "times", "compacted", "deleted-records", "magic", "idempotent"])
+    {
+        let case = fixtures::case("4.4.0", name);
+        let session = Session::new().with("D", case.data().to_string_lossy());
+        session.run("topicfs salvage --flatten -o out $D; topicfs verify out; test -z \"$(find out -name '__*' -o -name '*meta*')\"");
+        for partition in case.partitions().iter().filter(|one| !one.topic.starts_with("__")) {
+            let path = format!("{}/{}", partition.topic, partition.number);
+            let expected: Vec<ShownRecord> = partition.committed().iter().map(Into::into).collect();
+            let got = session.records(&format!("out {path}/log.jsonl"));
+            // Kafka's consumer has stopped at a transaction that will never end.
+            assert!(got == expected || name.starts_with("txn") && got.starts_with(&expected), "{path}");
+        }
+        session.run("topicfs diff --ignore-offsets $D out");
+    }
+}
+
+#[test]
+fn damage_is_reported_and_old_producer_ids_get_a_warning() {
+    let session = Session::new();
+    write_log(&session, 0, 0);
+    session.says(0, "topicfs salvage --reset-epochs -o kept d", "use --flatten there");
+    session.run("printf xxxx | dd of=$(echo d/t-0/*.log) bs=1 seek=70 conv=notrunc");
+    session.says(1, "topicfs salvage --flatten --dry-run -o out d", "left out: ");
+    session.says(1, "test ! -e out; topicfs salvage --flatten -o out d", "checksum");
+}
+
+#[test]
+#[ignore = "needs a JVM"]
+fn the_recipe_keeps_all_offsets_and_new_producers_lose_nothing() {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
+    let cluster =
+        Brokers::with(&mut kafka, BROKERS.len(), &format!("{PROPERTIES}broker.session.timeout.ms=15000\n"));
+    ["100", "1", "2"].iter().for_each(|node| cluster.start(&mut kafka, node));
+    let boot = cluster.boot("1");
+    let address = format!("kafka://{boot}");
+    let session = Session::new().with("NEW", &address).with("K", address).with("T", "t").with("BACKUP", "b");
+    fixtures::copy_into(&fixtures::case("4.4.0", "groups").data(), &session.path("d"));
+    // The log ends with a transaction that stays open, further on than a segment reaches.
+    let (committed, end) = write_log(&session, 100_000_000_000, 1);
+    let last = end + (1 << 32);
+    let open = Plan {
+        producer: 1,
+        is_transactional: true,
+        ..Plan::of(vec![ShownRecord::new(last, 1, "open")], kafka_protocol::records::Compression::None)
+    };
+    fs::write(session.path(&format!("d/t-0/{last:020}.log")), open.bytes()).unwrap();
+    session.run(&format!(r"printf '0\n1\nt 0 {last}\n' > d/cleaner-offset-checkpoint; topicfs backup d b"));
+    kafka.run(&["create", boot, "t", "1:2", "retention.ms=-1", "min.insync.replicas=2"]);
+
+    let manual = document("docs/salvage.md");
+    let [.., before, moving, after] = scripts(&manual)[..] else { panic!("no recipe") };
+    session.run(before);
+    session.says(2, after, "--only groups needs the files");
+    for broker in BROKERS {
+        kafka.run(&["stop", broker]);
+    }
+    for broker in BROKERS {
+        session.run(&format!("DATA={}\n{moving}", cluster.data(broker).display()));
+    }
+    // One replica is too few to move the high watermark.
+    cluster.start(&mut kafka, "2");
+    wait_until("the end is known", || {
+        kafka.try_run(&["offsets", cluster.boot("2"), "t"])["latest"] == last + 1
+    });
+    cluster.start(&mut kafka, "1");
+    session.run(after);
+    assert_eq!(consumed(&session), Vec::from_iter(committed.iter().map(|offset| (*offset, *offset))));
+    let commits = |source| {
+        session.run(&format!("topicfs groups {source} g-classic | awk '{{print $2, $3, $4}}' | sort"))
+    };
+    assert_eq!(commits("$NEW"), commits("b"));
+    assert_eq!(kafka.run(&["produce", boot, "t", "2"])["last"], last + 2);
+    kafka.run(&["transact", boot, "t", "1"]);
+    wait_until("a committed consumer has the new records", || {
+        kafka.run(&["records", boot, "t", "read_committed"])["records"].as_array().unwrap().len()
+            == committed.len() + 4
+    });
+    ["1", "2", "100"].iter().for_each(|node| _ = kafka.run(&["stop", node]));
+}
