@@ -24,8 +24,8 @@ use crate::mount::sys;
 use crate::reader::opening::open_uncached;
 use crate::view::formats::record_json::iso;
 
-/// One core of a broker checks about so many fillers.
-const FILLERS_PER_SECOND: u64 = 10_000_000;
+/// One slow core of a broker checks about so many fillers.
+const FILLERS_PER_SECOND: u64 = 3_000_000;
 
 pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     sys::share_arenas();
