@@ -83,6 +83,13 @@ fn the_recipe_keeps_all_offsets_and_new_producers_lose_nothing() {
         kafka.try_run(&["offsets", cluster.boot("2"), "t"])["latest"] == last + 1
     });
     cluster.start(&mut kafka, "1");
+    for broker in BROKERS {
+        wait_until("all replicas are in sync", || {
+            let listing = session.run(&format!("kcat -L -m 30 -b {}", cluster.boot(broker)));
+            !listing.contains("leader -1")
+                && ["isrs: 1,2", "isrs: 2,1"].iter().any(|both| listing.contains(both))
+        });
+    }
     session.run(after);
     assert_eq!(consumed(&session), Vec::from_iter(committed.iter().map(|offset| (*offset, *offset))));
     let commits = |source| {
