@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use crate::client::BrokerId;
 use crate::units::Timestamp;
 
-/// Two clocks drift apart by at most a microsecond in so many milliseconds. That is twice the tolerance of a quartz.
+/// Two clocks are taken to drift apart by at most 200 ppm, which is one microsecond in this period.
 const DRIFT_PERIOD_MS: u64 = 5;
 
 /// A time that the leader of a partition has written. Each leader epoch may have another clock.

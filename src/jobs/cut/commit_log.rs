@@ -11,7 +11,7 @@ pub(super) type Key = (String, TopicPartition);
 
 #[derive(Debug, Default)]
 pub(super) struct CommitLog {
-    /// By their offsets in the log. Those of open and aborted transactions are left out.
+    /// The commits of each key, by their offsets in `__consumer_offsets`. Open and aborted transactions add no commit.
     pub(super) entries: BTreeMap<Key, BTreeMap<Offset, Entry>>,
     /// The records below this offset were written before the groups were read.
     pub(super) seen_below: Offset,

@@ -11,7 +11,7 @@ use crate::jobs::observer::path_of;
 use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 
-/// The cut of disks assumes that the brokers' clocks differed by less. That of a live cluster needs no such limit.
+/// The largest clock skew between brokers that the cut of disks allows for. A live cluster may have any skew.
 pub(super) const MAX_SKEW_MS: i64 = 30_000;
 
 #[derive(Default)]

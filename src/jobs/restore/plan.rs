@@ -123,7 +123,7 @@ pub(crate) struct Extent {
     pub(crate) older_left_out: u64,
     /// The records that the destination may delete at once, and that the source could have deleted too.
     pub(crate) overdue: u64,
-    /// Those and all others that retention may delete at once.
+    /// The number of records that retention may delete at once, including the `overdue` ones.
     pub(super) expiring: u64,
     /// Whether some records get another offset.
     pub(crate) is_moved: bool,
