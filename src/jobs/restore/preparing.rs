@@ -82,11 +82,11 @@ impl Restore<'_> {
         };
         ADMIN_CREW.each(&plan.topics, alter, |altered| altered)?;
         plan.topics.chunks(TOPICS_PER_CHECK).try_for_each(|topics| self.wait_for_configs(topics))?;
-        plan.check_topics(ADMIN_CREW, &|_, TopicPlan { name, target, filling, .. }| {
+        plan.check_topics(ADMIN_CREW, &|_, TopicPlan { name, target, filling, progress, .. }| {
             let changes = target.tightening();
             let validated = if changes.is_empty() { Ok(()) } else { self.validator.alter(name, &changes) };
             validated.map_err(|error| {
-                if filling.fillers.is_some() && target.cleanup().compacts {
+                if filling.fillers.is_some() && target.cleanup().compacts && !progress.has_records() {
                     return anyhow!("it would not become compacted after its fillers: {error}. Delete the empty topic, and restore it without --keep-offsets");
                 }
                 anyhow!(
