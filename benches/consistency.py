@@ -85,10 +85,11 @@ def main(path: str, rounds: str = "15", fillers: str = "1000000000") -> None:
         for route in (Route.FAR, Route.FAR_WITH_READ_ALONE):
             DelayProxy(route.value, route.value - 1, ROUND_TRIP_S)
         one = Round(TOPICS[1], True, Path(scratch))
-        measure_flatten(one)
-        measure_cut(one, int(rounds))
+        # The destination of a restore is usually new, and has not yet compiled its code for other codecs.
         for partitions in (1, PARTITIONS):
             measure_fillers(one, int(fillers), partitions)
+        measure_flatten(one)
+        measure_cut(one, int(rounds))
         delete_copies()
 
 

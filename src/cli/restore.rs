@@ -19,13 +19,12 @@ use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
 use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, TopicPlan};
 use crate::jobs::selection::{Selection, some_of};
-use crate::log::backup::manifest::Verdict;
 use crate::mount::sys;
 use crate::reader::opening::open_uncached;
 use crate::view::formats::record_json::iso;
 
-/// One slow core of a broker checks about so many fillers.
-const FILLERS_PER_SECOND: u64 = 3_000_000;
+/// One slow core of a new broker checks about so many fillers.
+const FILLERS_PER_SECOND: u64 = 8_000_000;
 
 pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     sys::share_arenas();
@@ -193,11 +192,5 @@ fn print_transactions(plan: &Plan) {
             counted(extent.cut_records, "record")
         );
     }
-    match &plan.verdict {
-        Verdict::Consistent { assumption: Some(condition) } => {
-            println!("transactions: consistent, if {condition}");
-        }
-        Verdict::Consistent { assumption: None } => println!("transactions: consistent"),
-        Verdict::Unknown { reason } => println!("transactions: unknown: {reason}"),
-    }
+    println!("transactions: {}", plan.verdict);
 }

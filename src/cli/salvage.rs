@@ -15,6 +15,7 @@ use super::{own, progress};
 use crate::config::{Caller, Config};
 use crate::jobs::flatten;
 use crate::log::LogError;
+use crate::log::backup::manifest::Verdict;
 use crate::log::salvage::plan::{self, Job, Plan};
 use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report};
 use crate::log::salvage::{self, LeaderEpochs, Writing, copy};
@@ -40,10 +41,12 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
     let writing = if args.dry_run { Writing::Nothing } else { Writing::Files };
     let leader_epochs = if args.reset_epochs { LeaderEpochs::Reset } else { LeaderEpochs::Keep };
     let options = salvage::Options { writing, leader_epochs, ..salvage::Options::default() };
-    let report = if args.flatten {
+    let (report, verdict) = if args.flatten {
         let fs = crate::reader::opening::uncached(source, config);
         let request = flatten::Request { out: &args.out, options, cuts_disks: args.cut };
-        Interruption::default().observe(|observer| flatten::run(&fs, plan, &request, observer))?
+        let (report, verdict) =
+            Interruption::default().observe(|observer| flatten::run(&fs, plan, &request, observer))?;
+        (report, Some(verdict))
     } else {
         if args.reset_epochs {
             eprintln!(
@@ -54,11 +57,11 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
             plan.create(&args.out)?;
         }
         let partitions = copy_all(&plan, &options, source.archives.crew())?;
-        plan.finish(partitions, &options)?
+        (plan.finish(partitions, &options)?, None)
     };
     let text = match args.format {
-        ReportFormat::Text => text_of(&report, writing),
-        ReportFormat::Json => escape_json(&format!("{:#}\n", json_of(&report, writing))),
+        ReportFormat::Text => text_of(&report, writing, verdict.as_ref()),
+        ReportFormat::Json => escape_json(&format!("{:#}\n", json_of(&report, writing, verdict.as_ref()))),
     };
     print!("{text}");
     Ok(if report.is_whole() { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
@@ -99,7 +102,7 @@ fn bytes_of(plan: &Plan) -> Result<u64, LogError> {
     Ok(bytes)
 }
 
-fn text_of(report: &Report, writing: Writing) -> String {
+fn text_of(report: &Report, writing: Writing, verdict: Option<&Verdict>) -> String {
     let mut text = String::new();
     for partition in &report.partitions {
         add_partition(&mut text, partition);
@@ -107,6 +110,7 @@ fn text_of(report: &Report, writing: Writing) -> String {
     for left in &report.left_out {
         let _ = writeln!(text, "left out: {}: {}", Printable(left.path.display()), Printable(&left.cause));
     }
+    text.extend(verdict.map(|verdict| format!("transactions: {}\n", Printable(verdict))));
     let (kept, (pieces, bytes)) = (report.kept(), report.left());
     let verb = if writing == Writing::Files { "kept" } else { "would keep" };
     let partitions = report.partitions.len();
@@ -162,16 +166,20 @@ fn range(offsets: Offsets) -> String {
     }
 }
 
-fn json_of(report: &Report, writing: Writing) -> Value {
+fn json_of(report: &Report, writing: Writing, verdict: Option<&Verdict>) -> Value {
     let (pieces, bytes) = report.left();
     let left_out = |left: &OmittedFile| json!({"path": left.path.to_string_lossy(), "name": left.name, "cause": left.cause});
-    json!({
+    let mut json = json!({
         "written": writing == Writing::Files,
         "partitions": report.partitions.iter().map(partition_json).collect::<Vec<_>>(),
         "leftOut": report.left_out.iter().map(left_out).collect::<Vec<_>>(),
         "kept": kept_json(&report.kept()),
         "left": {"pieces": pieces, "bytes": bytes},
-    })
+    });
+    if let Some(verdict) = verdict {
+        json["transactions"] = json!(verdict);
+    }
+    json
 }
 
 fn partition_json(partition: &PartitionReport) -> Value {

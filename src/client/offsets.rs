@@ -1,6 +1,7 @@
 //! The start and the end of partitions, and offsets by time.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
@@ -80,6 +81,16 @@ impl Cluster {
             result.map_err(|error| error.in_request(ListOffsetsRequest::NAME, Some(partition)))
         });
         named.collect()
+    }
+
+    /// Returns the start and the end of each partition.
+    pub(crate) fn offset_ranges(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Range<Offset>>, ClientError> {
+        let offset = |answer: OffsetAnswer| answer.map_or(Offset(0), |(offset, _)| offset);
+        let [starts, ends] = [At::Start, At::End].map(|at| self.offsets(partitions, at));
+        starts.into_iter().zip(ends).map(|(start, end)| Ok(offset(start?)..offset(end?))).collect()
     }
 
     /// Asks one broker for any places in its partitions, in one round trip. The results have the order of `wanted`.

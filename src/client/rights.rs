@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{HeartbeatRequest, MetadataRequest};
+use kafka_protocol::messages::{DescribeGroupsRequest, HeartbeatRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use super::admin::controller;
@@ -82,6 +82,18 @@ impl Cluster {
             .filter(|(_, answer)| is_denied(answer.error_code))
             .map(|(group, _)| *group)
             .collect())
+    }
+
+    /// Returns the groups on which the user lacks DESCRIBE. Any broker checks that, before it looks for a group.
+    pub(crate) fn hidden_groups(&self, groups: &[&String]) -> Result<Vec<String>, ClientError> {
+        let ids = groups.iter().map(|group| StrBytes::from_string((*group).clone()).into());
+        let request = DescribeGroupsRequest::default().with_groups(ids.collect());
+        self.repeat(self.deadline(), |attempt| {
+            self.ask_any(&request, &attempt.limit, |answer| {
+                let denied = answer.groups.iter().filter(|group| is_denied(group.error_code));
+                Ok(denied.map(|group| group.group_id.to_string()).collect())
+            })
+        })
     }
 }
 

@@ -286,6 +286,7 @@ impl Share {
                 }
             }
             gaps.extend(snapshot.gaps_before(&wanted)?);
+            gaps.extend(snapshot.passed_cut(wanted.end)?);
             gaps.extend(
                 call.tree().replica_gaps(partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
             );

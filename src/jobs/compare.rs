@@ -29,7 +29,6 @@ use crate::reader::work::{InBatch, Order, Work};
 use crate::units::Offset;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::visible::BatchDamage;
-use crate::view::scope::Isolation;
 
 /// The number of records whose hashes are in memory at once, for each thread.
 const WINDOW: usize = 1 << 16;
@@ -140,7 +139,7 @@ fn plan_again<'a>(
     views: impl Iterator<Item = &'a Arc<PartitionView>>,
     observer: Observer<'_>,
 ) -> anyhow::Result<Vec<(Plan, Cleanup)>> {
-    let wanted: Vec<_> = views.map(committed).collect();
+    let wanted: Vec<_> = views.map(Wanted::committed).collect();
     let topics = Vec::from_iter(
         wanted.iter().map(|one| one.view.partition.name.topic.as_str()).collect::<BTreeSet<_>>(),
     );
@@ -159,16 +158,11 @@ fn plan_again<'a>(
     Ok(plans)
 }
 
-/// The records that a restore would take.
-fn committed(view: &Arc<PartitionView>) -> Wanted {
-    Wanted { passes_open_transactions: true, ..Wanted::all(view.clone(), Isolation::ReadCommitted) }
-}
-
 fn first_difference(
     pair: &[Arc<PartitionView>; 2],
     mut offsets: [Range<Offset>; 2],
 ) -> anyhow::Result<[Option<Offset>; 2]> {
-    let snapshots = [committed(&pair[0]).snapshot()?, committed(&pair[1]).snapshot()?];
+    let snapshots = [Wanted::committed(&pair[0]).snapshot()?, Wanted::committed(&pair[1]).snapshot()?];
     loop {
         let mut windows = [Vec::new(), Vec::new()];
         for ((snapshot, offsets), window) in snapshots.iter().zip(&mut offsets).zip(&mut windows) {
@@ -193,7 +187,7 @@ impl<'a> Digests<'a> {
     ) -> (Self, Vec<Piece>) {
         let mut all = Vec::new();
         let mut pieces = Vec::new();
-        let wanted: Vec<_> = views.map(committed).collect();
+        let wanted: Vec<_> = views.map(Wanted::committed).collect();
         for (lane, planned) in plan::plan(fs, &wanted).into_iter().enumerate() {
             match planned {
                 Ok(planned) => {

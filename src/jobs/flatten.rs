@@ -1,16 +1,18 @@
 //! `salvage --flatten`: writes the records that a restore would load as files for a broker, each at its old offset.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{anyhow, bail, ensure};
 
 use super::cut::disks;
+use super::cut::verdict::Findings;
 use super::observer::Observer;
 use crate::format::flat::FlatBatch;
 use crate::format::names::INTERNAL_TOPICS;
 use crate::fs::mounted::Fs;
 use crate::log::LogError;
+use crate::log::backup::manifest::Verdict;
 use crate::log::gap::Gap;
 use crate::log::salvage::flat::FlatLog;
 use crate::log::salvage::plan::{Job, Plan};
@@ -31,9 +33,23 @@ pub(crate) struct Request<'a> {
 
 struct Flattening;
 
+#[derive(Default)]
+struct FlatBatches {
+    all: Vec<FlatBatch>,
+    has_transactions: bool,
+}
+
+/// A partition that is written.
+struct Written {
+    report: PartitionReport,
+    gaps: Vec<Gap>,
+    has_transactions: bool,
+}
+
 struct Writer<'a> {
     log: FlatLog<'a>,
     gaps: Vec<Gap>,
+    has_transactions: bool,
     observer: Observer<'a>,
 }
 
@@ -42,7 +58,7 @@ pub(crate) fn run(
     mut plan: Plan,
     request: &Request<'_>,
     observer: Observer<'_>,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<(Report, Verdict)> {
     // The internal topics and `meta.properties` belong to the old cluster.
     plan.jobs.retain(|job| !INTERNAL_TOPICS.contains(&job.partition.name.topic.as_str()));
     plan.directories.iter_mut().for_each(|directory| directory.source = None);
@@ -55,9 +71,7 @@ pub(crate) fn run(
         disks::apply(fs, &Vec::from_iter(topics))?;
     }
     let views = fs.views_of_all(plan.jobs.iter().map(|job| &*job.partition))?;
-    let committed =
-        |view| Wanted { passes_open_transactions: true, ..Wanted::all(view, Isolation::ReadCommitted) };
-    let logs = plan::plan(fs, &Vec::from_iter(views.into_iter().map(committed)));
+    let logs = plan::plan(fs, &Vec::from_iter(views.iter().map(Wanted::committed)));
     let logs: Vec<_> = logs.into_iter().collect::<Result<_, _>>().map_err(|gap| anyhow!("{gap}"))?;
     if request.options.writing == Writing::Files {
         plan.create(request.out)?;
@@ -65,11 +79,16 @@ pub(crate) fn run(
     observer.begin("flattening", logs.iter().map(|log| count(&log.offsets)).sum());
     let mut gaps = fs.source.tree().archive_gaps().to_vec();
     let mut reports = Vec::new();
+    let mut has_transactions = BTreeMap::new();
     for (job, log) in plan.jobs.iter().zip(logs) {
-        let (report, own) = write(fs, job, log, request.options, observer)?;
-        reports.push(report);
-        gaps.extend(own);
+        let written = write(fs, job, log, request.options, observer)?;
+        reports.push(written.report);
+        gaps.extend(written.gaps);
+        *has_transactions.entry(job.partition.name.topic.as_str()).or_default() |= written.has_transactions;
     }
+    let has_faults =
+        gaps.iter().any(Gap::is_fault) || plan.left_out.iter().any(|file| file.weight == Weight::Loss);
+    let verdict = Findings { has_transactions, has_faults, is_cut: request.cuts_disks }.verdict(fs);
     plan.left_out.extend(gaps.iter().map(|gap| OmittedFile {
         path: gap.place().to_owned(),
         name: None,
@@ -77,7 +96,7 @@ pub(crate) fn run(
         weight: if gap.is_fault() { Weight::Loss } else { Weight::Harmless },
     }));
     plan.left_out.dedup();
-    Ok(plan.finish(reports, &request.options)?)
+    Ok((plan.finish(reports, &request.options)?, verdict))
 }
 
 fn write(
@@ -86,23 +105,28 @@ fn write(
     plan: plan::Plan,
     options: Options,
     observer: Observer<'_>,
-) -> anyhow::Result<(PartitionReport, Vec<Gap>)> {
+) -> anyhow::Result<Written> {
     let whole = plan.snapshot.with_isolation(Isolation::ReadCommitted)?;
     let unfinished = whole
         .transactions()
         .and_then(|all| all.open().iter().map(|open| open.first).chain(all.first_of_cut()).min());
     let gaps = plan.gaps.iter().cloned().chain(plan.behind_open_transaction()).collect();
-    let mut writer = Writer { log: FlatLog::create(job, options, plan.offsets.clone())?, gaps, observer };
+    let mut writer = Writer {
+        log: FlatLog::create(job, options, plan.offsets.clone())?,
+        gaps,
+        has_transactions: false,
+        observer,
+    };
     rounds::read(fs, &Flattening, Vec::from_iter(plan.into_piece(0)), &mut writer)?;
     let mut report = writer.log.finish()?;
     report.notes.extend(
         unfinished.map(|first| format!("unfinished transactions from offset {first} on are left out")),
     );
-    Ok((report, writer.gaps))
+    Ok(Written { report, gaps: writer.gaps, has_transactions: writer.has_transactions })
 }
 
 impl Work for Flattening {
-    type Output = Vec<FlatBatch>;
+    type Output = FlatBatches;
 
     const DONE: &'static str = "copied";
 
@@ -111,7 +135,7 @@ impl Work for Flattening {
     }
 
     fn begin(&self, _partitions: usize) -> Self::Output {
-        Vec::new()
+        FlatBatches::default()
     }
 
     fn add(&self, input: InBatch<'_>, batches: &mut Self::Output) -> Result<Option<BatchDamage>, LogError> {
@@ -122,7 +146,9 @@ impl Work for Flattening {
             flat =
                 (!records.is_empty()).then(|| FlatBatch::of(batch, &(reader.offsets.start..end), &records));
         })?;
+        batches.has_transactions |= batch.header.is_transactional;
         batches
+            .all
             .extend(flat.transpose().map_err(|error| LogError::io(&reader.segment.path, "flatten", error))?);
         Ok(damage)
     }
@@ -133,16 +159,17 @@ impl Work for Flattening {
     }
 }
 
-impl Receiver<Vec<FlatBatch>> for Writer<'_> {
+impl Receiver<FlatBatches> for Writer<'_> {
     type Error = anyhow::Error;
 
-    fn take(&mut self, piece: &Piece, mut turn: Turn<Vec<FlatBatch>>) -> anyhow::Result<()> {
+    fn take(&mut self, piece: &Piece, mut turn: Turn<FlatBatches>) -> anyhow::Result<()> {
         if let (Progress::Failed, Some(gap)) = (piece.progress, turn.gaps.last()) {
             bail!("{gap}. A salvage without --flatten reads on, and its result can be flattened");
         }
         self.observer.advance(count(&turn.offsets));
         self.gaps.append(&mut turn.gaps);
-        Ok(turn.output.iter().try_for_each(|batch| self.log.add(batch))?)
+        self.has_transactions |= turn.output.has_transactions;
+        Ok(turn.output.all.iter().try_for_each(|batch| self.log.add(batch))?)
     }
 
     fn is_done(&self) -> bool {

@@ -94,6 +94,11 @@ impl Wanted {
         Self { view, isolation, passes_open_transactions: false, from: None, to: None }
     }
 
+    /// The records that a restore would take.
+    pub(crate) fn committed(view: &Arc<PartitionView>) -> Self {
+        Self { passes_open_transactions: true, ..Self::all(view.clone(), Isolation::ReadCommitted) }
+    }
+
     pub(crate) fn snapshot(&self) -> Result<Snapshot, LogError> {
         let snapshot = self.view.snapshot(self.isolation)?;
         Ok(if self.passes_open_transactions { snapshot.past_open_transactions() } else { snapshot })
@@ -122,7 +127,7 @@ impl Wanted {
         gaps.extend(tree.outdated_choice(&snapshot.partition));
         gaps.extend(self.doubt_about_commits(&snapshot)?);
         gaps.extend(self.doubt_about_offsets(&snapshot)?);
-        gaps.extend(self.doubt_about_cut(&snapshot, &offsets));
+        gaps.extend(snapshot.passed_cut(limit)?.filter(|_| !self.passes_open_transactions));
         if is_from_time && from > start {
             gaps.extend(snapshot.gaps_skipped_by_time(from)?);
         }
@@ -151,15 +156,6 @@ impl Wanted {
         let is_far_beyond = (1..offset.0 / 2).contains(&snapshot.end()?.0);
         let text = format!("the offset {offset} lies far beyond the log's end; as a time, write @{offset}");
         Ok(is_far_beyond.then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, text)))
-    }
-
-    /// A reader who names a start may be going on from its last offset, and would never get what a cut has hidden before that.
-    fn doubt_about_cut(&self, snapshot: &Snapshot, offsets: &Range<Offset>) -> Option<Gap> {
-        const TEXT: &str = "the run's cut hides records that a later run will have at offsets before this end. \
-            To go on from there later, use --bookmark or -o nocut";
-        let is_passed = snapshot.transactions()?.first_of_cut()? < offsets.end;
-        (is_passed && self.from.is_some() && !self.passes_open_transactions)
-            .then(|| Gap::at(snapshot.partition.name.topic.as_ref(), Cause::Unexplained, TEXT))
     }
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.

@@ -206,10 +206,6 @@ fn check_readers(session: &Session) {
         for run in 1 2; do $resume --interim b/run-$run $NEW transfers; done; $resume b $NEW transfers
         diff <(kcat -qeC -b ${{NEW#kafka://}} -t migrated | sort) <(sort printed)"
     ));
-    let from_offset = format!(
-        "for run in $(seq 10); do {COMMITTED} --from 1 b/run-$run transfers booked balances; done > /dev/null"
-    );
-    session.says(0, &from_offset, "use --bookmark or -o nocut");
     assert_eq!(Books::of_backup(session, "second/history").audit(), Ok(()));
 }
 

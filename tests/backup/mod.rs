@@ -11,6 +11,7 @@
 //! | `stores` | shares, gateways and servers with other habits than MinIO |
 //! | `lived_in` | a real cluster with applications at work |
 //! | `bank` | the consistent cut of that cluster; `jobs/cut` has the seeded model |
+//! | `verdicts` | torn disks, hidden groups and transactions that hang |
 //! | `old_offsets`, `flatten` | `restore --keep-offsets`; `salvage --flatten` and its recipe |
 //! | `crashes`, `buckets` | writers that die, stall or compete; the same with S3 |
 //! | `format` | the files of the first version; `verify` |
@@ -41,6 +42,7 @@ mod restore;
 mod runs;
 mod sources;
 mod stores;
+mod verdicts;
 mod year;
 
 use std::path::PathBuf;

@@ -3,15 +3,18 @@
 use std::fs;
 use std::process::Stdio;
 
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ProduceRequest};
 use kafka_protocol::records::Compression;
 
 use super::Session;
 use super::restore::PROPERTIES;
 use crate::common::batches::Plan;
-use crate::common::kafka::{Broker, Kafka};
+use crate::common::kafka::{Brokers, Kafka};
 use crate::common::model::Numbers;
 use crate::common::mounted::{has, wait_until};
 use crate::common::process::Run;
+use crate::common::relay::Relay;
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::FIRST_TIME;
 use crate::common::size::scaled;
@@ -19,6 +22,8 @@ use crate::common::size::scaled;
 const RESTORE: &str = "topicfs restore d $K --keep-offsets --rename t=$T";
 const POLICY: &str =
     "create.topic.policy.class.name=ServicePolicy\nalter.config.policy.class.name=ServicePolicy\n";
+/// The cleaner is quick, and a crowded machine doesn't fence a broker.
+pub(super) const TIMES: &str = "log.cleaner.backoff.ms=200\nbroker.session.timeout.ms=15000\n";
 
 /// Writes `d/t-0`, whose start lies within its first batch. Each value is its offset. Returns the committed offsets, and the end.
 pub(super) fn write_log(session: &Session, base: i64, seed: u64) -> (Vec<i64>, i64) {
@@ -136,14 +141,92 @@ fn check_refusals(kafka: &mut Kafka, boot: &str) {
     assert_eq!(kafka.run(&["offsets", boot, "fixed-new"])["latest"], 0);
 }
 
+/// Another producer may write after the first batch of fillers. Some brokers confirm a repeated batch without its offset.
+fn check_confirmations(kafka: &mut Kafka, boot: &str, relay: &Relay) {
+    for (has_other_writer, tells_offsets) in [(true, true), (true, false), (false, false)] {
+        let topic = format!("confirmed-{has_other_writer}-{tells_offsets}");
+        let session = session_for(boot, &topic);
+        let (committed, _) = write_log(&session, 250_000, 0);
+        let mut other_writer =
+            has_other_writer.then(|| session.command("echo other | kcat -P -b ${K#kafka://} -t $T"));
+        relay.rewrite::<ProduceRequest>(move |answer| {
+            let part = &mut answer.responses[0].partition_responses[0];
+            if let Some(mut writer) = other_writer.take_if(|_| part.error_code == 0) {
+                assert_eq!(writer.outcome().0, 0);
+            }
+            if !tells_offsets && (1..250_000).contains(&part.base_offset) {
+                part.error_code = ResponseError::DuplicateSequenceNumber.code();
+            }
+        });
+        let restore = format!("K=kafka://{}; {RESTORE} --execute", relay.address);
+        if has_other_writer {
+            session.says(2, &restore, "others have written to");
+            session.says(2, &format!("{restore} --resume"), "refused");
+            assert_eq!(kafka.run(&["offsets", boot, &topic])["earliest"], 0);
+        } else {
+            session.run(&restore);
+            assert_eq!(consumed(&session), Vec::from_iter(committed.iter().map(|offset| (*offset, *offset))));
+        }
+    }
+}
+
+fn check_service_without_deletion(relay: &Relay) {
+    relay.rewrite::<ApiVersionsRequest>(|answer| {
+        answer.api_keys.retain(|api| api.api_key != ApiKey::DeleteRecords as i16);
+    });
+    let session = session_for(&relay.address, "undeletable");
+    write_log(&session, 50, 0);
+    session.says(2, &format!("{RESTORE} --execute"), "needs the request DeleteRecords");
+    assert!(!session.run("kcat -L -b ${K#kafka://}").contains("undeletable"));
+}
+
+/// Gives the first record's key a new value. The cleaner must then remove that record, and keep the others in their places.
+pub(super) fn check_cleaner(
+    kafka: &mut Kafka,
+    boot: &str,
+    topic: &str,
+    session: &Session,
+    committed: &[i64],
+) {
+    kafka.run(&[
+        "configure",
+        boot,
+        topic,
+        "cleanup.policy=compact",
+        "segment.ms=100",
+        "min.cleanable.dirty.ratio=0",
+    ]);
+    let mut offsets = Vec::new();
+    wait_until("the cleaner has removed the first record", || {
+        session.run(&format!("echo {}:new | kcat -P -K: -b {boot} -t {topic}", committed[0]));
+        let answer = kafka.run(&["records", boot, topic, "read_uncommitted"]);
+        offsets =
+            answer["records"].as_array().unwrap().iter().map(|record| record[0].as_i64().unwrap()).collect();
+        offsets[0] != committed[0]
+    });
+    assert!(offsets.starts_with(&committed[1..]), "{offsets:?}");
+}
+
+/// The deleted fillers have no keys, and share a segment with the first records.
+fn check_compacted(kafka: &mut Kafka, boot: &str) {
+    let session = session_for(boot, "compacted");
+    let (committed, _) = write_log(&session, 150_000, 0);
+    session.run(&format!("{RESTORE} -o cleanup.policy=compact --execute"));
+    check_cleaner(kafka, boot, "compacted", &session, &committed);
+}
+
 #[test]
 #[ignore = "needs a JVM"]
 fn each_partition_ends_at_its_old_offset() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
-    let broker = Broker::with(&mut kafka, &format!("{PROPERTIES}{POLICY}"));
-    broker.start(&mut kafka);
-    (0..scaled(10).max(5)).for_each(|seed| check_random(&broker.boot, seed));
-    check_interruptions(&mut kafka, &broker.boot);
-    check_refusals(&mut kafka, &broker.boot);
-    broker.stop(&mut kafka);
+    let cluster = Brokers::with(&mut kafka, 1, &format!("{PROPERTIES}{POLICY}{TIMES}"));
+    ["100", "1"].iter().for_each(|node| cluster.start(&mut kafka, node));
+    let boot = cluster.boot("1");
+    (0..scaled(10).max(5)).for_each(|seed| check_random(boot, seed));
+    check_interruptions(&mut kafka, boot);
+    check_refusals(&mut kafka, boot);
+    check_compacted(&mut kafka, boot);
+    check_confirmations(&mut kafka, boot, cluster.relay("1"));
+    check_service_without_deletion(cluster.relay("1"));
+    ["1", "100"].iter().for_each(|node| _ = kafka.run(&["stop", node]));
 }

@@ -1,11 +1,13 @@
-//! Stands between Kafka's clients and a broker. It can hold their traffic back, lose answers, or lead to another broker.
+//! Stands between Kafka's clients and a broker. It can hold their traffic back, lose or change answers, or lead to another broker.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_protocol::messages::ApiKey;
+use bytes::Bytes;
+use kafka_protocol::messages::{ApiKey, ListGroupsRequest, ListGroupsResponse, ResponseHeader};
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use parking_lot::{Condvar, Mutex};
 
 /// The requests and answers that wait in the relay. Their connections stay open.
@@ -22,12 +24,15 @@ pub struct Relay {
     shared: Arc<Shared>,
 }
 
+/// Gets a request and its answer, and returns the answer for the client.
+type Rewriting = Box<dyn FnMut(&[u8], Vec<u8>) -> Vec<u8> + Send>;
+
 struct Shared {
     target: Mutex<String>,
     held: Mutex<Held>,
     released: Condvar,
     answers_to_lose: Mutex<usize>,
-    hides_groups: Mutex<bool>,
+    rewriting: Mutex<Rewriting>,
     has_held: Mutex<bool>,
     delay: Mutex<Duration>,
 }
@@ -42,7 +47,7 @@ impl Relay {
             held,
             released: Condvar::new(),
             answers_to_lose: Mutex::new(0),
-            hides_groups: Mutex::new(false),
+            rewriting: Mutex::new(Box::new(|_, answer| answer)),
             has_held: Mutex::new(false),
             delay: Mutex::default(),
         });
@@ -79,7 +84,24 @@ impl Relay {
 
     /// Makes the broker list no groups from now on, as in the middle of a handover.
     pub fn hide_groups(&self) {
-        *self.shared.hides_groups.lock() = true;
+        self.rewrite::<ListGroupsRequest>(|answer| *answer = ListGroupsResponse::default());
+    }
+
+    /// Changes each answer to one kind of request from now on, and no longer those to another.
+    pub fn rewrite<R: Request>(&self, mut change: impl FnMut(&mut R::Response) + Send + 'static) {
+        *self.shared.rewriting.lock() = Box::new(move |request, frame| {
+            if request[4..6] != R::KEY.to_be_bytes() {
+                return frame;
+            }
+            let version = i16::from_be_bytes([request[6], request[7]]);
+            let mut rest = Bytes::copy_from_slice(&frame[4..]);
+            ResponseHeader::decode(&mut rest, R::Response::header_version(version)).unwrap();
+            let mut changed = frame[4..frame.len() - rest.len()].to_vec();
+            let mut answer = R::Response::decode(&mut rest, version).unwrap();
+            change(&mut answer);
+            answer.encode(&mut changed, version).unwrap();
+            [&u32::try_from(changed.len()).unwrap().to_be_bytes()[..], &changed].concat()
+        });
     }
 
     /// Leads new connections to another address. Returns the former one.
@@ -99,11 +121,8 @@ impl Shared {
             let delay = *self.delay.lock();
             std::thread::sleep(delay);
             broker.write_all(&request)?;
-            let mut answer = read_frame(&broker)?;
-            if has_key(&request, ApiKey::ListGroups) && *self.hides_groups.lock() {
-                // The length and the correlation id; no tags, throttle or error; an empty array without tags.
-                answer = [&13_u32.to_be_bytes(), &answer[4..8], &[0; 7], &[1, 0]].concat();
-            }
+            let answer = read_frame(&broker)?;
+            let answer = self.rewriting.lock()(&request, answer);
             self.wait_while_held(&request);
             if has_key(&request, ApiKey::Produce)
                 && let count @ 1.. = &mut *self.answers_to_lose.lock()

@@ -13,6 +13,7 @@
 //! | `orphans` | keeps the segments whose documents are lost |
 //! | `partitions` | prepares the partitions, and adds them to the run |
 //! | `compaction` | finds saved records that the cleaner has removed |
+//! | `coverage` | withdraws the verdict of a run that lacks records or groups |
 //! | `streams` | tells the purges of Kafka Streams from losses |
 //! | `rounds` | reads the groups and the partitions until they belong together, and cuts them |
 //! | `waves` | reads the partitions, some at a time |
@@ -28,6 +29,7 @@
 mod acls;
 mod batches;
 mod compaction;
+mod coverage;
 pub(crate) mod draft;
 mod expiry;
 mod lane;

@@ -15,6 +15,7 @@ use crate::jobs::cut::rules::Cut;
 use crate::log::append::now;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::{Log, change_commits};
+use crate::net::retry::Pauses;
 use crate::units::Offset;
 
 const MAX_ROUNDS: usize = 24;
@@ -34,7 +35,7 @@ impl<'a> DraftRun<'a> {
         watch
     }
 
-    fn logs_of(&self, topics: &[String]) -> impl Iterator<Item = &Log> {
+    pub(super) fn logs_of(&self, topics: &[String]) -> impl Iterator<Item = &Log> {
         topics.iter().filter_map(|name| self.topics.current.get(name)).flat_map(|topic| topic.logs.values())
     }
 
@@ -82,6 +83,7 @@ impl<'a> DraftRun<'a> {
             .any(|lane| lane.view.partition.makes_segments() || lane.view.partition.is_in_use());
         let mut ends_before_groups = ends_of(waves.lanes);
         let mut doubts = 0;
+        let mut pauses = Pauses::new();
         add_anchors(waves, &watch);
         for round in 1..=MAX_ROUNDS {
             watch = read_round(waves, watch)?;
@@ -97,6 +99,10 @@ impl<'a> DraftRun<'a> {
                 return Ok(cut);
             }
             tracing::debug!(round, is_cleaned, is_purged, doubt = ?cut.as_ref().err(), "the round gives no consistent state");
+            if may_pass && !is_cleaned && doubts > 1 {
+                // A marker is late while its partition gets a new leader.
+                std::thread::sleep(pauses.take());
+            }
             // The first round may have taken hours. Later ones follow closely if the cleaner is at work, to leave it little time.
             if round < MAX_ROUNDS && (round == 1 || !is_cleaned) {
                 watch = has_transactions(waves.lanes).then(|| Watch::before_groups(self.fs));
@@ -177,28 +183,6 @@ impl<'a> DraftRun<'a> {
             lane.attempt.log.cut = own.map(|log| log.cut.clone()).unwrap_or_default();
         }
         self.verdict = run.verdict(topics.iter().map(String::as_str));
-    }
-
-    /// The cut covers only the records and the groups that the run has.
-    pub(super) fn qualify_verdict(&mut self, topics: &[String]) {
-        if self.verdict.is_unknown() {
-            return;
-        }
-        let is_damaged = self.logs_of(topics).any(|log| !log.losses.is_empty());
-        if is_damaged || !self.faults.is_empty() || !self.losses.is_empty() {
-            self.verdict = Verdict::unknown("the run lacks records or groups");
-        } else if self.logs_of(topics).any(|log| log.has_transactions)
-            && let Some(name) = self.grown_topic()
-        {
-            self.verdict = Verdict::unknown(format!("{name} has got partitions during the run"));
-        }
-    }
-
-    fn grown_topic(&self) -> Option<String> {
-        let metadata = self.fs.source.services().brokers?.metadata().ok()?;
-        let saved = |name: &str| self.topics.current.get(name).map_or(0, |topic| topic.logs.len());
-        let mut selected = metadata.topics.iter().filter(|topic| self.is_selected(&topic.name));
-        selected.find(|topic| topic.partitions.len() > saved(&topic.name)).map(|topic| topic.name.clone())
     }
 }
 

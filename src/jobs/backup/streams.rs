@@ -82,7 +82,7 @@ impl DraftRun<'_> {
 }
 
 /// Returns the group of the application that owns a topic, and its commit.
-pub(super) fn own_commit(name: &TopicPartition, commits: &Commits) -> Option<(String, Commit)> {
+pub(in crate::jobs) fn own_commit(name: &TopicPartition, commits: &Commits) -> Option<(String, Commit)> {
     let (group, own) = commits.iter().rfind(|(group, _)| is_owner(group, &name.topic))?;
     Some((group.clone(), own.get(&name.partition)?.clone()))
 }

@@ -1,37 +1,42 @@
 //! The cut of dead brokers' disks. Their logs end in any order, so a marker may be newer than all records of its coordinator.
 //!
 //! Only transactions from shortly before the first disk's end on are checked. A record's own timestamp may be anything, so the
-//! topics are read whole for their markers.
+//! topics with transactions are read whole for their markers.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
 
 use anyhow::{anyhow, ensure};
 
 use super::evidence::{Doubt, Evidence, MAX_SKEW_MS};
-use super::reading::{self, MARGINS, Reading};
-use super::rules::{self, Cut};
+use super::reading::{self, Reading};
+use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions};
 use crate::format::names::INTERNAL_TOPICS;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
+use crate::jobs::backup::streams::{is_owner, is_repartition_topic, own_commit};
 use crate::jobs::commits;
 use crate::log::LogError;
-use crate::log::backup::topics::CommitChanges;
+use crate::log::backup::manifest::Verdict;
+use crate::log::backup::topics::{Commit, CommitChanges};
 use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::partition::Partition;
 use crate::reader::piece::NO_END;
 use crate::reader::plan::Plan;
 use crate::units::{Offset, Timestamp};
+use crate::view::records::snapshot::Snapshot;
 
 /// A disk may lack what was written so long before its end: a follower lags, and the page cache is lost with the power.
 const UNSAFE_MS: i64 = 3 * 60 * 1000;
 
 /// The conditions of a verdict that disks can't prove.
-pub(in crate::jobs) const ASSUMPTION: &str = "the brokers' clocks ran steadily within 30 s of each other, and no replica lagged by more than 2 minutes";
+pub(super) const ASSUMPTION: &str = "the brokers' clocks ran steadily within 30 s of each other, and no replica lagged by more than 2 minutes";
 
 /// Whether a source is made of data directories that no broker uses.
-pub(crate) fn are_dead(fs: &Fs) -> bool {
+pub(super) fn are_dead(fs: &Fs) -> bool {
     let tree = fs.source.tree();
     fs.source.has_local_files()
         && fs.source.backup().is_none()
@@ -46,7 +51,7 @@ pub(crate) fn apply(fs: &Fs, topics: &[&str]) -> anyhow::Result<BTreeMap<String,
         "--cut doesn't apply to Kafka's internal topics"
     );
     let Cut { mut firsts, commits, .. } =
-        find(fs, topics).map_err(|doubt| anyhow!("--cut: no cut is known: {doubt}"))?;
+        find(fs, topics, &|_| true).map_err(|doubt| anyhow!("--cut: no cut is known: {doubt}"))?;
     for topic in topics {
         for view in fs.views_of(topic)? {
             view.set_cut(firsts.remove(&view.partition.name).unwrap_or_default());
@@ -55,31 +60,60 @@ pub(crate) fn apply(fs: &Fs, topics: &[&str]) -> anyhow::Result<BTreeMap<String,
     Ok(commits)
 }
 
-/// Whether the topics and their groups are consistent without a cut.
-pub(in crate::jobs) fn are_consistent(fs: &Fs, topics: &[&str]) -> Result<bool, Doubt> {
-    find(fs, topics).map(|cut| cut.hidden.is_empty() && cut.commits.is_empty())
+/// Returns the verdict on the topics and their groups without a cut.
+pub(super) fn verdict(fs: &Fs, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Verdict {
+    match find(fs, topics, has_transactions) {
+        Ok(cut) if cut.hidden.is_empty() && cut.commits.is_empty() => Verdict::consistent(Some(ASSUMPTION)),
+        Ok(_) => Verdict::unknown(
+            "the disks have only parts of the last transactions. --cut leaves these out, with all that depends on them",
+        ),
+        Err(doubt) => Verdict::unknown(doubt.to_string()),
+    }
 }
 
-fn find(fs: &Fs, topics: &[&str]) -> Result<Cut, Doubt> {
+fn find(fs: &Fs, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Result<Cut, Doubt> {
     let disks = Disks::open(fs, topics)?;
     let groups = commits::read(fs);
     if let Some(fault) = groups.faults.first() {
         return Err(Doubt::Unreadable(fault.clone()));
     }
     let groups = groups.by_topic.iter().map(|(topic, commits)| (topic.as_str(), commits)).collect();
-    let logs = disks.read_logs()?;
-    let mut doubt = Doubt::TooMany;
-    for margin in MARGINS {
-        let evidence = match disks.read_internal_topics(&logs, margin) {
-            Err(Doubt::TooMany) => break,
-            evidence => evidence?,
-        };
-        match rules::find(&evidence, &groups) {
-            Ok(cut) => return disks.check_removals(&evidence, &cut).map(|()| cut),
-            Err(other) => doubt = other,
+    let logs = disks.read_logs(has_transactions)?;
+    let cut = reading::until_cut(&groups, |margin| disks.read_internal_topics(&logs, margin), |_, _| true)?;
+    for plan in &disks.logs {
+        if is_cleaned_for_hidden(plan, &logs, &cut)? || lacks_input(plan, &groups, &cut) {
+            return Err(Doubt::Removed(plan.snapshot.partition.name.clone()));
         }
     }
-    Err(doubt)
+    Ok(cut)
+}
+
+/// Whether the cleaner may have dropped a value for one that is left out. It goes only by sealed segments.
+fn is_cleaned_for_hidden(
+    Plan { snapshot, offsets, .. }: &Plan,
+    logs: &Evidence<'_>,
+    cut: &Cut,
+) -> Result<bool, LogError> {
+    let name = &snapshot.partition.name;
+    let active = snapshot.segments()?.last().map_or(offsets.end, |last| last.base);
+    Ok(logs.trails[name].is_cleaned && cut.hidden.get(name).is_some_and(|first| *first < active))
+}
+
+/// Whether a group would have to read deleted records again.
+fn lacks_input(plan: &Plan, groups: &Groups<'_>, cut: &Cut) -> bool {
+    let name = &plan.snapshot.partition.name;
+    let is_deleted =
+        |commit: Option<&Commit>| commit.map_or(Offset(0), |commit| commit.offset) < plan.offsets.start;
+    let changes = cut.commits.get(&name.topic).into_iter().flat_map(BTreeMap::values);
+    // Kafka Streams may have purged its input after a commit that its coordinator's disk lacks.
+    let has_owner =
+        || groups.values().flat_map(|commits| commits.keys()).any(|group| is_owner(group, &name.topic));
+    let own = groups.get(name.topic.as_str()).and_then(|commits| own_commit(name, commits));
+    let is_purged_later = is_repartition_topic(&name.topic)
+        && is_deleted(own.as_ref().map(|(_, commit)| commit))
+        && has_owner();
+    is_purged_later
+        || changes.filter_map(|own| own.get(&name.partition)).any(|commit| is_deleted(commit.as_ref()))
 }
 
 struct Disks<'a> {
@@ -119,13 +153,23 @@ impl<'a> Disks<'a> {
         Timestamp(self.horizon.0 - 2 * MAX_SKEW_MS)
     }
 
-    fn read_logs(&self) -> Result<Evidence<'static>, Doubt> {
+    /// Records before a log's start are read too, since Kafka Streams purges recent markers long before their segment is deleted.
+    fn read_logs(&self, has_transactions: &dyn Fn(&str) -> bool) -> Result<Evidence<'static>, Doubt> {
         let mut reading = Reading::new(Evidence::default());
         reading.long_ago = Some((self.long_ago(), self.settled.clone()));
         for plan in &self.logs {
-            reading
-                .add_trail(plan, plan.offsets.clone(), Earlier::Finished)
-                .add_anchor_at(Offset(0), &self.settled);
+            let topic = &plan.snapshot.partition.name.topic;
+            let Range { start, end } = plan.offsets;
+            let trail = if has_transactions(topic) || is_repartition_topic(topic) {
+                let snapshot = Snapshot::new(Arc::new(plan.snapshot.with_deleted_records()));
+                let stored = Plan { offsets: snapshot.start()?..end, snapshot, limit: end, gaps: Vec::new() };
+                reading.add_trail(&stored, stored.offsets.clone(), Earlier::Finished)
+            } else {
+                let unread = reading.add_trail(plan, start..start, Earlier::Finished);
+                unread.add(start..end, None, None);
+                unread
+            };
+            trail.add_anchor_at(Offset(0), &self.settled);
         }
         reading.run(self.fs)
     }
@@ -153,29 +197,6 @@ impl<'a> Disks<'a> {
             }
         }
         Ok(evidence)
-    }
-
-    /// Fails if Kafka may have removed records that the cut needs again. The cleaner goes only by sealed segments.
-    fn check_removals(&self, evidence: &Evidence<'_>, cut: &Cut) -> Result<(), Doubt> {
-        for Plan { snapshot, offsets, .. } in &self.logs {
-            let name = &snapshot.partition.name;
-            let active = snapshot.segments()?.last().map_or(offsets.end, |last| last.base);
-            let is_cleaned =
-                evidence.trails[name].is_cleaned && cut.hidden.get(name).is_some_and(|first| *first < active);
-            let mut changed = cut
-                .commits
-                .get(&name.topic)
-                .into_iter()
-                .flatten()
-                .filter_map(|(_, own)| own.get(&name.partition));
-            if is_cleaned
-                || changed
-                    .any(|commit| commit.as_ref().map_or(Offset(0), |commit| commit.offset) < offsets.start)
-            {
-                return Err(Doubt::BeyondReach(name.clone()));
-            }
-        }
-        Ok(())
     }
 }
 

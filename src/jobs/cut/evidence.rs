@@ -42,6 +42,8 @@ pub(in crate::jobs) enum Doubt {
     Unmatched(TopicPartition),
     #[error("{}: an unfinished transaction reaches back to records that are deleted, compacted or not read", path_of(.0))]
     BeyondReach(TopicPartition),
+    #[error("{}: Kafka has removed records that the last transactions may depend on", path_of(.0))]
+    Removed(TopicPartition),
     #[error("the cleaner or Kafka Streams has removed recent records")]
     Overtaken,
     #[error("the first transactions have begun during the run")]
@@ -75,7 +77,32 @@ impl Evidence<'_> {
                 return Err(Doubt::Hidden(OFFSETS_TOPIC));
             }
         }
+        self.horizon.map_or(Ok(()), |horizon| self.check_removed_markers(horizon))?;
         self.check_producers()
+    }
+
+    /// On disks, its markers are the only trace of a transaction that is newer than its coordinator's log.
+    fn check_removed_markers(&self, horizon: Timestamp) -> Result<(), Doubt> {
+        if let Some((name, _)) =
+            self.trails.iter().find(|(_, trail)| trail.unlisted.values().any(|time| *time >= horizon))
+        {
+            return Err(Doubt::Removed(name.clone()));
+        }
+        // Deleted records matter only if a recent transaction has read them.
+        for (partition, log) in &self.commits {
+            let recent = self.trails[&internal(OFFSETS_TOPIC, *partition)].recent_start();
+            for ((_, input), entries) in &log.entries {
+                let Some(trail) = self.trails.get(input).filter(|trail| trail.anchor().is_none()) else {
+                    continue;
+                };
+                let old = entries.range(..recent).next_back().and_then(|(_, entry)| entry.commit.as_ref());
+                let has_read = entries.range(recent..).any(|(_, entry)| entry.marker.is_some());
+                if has_read && old.is_none_or(|old| old.offset < trail.offsets.start) {
+                    return Err(Doubt::Removed(input.clone()));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn check_producers(&self) -> Result<(), Doubt> {

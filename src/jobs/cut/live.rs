@@ -16,7 +16,7 @@ use std::time::Duration;
 use super::clocks::Leader;
 use super::evidence::{Doubt, Evidence, internal};
 use super::reading::{self, MARGINS, Reading};
-use super::rules::{self, Cut, Groups};
+use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions, Trail};
 use crate::client::{At, Cluster};
 use crate::fs::mounted::Fs;
@@ -78,19 +78,12 @@ impl<'a> Watch<'a> {
         trails: &[(&TopicPartition, &Trail)],
         groups: &Groups<'_>,
     ) -> Result<Cut, Doubt> {
-        let mut doubt = Doubt::TooMany;
-        for margin in MARGINS {
-            let evidence = match self.read(trails, margin) {
-                Err(Doubt::TooMany) => break,
-                evidence => evidence?,
-            };
-            doubt = match rules::find(&evidence, groups) {
-                Err(doubt @ Doubt::UnknownProducer(..)) => doubt,
-                Err(doubt @ Doubt::Unmatched(_)) if margin == MARGINS[0] => doubt,
-                result => return result,
-            };
-        }
-        Err(doubt)
+        let is_worth_more = |doubt: &Doubt, margin| match doubt {
+            Doubt::UnknownProducer(..) => true,
+            Doubt::Unmatched(_) => margin == MARGINS[0],
+            _ => false,
+        };
+        reading::until_cut(groups, |margin| self.read(trails, margin), is_worth_more)
     }
 
     fn read<'b>(&self, trails: &[(&TopicPartition, &'b Trail)], margin: i64) -> Result<Evidence<'b>, Doubt> {

@@ -12,6 +12,10 @@
 //! | `rules` | chooses the transactions that are left out |
 //! | `reading` | reads the evidence |
 //! | `live`, `disks` | the cut of a running cluster, and of dead brokers' disks |
+//! | `verdict` | the verdict on any source of a restore |
+//!
+//! An *anchor* orders a partition and `__transaction_state` without a clock: the partition had reached its offset before the
+//! coordinators went beyond its positions. A transaction is *settled* if it was complete before any of the logs ended.
 
 mod clocks;
 mod commit_log;
@@ -27,3 +31,4 @@ pub(super) mod rules;
 #[cfg(test)]
 mod tests;
 pub(super) mod trail;
+pub(super) mod verdict;

@@ -7,6 +7,7 @@ use super::clocks::Stamp;
 use super::commit_log::{CommitLog, Key};
 use super::evidence::{Doubt, Evidence};
 use super::journal::Journal;
+use super::rules::{self, Cut, Groups};
 use super::trail::{Earlier, Positions, Trail};
 use crate::format::batch::Header;
 use crate::format::record::Record;
@@ -66,6 +67,26 @@ pub(super) fn plans(fs: &Fs, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
     let checked = |plan: Plan| plan.gaps.iter().find(|gap| gap.is_fault()).cloned().map_or(Ok(plan), Err);
     let all = plan::plan_anew(fs, &wanted).into_iter().map(|plan| plan.and_then(checked));
     all.collect::<Result<_, _>>().map_err(|gap| Doubt::Unreadable(gap.to_string()))
+}
+
+/// Reads with ever wider margins until there is a cut. `is_worth_more` judges the doubt that a margin has left.
+pub(super) fn until_cut<'a>(
+    groups: &Groups<'_>,
+    read: impl Fn(i64) -> Result<Evidence<'a>, Doubt>,
+    is_worth_more: fn(&Doubt, i64) -> bool,
+) -> Result<Cut, Doubt> {
+    let mut last = Doubt::TooMany;
+    for margin in MARGINS {
+        let evidence = match read(margin) {
+            Err(Doubt::TooMany) => break,
+            evidence => evidence?,
+        };
+        match rules::find(&evidence, groups) {
+            Err(doubt) if is_worth_more(&doubt, margin) => last = doubt,
+            result => return result,
+        }
+    }
+    Err(last)
 }
 
 impl<'a> Reading<'a> {

@@ -19,6 +19,8 @@ type Ends = BTreeMap<TopicPartition, Offset>;
 
 /// The logs and the groups as a backup or a set of disks has them.
 struct Case {
+    /// Only logs with deleted records have a start.
+    starts: Ends,
     ends: Ends,
     groups: BTreeMap<String, Commits>,
     evidence: Evidence<'static>,
@@ -148,7 +150,7 @@ impl Model {
             evidence.trails.insert(name.clone(), Cow::Owned(trail));
         }
         evidence.leaders.extend(self.leaders.clone());
-        Case { ends, groups: self.groups(&groups), evidence }
+        Case { starts: Ends::new(), ends, groups: self.groups(&groups), evidence }
     }
 
     /// Each log ends at another time. The logs are read from `2 * MAX_SKEW_MS` before the horizon on, as by `disks`.
@@ -170,7 +172,7 @@ impl Model {
                     .insert(name.partition, self.journal(name, start..*end, 0, offset_at(name, horizon)));
                 continue;
             } else if name.topic == OFFSETS_TOPIC {
-                evidence.commits.insert(name.partition, self.commit_log(name, start..*end, *end));
+                evidence.commits.insert(name.partition, self.commit_log(name, Offset(0)..*end, *end));
                 trail = Trail::new(start, Earlier::Unread);
             }
             self.extend_trail(&mut trail, name, start);
@@ -179,7 +181,30 @@ impl Model {
             self.extend_trail(&mut trail, name, *end);
             evidence.trails.insert(name.clone(), Cow::Owned(trail));
         }
-        Case { groups: self.groups(&ends), ends, evidence }
+        Case { starts: Ends::new(), groups: self.groups(&ends), ends, evidence }
+    }
+
+    /// Takes recent markers out of some trails: an application purges its input, or the cleaner leaves a hole after them.
+    fn remove_markers(&mut self, case: &mut Case) {
+        for (name, end) in case.ends.iter().filter(|(name, _)| is_saved(&name.topic)) {
+            let read = self.commit(name, case.ends[&home_of(name)]).unwrap_or_default().min(*end);
+            let mut trail = Trail::default();
+            match self.random.u8(..6) {
+                0 => {
+                    let start = Offset(self.random.i64(0..=2 * read.0)).min(read);
+                    trail = Trail::new(start, Earlier::Finished);
+                    case.starts.insert(name.clone(), start);
+                }
+                1 if self.committed(name, *end).1 == *end => {
+                    self.extend_trail(&mut trail, name, *end);
+                    trail.offsets.end = end.plus(-1);
+                    trail.reach(*end);
+                }
+                _ => continue,
+            }
+            self.extend_trail(&mut trail, name, *end);
+            case.evidence.trails.insert(name.clone(), Cow::Owned(trail));
+        }
     }
 
     /// Returns the first promise that the saved logs break under a cut. All that was committed at the tick `sure` must stay.
@@ -202,6 +227,10 @@ impl Model {
                 let is_shown = is_committed && first.is_none_or(|first| event.offset < *first);
                 if is_committed && !is_shown && entry.tick < sure {
                     return Err("an old record is left out");
+                }
+                let is_deleted = case.starts.get(name).is_some_and(|start| event.offset < *start);
+                if is_deleted && is_shown && Some(event.offset) >= commit {
+                    return Err("a group goes on before its log");
                 }
                 transactions[usize::from(is_shown)].insert(entry.transaction);
                 consumed
@@ -228,10 +257,13 @@ impl Case {
     }
 }
 
+fn percent() -> u64 {
+    std::env::var("TOPICFS_TEST_PERCENT").map_or(10, |text| text.parse().unwrap()).max(10)
+}
+
 /// Asserts the law, and that doubt is not the usual answer. It is the only right one for some producers that work like a clock.
 fn check(new: impl Fn(u64) -> Model, take: fn(&mut Model) -> Case) {
-    let percent: u64 = std::env::var("TOPICFS_TEST_PERCENT").map_or(10, |text| text.parse().unwrap());
-    let seeds = 3 * percent.max(10);
+    let seeds = 3 * percent();
     let mut mended = 0;
     let mut doubtful = 0;
     for seed in 0..seeds {
@@ -263,6 +295,22 @@ fn a_cut_of_a_running_cluster_is_never_wrong_whatever_the_skew_of_the_clocks() {
 #[test]
 fn a_cut_of_disks_is_never_wrong_within_the_limit_of_the_clocks() {
     check(|seed| Model::new(seed, &[5, 1000, 3000], &[0, 2, 1000, MAX_SKEW_MS / 2 - 500]), Model::lose_disks);
+}
+
+#[test]
+fn a_cut_of_disks_is_never_wrong_after_purges_and_compaction() {
+    let mut checked = 0;
+    for seed in 0..10 * percent() {
+        let mut model = Model::new(seed, &[5, 3000], &[0, 1000]);
+        model.pass([0, 10, 200][seed as usize % 3]);
+        let mut case = model.lose_disks();
+        model.remove_markers(&mut case);
+        if let Some(cut) = case.cut() {
+            assert_eq!(model.judge(&case, &cut, 0), Ok(()), "seed {seed}: {cut:?}");
+            checked += usize::from(case.starts.values().any(|start| *start > Offset(0)));
+        }
+    }
+    assert!(checked > 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::clocks::Stamp;
 use crate::log::backup::topics::Log;
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
-use crate::units::{Offset, PartitionId, ProducerId};
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
 
 /// An offset for each partition of an internal topic.
 pub(in crate::jobs) type Positions = Arc<BTreeMap<PartitionId, Offset>>;
@@ -22,6 +22,8 @@ pub(in crate::jobs) struct Trail {
     pub(super) earlier: Earlier,
     /// Whether the cleaner has removed records, perhaps in favour of recent ones.
     pub(super) is_cleaned: bool,
+    /// The time of each producer's last marker, if compacted offsets have followed it.
+    pub(super) unlisted: BTreeMap<ProducerId, Timestamp>,
     /// The log had reached each offset before `__transaction_state` went beyond its positions.
     anchors: Vec<(Offset, Positions)>,
 }
@@ -76,7 +78,7 @@ impl Trail {
     pub(in crate::jobs) fn reach(&mut self, next: Offset) {
         if next > self.offsets.end {
             self.offsets = next..next;
-            self.markers.clear();
+            self.unlisted.extend(self.markers.drain(..).map(|marker| (marker.producer, marker.stamp.time)));
             self.is_cleaned = true;
         }
     }
@@ -95,6 +97,7 @@ impl Trail {
             self.open.entry(producer).or_insert(offset);
             return;
         }
+        self.unlisted.remove(&producer);
         self.markers.push_back(Marker {
             offset,
             producer,
@@ -124,6 +127,11 @@ impl Trail {
     /// Returns positions in `__transaction_state` from which on no transaction has its marker before the trail.
     pub(super) fn anchor(&self) -> Option<&Positions> {
         self.anchors.iter().find(|(offset, _)| *offset >= self.offsets.start).map(|(_, positions)| positions)
+    }
+
+    /// Returns the first offset that may have been written after the last anchor.
+    pub(super) fn recent_start(&self) -> Offset {
+        self.anchors.last().map_or(Offset(0), |(offset, _)| *offset)
     }
 
     /// Whether a transaction is open, or has ended since a time.

@@ -71,6 +71,7 @@ impl Restore<'_> {
         let is_whole = self.request.selection.is_whole() && self.request.renames.is_empty();
         if self.request.renames.is_empty()
             && self.request.to.is_none()
+            && self.request.only.is_none()
             && plan.topics.iter().all(|topic| topic.new_ids.is_empty())
         {
             let topics = if is_whole { "" } else { " TOPIC..." };

@@ -2,6 +2,7 @@
 
 use super::plan::{Plan, Restore};
 use crate::jobs::cut::disks;
+use crate::jobs::cut::verdict::Findings;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::change_commits;
 use crate::view::scope::Isolation;
@@ -28,35 +29,23 @@ impl Restore<'_> {
     }
 
     fn verdict(&self, plan: &Plan) -> Verdict {
-        let topics = plan.source_topics();
         if self.request.to.is_some() {
             Verdict::unknown("--to ends each partition by itself, and makes no consistent cut")
         } else if self.request.is_interim {
             Verdict::unknown("--interim ends each partition by itself")
         } else if plan.topics.iter().any(|topic| topic.source.isolation == Isolation::ReadUncommitted) {
             Verdict::unknown("isolation=read_uncommitted restores aborted and open transactions too")
-        } else if !plan.faults.is_empty() || !plan.unread.is_empty() {
-            Verdict::unknown("the source lacks records or groups")
-        } else if let Some(run) = self.source.source.backup() {
-            run.verdict(topics.into_iter())
-        } else if !plan.obstacles.is_empty() {
+        } else if !plan.obstacles.is_empty() && self.source.source.backup().is_none() {
             Verdict::unknown("the restore is refused")
-        } else if !plan.has_transactions() {
-            Verdict::consistent(None)
-        } else if self.request.cuts_disks {
-            Verdict::consistent(Some(disks::ASSUMPTION))
-        } else if !disks::are_dead(&self.source) {
-            Verdict::unknown(
-                "the source is running. Stop its applications before the last --resume, or restore from a backup",
-            )
         } else {
-            match disks::are_consistent(&self.source, &topics) {
-                Ok(true) => Verdict::consistent(Some(disks::ASSUMPTION)),
-                Ok(false) => Verdict::unknown(
-                    "the disks have only parts of the last transactions. --cut leaves these out, with all that depends on them",
-                ),
-                Err(doubt) => Verdict::unknown(doubt.to_string()),
-            }
+            let topics =
+                plan.topics.iter().map(|topic| (topic.source.topic.as_str(), topic.extent.has_transactions));
+            let findings = Findings {
+                has_transactions: topics.collect(),
+                has_faults: !plan.faults.is_empty() || !plan.unread.is_empty(),
+                is_cut: self.request.cuts_disks,
+            };
+            findings.verdict(&self.source)
         }
     }
 }

@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 
 use super::fillers::{Fillers, are_fillers};
 use super::plan::{CREW, Plan, Restore, TopicPlan};
-use crate::client::At;
+use crate::jobs::observer::path_of;
 use crate::log::append::load::Load;
 use crate::log::append::topic_producer::TopicProducer;
 use crate::reader::plan::count;
-use crate::units::{Offset, PartitionId};
+use crate::units::{Offset, PartitionId, TopicPartition};
 
 /// The most batches and bytes of a topic between two deletions. A broker takes some seconds for them.
 const STEP_BATCHES: u64 = 200;
@@ -22,16 +22,22 @@ const STEP_BYTES: u64 = 12 << 20;
 /// The offsets that each partition still has to use up.
 type Unfilled = BTreeMap<PartitionId, Range<Offset>>;
 
+#[derive(Debug, thiserror::Error)]
+#[error("others have written to {}, so its last fillers are not deleted. Stop these producers, and restore into a new topic", path_of(.0))]
+struct ForeignRecords(TopicPartition);
+
 impl Restore<'_> {
     pub(super) fn fill_topics(&self, plan: &Plan) -> anyhow::Result<()> {
         let topics = Vec::from_iter(
             plan.topics.iter().filter_map(|topic| Some((topic, topic.filling.fillers.as_ref()?))),
         );
         self.observer.begin("filling", topics.iter().map(|(topic, _)| topic.filling.count).sum());
-        let fill = |(topic, fillers): &(&TopicPlan, &Fillers)| {
-            self.fill(topic, fillers).with_context(|| {
-                format!("{} may have fillers until the same command with --resume has ended", topic.name)
-            })
+        let fill = |(topic, fillers): &(&TopicPlan, &Fillers)| match self.fill(topic, fillers) {
+            Err(error) if !error.is::<ForeignRecords>() => Err(error.context(format!(
+                "{} may have fillers until the same command with --resume has ended",
+                topic.name
+            ))),
+            result => result,
         };
         CREW.each(&topics, fill, |filled| filled)
     }
@@ -56,14 +62,19 @@ impl Restore<'_> {
             failure = stored.error.map(anyhow::Error::from);
             for (partition, part) in stored.partitions.into_iter().filter(|(_, part)| part.records > 0) {
                 let Range { start, .. } = unfilled.entry(partition).or_default();
-                *start = Offset(start.0.saturating_add_unsigned(part.records));
+                let name = topic.in_destination(partition);
+                let sent = *start..Offset(start.0.saturating_add_unsigned(part.records));
+                *start = sent.end;
                 self.observer.advance(part.records);
-                if part.end == Some(*start) {
-                    filled.push((topic.in_destination(partition), *start));
+                let is_ours = if part.is_end_assumed {
+                    are_fillers(cluster, &name, sent)?
                 } else {
-                    failure = Some(anyhow::anyhow!(
-                        "others have written to partition {partition}, so its last fillers are not deleted"
-                    ));
+                    part.end == Some(sent.end)
+                };
+                if is_ours {
+                    filled.push((name, *start));
+                } else {
+                    failure = Some(ForeignRecords(name).into());
                 }
             }
         }
@@ -73,10 +84,8 @@ impl Restore<'_> {
     fn unfilled(&self, topic: &TopicPlan) -> anyhow::Result<Unfilled> {
         let cluster = &self.remote.cluster;
         let names = Vec::from_iter(topic.filling.starts.keys().map(|id| topic.in_destination(*id)));
-        let [starts, ends] = [At::Start, At::End].map(|at| cluster.offsets(&names, at));
         let mut unfilled = Unfilled::new();
-        for (name, (start, end)) in names.iter().zip(starts.into_iter().zip(ends)) {
-            let [start, end] = [start?, end?].map(|found| found.map_or(Offset(0), |(offset, _)| offset));
+        for (name, Range { start, end }) in names.iter().zip(cluster.offset_ranges(&names)?) {
             let goal = topic.filling.starts[&name.partition];
             ensure!(
                 end <= goal && are_fillers(cluster, name, start..end)?,

@@ -2,22 +2,72 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 
 use super::offsets::NewCommits;
-use super::plan::{CREW, Plan};
+use super::plan::{CREW, Plan, Restore};
+use super::survey::Lane;
+use crate::jobs::compare::{Compared, compare};
+use crate::jobs::observer::counted;
+
+const NEED: &str = "--only groups needs the files that `topicfs salvage --flatten` makes of the same source, with the same choice of --cut \
+    and -o nocut, and no other records";
+
+impl Restore<'_> {
+    /// Files with another cut have the same ends, but the groups' offsets don't belong to them.
+    pub(super) fn compare_moved_records(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
+        if !plan.obstacles.is_empty() {
+            return Ok(());
+        }
+        let tree = self.present.source.tree();
+        let mut pairs = Vec::new();
+        for lane in lanes {
+            let name = plan.topics[lane.topic].in_destination(lane.partition());
+            let moved = tree
+                .partition(&name.topic, &name.partition.to_string())
+                .with_context(|| format!("{name} can't be read"))?;
+            let views = self.present.views_of_all([&**moved].into_iter())?;
+            pairs.extend(views.into_iter().map(|view| [lane.plan.snapshot.view().clone(), view]));
+        }
+        let mut results = BTreeMap::<_, Vec<_>>::new();
+        for (lane, compared) in
+            lanes.iter().zip(compare([&self.source, &self.present], &pairs, self.observer)?)
+        {
+            plan.unread.extend(compared.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
+            results.entry(lane.topic).or_default().push((lane.partition(), compared));
+        }
+        plan.check_topics(CREW, &|index, topic| {
+            let mut deleted = 0;
+            for (partition, Compared { difference, removed: [_, removed], .. }) in
+                results.get(&index).into_iter().flatten()
+            {
+                if let Some(offset) = difference.iter().flatten().flatten().min() {
+                    bail!("partition {partition} differs from the source at offset {offset}. {NEED}");
+                }
+                deleted += removed.retention;
+            }
+            if deleted > 0 {
+                self.observer.warn(format!(
+                    "{}: retention has deleted {} of the files",
+                    topic.name,
+                    counted(deleted, "record")
+                ));
+            }
+            Ok(())
+        });
+        Ok(())
+    }
+}
 
 impl Plan {
     /// A partition with another end has no files, or those of another run.
-    pub(super) fn check_moved_files(&mut self) {
+    pub(super) fn check_moved_ends(&mut self) {
         self.check_topics(CREW, &|_, topic| {
-            topic.extent.has_transactions = true;
             for (partition, old) in &topic.extent.ranges {
                 let end = topic.progress.present.get(partition).map(|offsets| offsets.end);
                 ensure!(
                     end == Some(old.end),
-                    "partition {partition} {}, and the source ends at offset {}. --only groups needs the files that \
-                     `topicfs salvage --flatten` makes of the same source, and no other records",
+                    "partition {partition} {}, and the source ends at offset {}. {NEED}",
                     end.map_or_else(|| "doesn't exist".to_owned(), |end| format!("ends at offset {end}")),
                     old.end
                 );

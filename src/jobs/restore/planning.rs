@@ -66,8 +66,11 @@ impl<'a> Restore<'a> {
         let lanes = self.survey(&mut plan)?;
         self.plan_schemas(&mut plan)?;
         if self.request.only == Some(Stage::Groups) {
-            plan.check_moved_files();
+            plan.check_moved_ends();
+            self.plan_records(&mut plan, &lanes)?;
+            self.compare_moved_records(&mut plan, &lanes)?;
         } else {
+            self.find_progress(&mut plan, &lanes)?;
             self.plan_records(&mut plan, &lanes)?;
         }
         self.warn_of_weakening(&mut plan);
@@ -80,7 +83,6 @@ impl<'a> Restore<'a> {
     }
 
     fn plan_records(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
-        self.find_progress(plan, lanes)?;
         let scans = self.scan(plan, lanes, TopicPlan::rest)?;
         let rescans = self.scan(plan, lanes, |topic, partition| {
             if topic.is_judged_anew() { topic.extent.ranges[&partition].clone() } else { Default::default() }
@@ -89,7 +91,7 @@ impl<'a> Restore<'a> {
             let own = &scans[index];
             topic.extent.cut_records = own.values().map(|scan| scan.cut_records).sum();
             topic.extent.has_transactions =
-                topic.progress.has_records() || own.values().any(|scan| scan.has_transactions);
+                topic.progress.state.records() > 0 || own.values().any(|scan| scan.has_transactions);
             if self.request.only.is_none() {
                 self.plan_fillers(topic, own)?;
                 topic.extent.is_moved = own.iter().any(|(partition, scan)| {

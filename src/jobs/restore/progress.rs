@@ -10,7 +10,7 @@ use anyhow::{Context as _, bail, ensure};
 use super::configs::changes;
 use super::plan::{CREW, Plan, Restore, TopicPlan};
 use super::survey::Lane;
-use crate::client::{At, ClientError};
+use crate::client::ClientError;
 use crate::jobs::backup::streams::is_purged;
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::copy::continuity::check_not_truncated;
@@ -38,12 +38,10 @@ impl Restore<'_> {
             topic.progress.saved =
                 saved.filter(|saved| saved.destination_id == present.id.map(|id| id.to_string()));
         }
-        let [starts, ends] = [At::Start, At::End].map(|at| cluster.offsets(&partitions, at));
-        for ((owner, name), (start, end)) in
-            owners.into_iter().zip(partitions).zip(starts.into_iter().zip(ends))
+        for ((owner, name), offsets) in
+            owners.into_iter().zip(&partitions).zip(cluster.offset_ranges(&partitions)?)
         {
-            let [start, end] = [start?, end?].map(|found| found.map_or(Offset(0), |(offset, _)| offset));
-            plan.topics[owner].progress.present.insert(name.partition, start..end);
+            plan.topics[owner].progress.present.insert(name.partition, offsets);
         }
         Ok(())
     }

@@ -180,7 +180,7 @@ impl TopicPlan {
         let present = Cleanup::new(|name| {
             target.present.get(name).or_else(|| target.defaults.get(name)).map(String::as_str)
         });
-        progress.has_records() && present != target.cleanup()
+        progress.has_records() && progress.state.records() > 0 && present != target.cleanup()
     }
 }
 

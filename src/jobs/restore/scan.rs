@@ -351,11 +351,11 @@ impl Work for Scanning {
         let InBatch { lane, reader, batch, .. } = input;
         let (rules, outcomes) = &self.0[lane];
         let header = &batch.header;
-        if let Some(producer) = header.producer_id.filter(|_| header.is_transactional && !header.is_control) {
-            scan.has_transactions = true;
-            if outcomes.as_ref().is_some_and(|outcomes| outcomes.is_cut(producer, header.first_known())) {
-                scan.cut_records += u64::from(header.record_count.unwrap_or(0));
-            }
+        scan.has_transactions |= header.is_transactional;
+        if let Some(producer) = header.producer_id.filter(|_| header.is_transactional && !header.is_control)
+            && outcomes.as_ref().is_some_and(|outcomes| outcomes.is_cut(producer, header.first_known()))
+        {
+            scan.cut_records += u64::from(header.record_count.unwrap_or(0));
         }
         let codec = rules.codec_for(batch.header.codec);
         let before = scan.records();

@@ -49,6 +49,8 @@ pub(crate) struct StoredPart {
     pub(crate) in_doubt: u64,
     /// The offset after the last stored record, if it is known.
     pub(crate) end: Option<Offset>,
+    /// Whether `end` is only counted, since a broker has confirmed the last batch without its offset.
+    pub(crate) is_end_assumed: bool,
 }
 
 /// Puts records into the batches of a load, and compresses these on all cores.

@@ -285,7 +285,8 @@ impl TopicProducer {
         }
         sequence.end = first.or(sequence.end).map(|first| first.plus(i64::from(batch.count)));
         (sequence.next, sequence.is_confirmed) = (after(sequence.next, count(&batch)), true);
-        let StoredPart { records, in_doubt, end } = pending.stored;
+        let StoredPart { records, in_doubt, end, is_end_assumed } = pending.stored;
+        *is_end_assumed = first.is_none();
         (*records, *in_doubt, *end) =
             (*records + count(&batch), in_doubt.saturating_sub(count(&batch)), sequence.end);
         Ok(())

@@ -127,6 +127,16 @@ impl Verdict {
     }
 }
 
+impl std::fmt::Display for Verdict {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Consistent { assumption: Some(condition) } => write!(f, "consistent, if {condition}"),
+            Self::Consistent { assumption: None } => f.write_str("consistent"),
+            Self::Unknown { reason } => write!(f, "unknown: {reason}"),
+        }
+    }
+}
+
 impl Default for Verdict {
     fn default() -> Self {
         Self::unknown("an earlier release has taken the run")

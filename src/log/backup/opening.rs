@@ -1,5 +1,6 @@
 //! Chooses the run that a reader wants, and finds its segments.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use crate::log::LogError;
@@ -33,6 +34,8 @@ pub(crate) struct OpenRun {
     pub(crate) holder: Run,
     pub(crate) topics: Topics,
     wanted: Wanted,
+    /// The first warning about the history of each topic. The newest run's cut knows nothing of such older records.
+    doubts: BTreeMap<String, String>,
     /// The topics of the oldest kept run, if they can be read.
     oldest: OnceLock<Option<Topics>>,
     way_out: OnceLock<String>,
@@ -65,8 +68,22 @@ impl OpenRun {
         };
         let (holder, topics, logs) = read.map_err(|error| with_way_out(&runs, error))?;
         let stamp = stamp.unwrap_or_else(|| holder.stamp());
+        let doubts = logs
+            .warnings
+            .iter()
+            .filter_map(|(topic, all)| Some((topic.clone(), all.first()?.clone())))
+            .collect();
         Ok((
-            Self { runs, stamp, holder, topics, wanted, oldest: OnceLock::new(), way_out: OnceLock::new() },
+            Self {
+                runs,
+                stamp,
+                holder,
+                topics,
+                wanted,
+                doubts,
+                oldest: OnceLock::new(),
+                way_out: OnceLock::new(),
+            },
             logs,
         ))
     }
@@ -88,16 +105,15 @@ impl OpenRun {
 
     /// Returns the verdict on these topics together.
     pub(crate) fn verdict<'a>(&self, mut topics: impl Iterator<Item = &'a str>) -> Verdict {
-        let is_older = |name: &&str| {
-            self.stamp != self.holder.stamp()
-                || self.topics.current.get(*name).is_some_and(|topic| topic.taken_by.is_some())
-        };
-        match topics.find(is_older) {
-            Some(name) => {
-                Verdict::unknown(format!("{name} is of an earlier run than {}", self.holder.number))
+        let doubt = |name: &str| {
+            let is_older = self.stamp != self.holder.stamp()
+                || self.topics.current.get(name).is_some_and(|topic| topic.taken_by.is_some());
+            if is_older {
+                return Some(format!("{name} is of an earlier run than {}", self.holder.number));
             }
-            None => self.holder.summary.transactions.clone(),
-        }
+            self.doubts.get(name).map(|warning| format!("{name}: {warning}"))
+        };
+        topics.find_map(doubt).map_or_else(|| self.holder.summary.transactions.clone(), Verdict::unknown)
     }
 
     /// Returns the name under which it is shown in its backup.

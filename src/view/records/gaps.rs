@@ -87,6 +87,17 @@ impl Snapshot {
         Ok(is_near && self.first_at(Timestamp(0))?.is_none_or(|first| offset <= first))
     }
 
+    /// Warns if the offsets before `limit` go past records that a cut hides. A reader who remembers an offset would never get those.
+    pub(crate) fn passed_cut(&self, limit: Offset) -> Result<Option<Gap>, LogError> {
+        const TEXT: &str = "the run's cut hides unfinished transactions, which a later run may have at offsets before this end. \
+            To go on from here later, use --bookmark or -o nocut";
+        let Some(first) = self.transactions().and_then(|outcomes| outcomes.first_of_cut()) else {
+            return Ok(None);
+        };
+        let is_passed = first < self.end()?.min(limit);
+        Ok(is_passed.then(|| Gap::at(self.partition.name.topic.as_ref(), Cause::Unexplained, TEXT)))
+    }
+
     /// Returns the gaps that are known before reading.
     pub(crate) fn gaps_before(&self, wanted: &Range<Offset>) -> Result<Vec<Gap>, LogError> {
         let partition = &self.partition;

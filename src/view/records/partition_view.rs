@@ -67,6 +67,12 @@ impl PartitionView {
         }
     }
 
+    /// Returns a view for reading batches, which also has those before the log start offset that are still on disk.
+    pub(crate) fn with_deleted_records(&self) -> Self {
+        let scope = Scope { from_first_segment: true, ..self.scope };
+        Self::new(self.partition.clone(), scope, Rendering::default(), self.shared.clone())
+    }
+
     /// Loads the schemas for a format. This may wait for a registry, so the caller must hold no permit, and no lock that other formats need.
     pub(in crate::view) fn prepare(
         &self,
