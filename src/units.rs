@@ -3,6 +3,7 @@
 //!
 //! This layer does no I/O and knows nothing about Kafka's file formats.
 
+pub(crate) mod duration;
 pub mod printable;
 
 use std::fmt;

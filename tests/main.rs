@@ -23,6 +23,7 @@ mod engines;
 mod first_reads;
 mod formats;
 mod gaps;
+mod habits;
 mod harness;
 mod inspect;
 mod metadata;

@@ -24,6 +24,7 @@ use crate::units::printable::Printable;
 use crate::units::{PartitionId, TopicPartition};
 use crate::view::find::newest::newest_keys;
 use crate::view::lines::LineFormat;
+use crate::view::lines::error::LineError;
 use crate::view::lines::reader::LineOptions;
 use crate::view::lines::writer::{LineWriter, WriteError};
 
@@ -51,6 +52,7 @@ struct Target<'a> {
 pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     let (source, config) = args.options.load_for(&args.source)?;
     let target = Target::parse(&args.partition)?;
+    let format = input_format(args, &target)?;
     config.options.check_schemas()?;
     let summary = own::destination(&source, &config, own::lock_and_recover)?.close_after(|destination| {
         create_if_missing(destination, &target, args)?;
@@ -59,10 +61,11 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
             key: args.key.clone().map(String::into_bytes),
             headers: args.headers.clone(),
             ignores_times: args.timestamp.is_some(),
+            key_separator: args.key_separator.clone().unwrap_or_default().into_bytes(),
+            is_strict: args.strict,
             ..line_options(&config.options, target.topic, &configs)
         };
         let reading = LazySource::new(&source, &config);
-        let format = if args.tombstone { LineFormat::Jsonl } else { target.format };
         let writer = LineWriter::new(format, open(destination, &reading, &target, args, &configs)?);
         let mut writer = writer.with_options(options).with_encoder(encoder(reading, target.topic));
         match args.tombstone {
@@ -72,6 +75,23 @@ pub fn run(args: &AppendArgs) -> anyhow::Result<ExitCode> {
     })?;
     eprintln!("{summary}");
     Ok(ExitCode::SUCCESS)
+}
+
+fn input_format(args: &AppendArgs, target: &Target<'_>) -> anyhow::Result<LineFormat> {
+    let of_flags = args
+        .input
+        .as_ref()
+        .map(|_| LineFormat::Json)
+        .or(args.key_separator.as_ref().map(|_| LineFormat::Keyed));
+    match (of_flags, target.format) {
+        _ if args.tombstone => Ok(LineFormat::Jsonl),
+        (None, format) | (Some(format), LineFormat::Text) => Ok(format),
+        (Some(LineFormat::Json), LineFormat::Jsonl) => Ok(LineFormat::Jsonl),
+        _ => bail!(
+            "{}: the file has a format of its own; with -K and --input, name only the topic or the partition",
+            args.partition
+        ),
+    }
 }
 
 fn encoder(reading: Arc<LazySource>, topic: &str) -> Encoder {
@@ -292,6 +312,15 @@ fn warn(writer: &mut LineWriter) {
 fn refused(writer: &LineWriter, error: &WriteError) -> anyhow::Error {
     match error {
         WriteError::Partly { .. } => anyhow!("line {}: {error}", writer.next_line()),
+        WriteError::Line {
+            error: LineError::ColumnCount { got: 1, .. } | LineError::UnknownEscape { .. },
+            ..
+        } => {
+            anyhow!(
+                "{}. `topicfs append -K SEPARATOR SOURCE TOPIC` takes keys and values without escapes",
+                stopped(writer, error)
+            )
+        }
         _ => stopped(writer, error),
     }
 }

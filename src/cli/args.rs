@@ -6,6 +6,7 @@ mod choice;
 mod examples;
 mod grep;
 mod groups;
+mod head;
 pub(super) mod overview;
 mod replicas;
 mod shared;
@@ -33,6 +34,7 @@ pub use grep::GrepArgs;
 pub(crate) use grep::RecordPart;
 pub use groups::GroupsArgs;
 pub(crate) use groups::ResetArgs;
+pub use head::HeadArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
 pub use shared::{OptionArgs, ReportFormat};
 pub(crate) use splits::ProgramArgs;
@@ -72,6 +74,8 @@ pub enum Command {
     Ls(LsArgs),
     /// Print topics or files without mounting
     Cat(CatArgs),
+    /// Print the first records of topics without mounting
+    Head(HeadArgs),
     /// Print or follow the end of topics or files without mounting
     Tail(TailArgs),
     /// Search the keys, values and headers of all topics
@@ -232,9 +236,12 @@ pub struct LsArgs {
 pub struct CatArgs {
     /// As for `mount`
     pub source: String,
-    /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
+    /// Topics, partitions, or paths as in a mount; also patterns such as 'orders/*/log'
     #[arg(required_unless_present = "split")]
     pub paths: Vec<String>,
+    /// Print only the number of the records
+    #[arg(long, conflicts_with_all = ["format", "json", "pretty", "bookmark"])]
+    pub(crate) count: bool,
     /// The flags that choose and show records.
     #[command(flatten)]
     pub(crate) print: PrintArgs,
@@ -253,10 +260,10 @@ pub struct TailArgs {
     // In `tail -5 SOURCE PATH`, the number is parsed as the source. The command sorts that out.
     #[arg(value_name = "SOURCE", allow_negative_numbers = true)]
     pub source: String,
-    /// Topics, or paths as in a mount; also patterns such as 'orders/*/log'
+    /// Topics, partitions, or paths as in a mount; also patterns such as 'orders/*/log'
     #[arg(required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
-    /// Print the last N lines; +N prints all lines from the Nth on. With flags that choose records, it counts these. After --from or --bookmark, the default is all
+    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that choose records, it counts records. After --from or --bookmark, the default is all
     #[arg(short = 'n', long, value_name = "[+]N", default_value = "10", allow_negative_numbers = true)]
     #[arg(default_value_ifs = [("from", ArgPredicate::IsPresent, "+1"), ("bookmark", ArgPredicate::IsPresent, "+1")])]
     pub lines: Lines,
@@ -318,8 +325,17 @@ pub struct ManifestArgs {
     #[arg(required = true, value_name = "SOURCE")]
     pub sources: Vec<String>,
     /// How each file is printed
-    #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
+    #[arg(
+        long,
+        value_enum,
+        value_name = "FORMAT",
+        default_value = "text",
+        default_value_if("json", "true", "json")
+    )]
     pub format: ManifestFormat,
+    /// The same as --format json
+    #[arg(long, conflicts_with = "format")]
+    pub json: bool,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -361,8 +377,11 @@ pub struct SalvageArgs {
     #[arg(long, requires = "flatten")]
     pub cut: bool,
     /// How the report is printed
-    #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
+    #[arg(long, value_enum, default_value_t = ReportFormat::Text, default_value_if("json", "true", "json"))]
     pub format: ReportFormat,
+    /// The same as --format json
+    #[arg(long, conflicts_with = "format")]
+    pub json: bool,
     /// Options as after `mount -o`, such as follow_symlinks, max_batch_bytes, s3.endpoint and tiered_key
     #[arg(long = "option", value_name = "OPT,..")]
     pub options: Vec<String>,
@@ -379,8 +398,11 @@ pub struct VerifyArgs {
     #[arg(required = true)]
     pub sources: Vec<String>,
     /// How problems are printed, one per line
-    #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
+    #[arg(long, value_enum, default_value_t = ReportFormat::Text, default_value_if("json", "true", "json"))]
     pub format: ReportFormat,
+    /// The same as --format json
+    #[arg(long, conflicts_with = "format")]
+    pub json: bool,
     /// Print only problems: no notes, no summary, no progress
     #[arg(short = 'q', long)]
     pub quiet: bool,

@@ -31,8 +31,8 @@ pub(super) fn print(
     // No row may wait for later ones, or behind a bookmark.
     let flushes = request.follows || has_bookmark;
     let mut sink = |_, rows: &[u8]| out.add(rows).and_then(|()| if flushes { out.flush() } else { Ok(()) });
-    let is_whole = stream::run(fs, &Request { types: Some(&types), ..*request }, lanes, bookmark, &mut sink)?;
-    let is_whole = report_filter(request.condition) && is_whole;
+    let outcome = stream::run(fs, &Request { types: Some(&types), ..*request }, lanes, bookmark, &mut sink)?;
+    let is_whole = report_filter(request.condition) && outcome.is_whole;
     // The bookmark has moved past these rows, so a reader that refused them would never get them.
     if is_whole || has_bookmark {
         out.finish()?;

@@ -4,14 +4,14 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
-use super::paths::{existing_paths, file_to_print, report_invalid_path};
+use super::paths::{file_to_print, paths_to_print, report_invalid_path};
 use super::pretty::Look;
 use super::stream::Stream;
 use super::{mount, output};
 use crate::fs::names::walk::{ReadError, are_apart};
-use crate::jobs::stream::Start;
 use crate::log::source::on_demand::Reads;
 use crate::units::printable::Printable;
+use crate::view::formats::format::Format;
 
 /// Runs `topicfs cat`. The output is the same as through a mount. If a path can't be read, the command
 /// reports it and continues with the next one.
@@ -19,24 +19,27 @@ use crate::units::printable::Printable;
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
-    let CatArgs { source, paths, print, program, options } = args;
+    let CatArgs { source, paths, count, print, program, options } = args;
     let (source, config) = print.load(options, source)?;
     output::widen_pipe();
-    if print.narrows()
+    if *count
+        || print.narrows()
         || print.is_arrow(&config.options.formats)
         || program.split.is_some()
         || program.types.is_some()
     {
-        let paths = paths.iter().collect();
-        let start = Start::After(0);
-        return Stream { source: &source, paths, print, program, start, follows: false, has_titles: false }
-            .run(config);
+        return Stream {
+            only_counts: *count,
+            ..Stream::new(&source, paths.iter().collect(), print, program)
+        }
+        .run(config);
     }
     let fs = mount::open(&source, &config)?;
     let (look, mut code, mut hint) = (Look::of(print), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();
+    let mut has_header = false;
     for (index, pattern) in paths.iter().enumerate() {
-        let matches = existing_paths(&fs, pattern, &mut code);
+        let matches = paths_to_print(&fs, pattern, &mut code);
         let is_last_read = are_apart(&matches, &paths[index + 1..]);
         for found in matches {
             let Some(file) = file_to_print(&fs, &found, print, &mut code) else { continue };
@@ -47,9 +50,13 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
                 output::end_with_reader()?;
             }
             let (mut is_empty, mut out) = (true, look.output(&fs.options));
+            let header =
+                if has_header && print.is_one_table(fs.formats()) { Format::Csv.header() } else { b"" };
             let read = fs.read_whole(&file.node, |piece| {
+                let rows = piece.strip_prefix(header).filter(|_| is_empty).unwrap_or(piece);
                 is_empty &= piece.is_empty();
-                out.write_all(piece)
+                has_header |= !is_empty;
+                out.write_all(rows)
             });
             fs.source.expect_reads(Reads::Repeated);
             match read {

@@ -13,11 +13,16 @@ use crate::fs::names::grammar::ViewName;
 use crate::fs::options::{OnDamage, Options};
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::reader::bounds::Bounds;
-use crate::view::condition::{Condition, MissingSchemas};
+use crate::view::condition::{Condition, MissingSchemas, Variable};
 use crate::view::formats::format::{Format, Formats};
+use crate::view::formats::template::Template;
 use crate::view::scope::Isolation;
 
 const ARROW: &str = "arrow";
+/// The name of the format that `--format` spells out.
+const TYPED_FORMAT: &str = "format-string";
+pub(super) const PARQUET_ADVICE: &str = "Parquet is made of Arrow: `topicfs cat --format arrow --decoded SOURCE TOPIC | python3 -c \
+    'import sys, pyarrow.ipc as i, pyarrow.parquet as p; p.write_table(i.open_stream(sys.stdin.buffer).read_all(), sys.argv[1])' out.parquet`";
 /// How often a command without an end looks at its filter, and how long it stays silent after a failure.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const FAILURE_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,8 +36,25 @@ impl ChoiceArgs {
             // The newline ends a comment.
             several => Some(format!("({}\n)", several.join("\n) and ("))),
         };
-        let condition = Condition::new(self.key.clone(), filter.as_deref(), missing_schemas);
-        condition.map(Arc::new).with_context(|| format!("--where '{:.200}'", filter.unwrap_or_default()))
+        let text = filter.as_deref().unwrap_or_default();
+        let condition =
+            Condition::new(self.key.clone(), filter.as_deref(), self.variables()?, missing_schemas);
+        condition.map(Arc::new).map_err(|error| {
+            let advice = error.advice(text).map(|advice| format!("; {advice}")).unwrap_or_default();
+            anyhow!("--where '{text:.200}': {error}{advice}")
+        })
+    }
+
+    fn variables(&self) -> anyhow::Result<Vec<Variable>> {
+        let mut variables = Vec::new();
+        for [name, text] in self.text_variables.as_chunks().0 {
+            variables.push(Variable { name: format!("${name}"), json: serde_json::to_string(text)? });
+        }
+        for [name, json] in self.json_variables.as_chunks().0 {
+            serde_json::from_str::<serde_json::Value>(json).with_context(|| format!("--argjson {name}"))?;
+            variables.push(Variable { name: format!("${name}"), json: json.clone() });
+        }
+        Ok(variables)
     }
 }
 
@@ -61,6 +83,10 @@ impl PrintArgs {
         if self.pretty {
             config.options.topic.readable.get_or_insert(true);
         }
+        if let Some(text) = self.format.as_ref().filter(|text| text.contains('%')) {
+            let template = Template::parse(text).with_context(|| format!("--format '{text}'"))?;
+            Arc::make_mut(&mut config.options.formats).add(TYPED_FORMAT, template)?;
+        }
         self.format(&config.options.formats)?;
         Ok((source, config))
     }
@@ -84,12 +110,21 @@ impl PrintArgs {
         }
         let Some(name) = &self.format else { return Ok(self.pretty.then_some(Format::Jsonl)) };
         let unknown = || {
+            if name == "parquet" {
+                return anyhow!("--format {name}: {PARQUET_ADVICE}");
+            }
             anyhow!(
                 "--format {name}: expected one of {}, {ARROW}",
                 Vec::from_iter(formats.extensions()).join(", ")
             )
         };
-        formats.of_extension(name.trim_start_matches('.')).map(Some).ok_or_else(unknown)
+        let extension = if name.contains('%') { TYPED_FORMAT } else { name.trim_start_matches('.') };
+        formats.of_extension(extension).map(Some).ok_or_else(unknown)
+    }
+
+    /// Whether all files make one table, with one header and no titles.
+    pub(super) fn is_one_table(&self, formats: &Formats) -> bool {
+        matches!(self.format(formats), Ok(Some(Format::Csv)))
     }
 
     /// `purpose` has the command's own arguments.

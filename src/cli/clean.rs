@@ -5,13 +5,15 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use super::args::upkeep::CleanArgs;
+use super::named::Named;
 use super::own::Configs;
 use super::status::FOUND_WRONG;
-use super::{named, own, progress};
+use super::{own, progress};
 use crate::config::Config;
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
 use crate::log::append::owned::OwnedDirectory;
 use crate::log::append::written_down::{self, Checkpoints};
+use crate::log::pattern::has_wildcards;
 use crate::log::upkeep::removal;
 use crate::log::upkeep::work::{Job, UpkeepError};
 use crate::units::TopicPartition;
@@ -25,6 +27,13 @@ mod explained;
 /// If the command can't run.
 pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
+    if let Some(pattern) =
+        args.partitions.iter().find(|text| has_wildcards(text)).filter(|_| !args.dry_run && !args.execute)
+    {
+        anyhow::bail!(
+            "{pattern}: a pattern may match more than you mean; look at it with --dry-run, and then add --execute"
+        );
+    }
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &CleanArgs { source, ..args.clone() };
     let all_done = if args.dry_run { dry_run::run(args, &config)? } else { clean(args, &config)? };
@@ -34,6 +43,7 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
 /// Determines the policy for a partition, and whether it is certain enough to delete or compact records.
 fn due(
     args: &CleanArgs,
+    named: &Named,
     configs: &Configs<'_>,
     written: &Checkpoints,
     name: &TopicPartition,
@@ -41,24 +51,25 @@ fn due(
 ) -> Due {
     let metadata = if args.trust_metadata { Trust::Full } else { Trust::OfOneNode };
     let cluster = &configs.cluster.now();
-    let is_named = !args.partitions.is_empty() || has_own_policy(configs.options, &name.topic);
+    let is_named = named.spells(&name.topic) || has_own_policy(configs.options, &name.topic);
     let evidence = Evidence { name, directory, bounds: written.bounds(name), cluster, metadata, is_named };
     Due::new(configs.of(name), &evidence)
 }
 
 /// Deletes and compacts what is due. Returns false if a partition was skipped or failed.
 fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
+    let named = Named::new(&args.partitions)?.for_deleting();
     let owned = own::lock_and_recover(&args.source, config)?;
     let configs = Configs::new(&args.source, config);
     let mut all = Vec::new();
     for data in &owned {
         let written = Checkpoints::read(data.path());
-        for (name, directory) in selected_partitions(data.path(), args)? {
-            let due = due(args, &configs, &written, &name, &directory);
+        for (name, directory) in selected_partitions(data.path(), &named)? {
+            let due = due(args, &named, &configs, &written, &name, &directory);
             all.push(DuePartition::new(data, name, directory, due));
         }
     }
-    let checked = check(args, all.iter().map(|one| &one.name));
+    let checked = named.check(all.iter().map(|one| &one.name));
     let all_done = checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes);
     // Close the directories cleanly even after an error.
     owned.iter().try_for_each(OwnedDirectory::close)?;
@@ -93,12 +104,6 @@ fn clean_all(all: &[DuePartition<'_>], map_bytes: usize) -> bool {
     all_done
 }
 
-/// Checks that every partition in the arguments exists.
-fn check<'a>(args: &CleanArgs, found: impl Iterator<Item = &'a TopicPartition>) -> anyhow::Result<()> {
-    let found: Vec<String> = found.map(named::text).collect();
-    named::check(&args.partitions, &found.iter())
-}
-
 fn clean_one(job: &Job<'_>, map_bytes: usize) -> Result<(), UpkeepError> {
     let Job { name, policy, .. } = *job;
     // Without a policy, not even records below the log start offset are deleted, since that offset may belong to an old copy. But
@@ -128,8 +133,8 @@ fn clean_one(job: &Job<'_>, map_bytes: usize) -> Result<(), UpkeepError> {
 }
 
 /// The partitions of a data directory that the arguments select, with their directories.
-fn selected_partitions(data: &Path, args: &CleanArgs) -> anyhow::Result<Vec<(TopicPartition, PathBuf)>> {
+fn selected_partitions(data: &Path, named: &Named) -> anyhow::Result<Vec<(TopicPartition, PathBuf)>> {
     let mut partitions = written_down::current_partitions(data)?;
-    partitions.retain(|(name, _)| named::is_selected(&named::text(name), &args.partitions));
+    partitions.retain(|(name, _)| named.has(name));
     Ok(partitions)
 }

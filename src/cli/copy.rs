@@ -16,6 +16,7 @@ use crate::jobs::copy::request::Request;
 use crate::jobs::copy::source::Source;
 use crate::jobs::copy::state::{Place, State};
 use crate::jobs::destination::check_topic;
+use crate::log::pattern::has_wildcards;
 use crate::log::source::data_directories;
 
 /// Runs `topicfs copy`.
@@ -54,6 +55,11 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<Source> {
+    anyhow::ensure!(
+        !has_wildcards(&args.topic),
+        "{}: copy takes one topic; `topicfs restore` copies a pattern into a cluster, and `topicfs backup` into a directory",
+        args.topic
+    );
     let name = args.topic.contains('/').then(|| named::parse(&args.topic)).transpose()?;
     let (topic, partition) =
         name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));

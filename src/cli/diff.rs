@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
 use super::messages::counted;
-use super::named::{self, Partitions};
+use super::named::{Named, Partitions};
 use super::output::Stdout;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use super::{diff_records, progress};
@@ -33,14 +33,19 @@ const NAMES: [&str; 2] = ["A", "B"];
 /// # Errors
 /// If the command can't run.
 pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
+    let named = Named::new(&args.partitions)?;
     let sides = open_both(args)?;
     if args.ignore_offsets {
-        return diff_records::run(args, &sides.map(|(source, options)| opening::uncached(source, options)));
+        return diff_records::run(
+            args,
+            &named,
+            &sides.map(|(source, options)| opening::uncached(source, options)),
+        );
     }
     let sources = sides.map(|(source, _)| source);
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
-    let [a, b] = sources.each_ref().map(|source| partitions(source, &args.partitions));
-    named::check(&args.partitions, &a.keys().chain(b.keys()))?;
+    let [a, b] = sources.each_ref().map(|source| partitions(source, &named));
+    named.check(a.values().chain(b.values()).map(|partition| &partition.name))?;
     let is_one_partition =
         |source: &Catalog| source.has_local_files() && source.data_directories().next().is_none();
     let are_alone = sources.iter().all(is_one_partition) && a.len() == 1 && b.len() == 1;
@@ -118,14 +123,11 @@ type Pair<'a> = (String, [Option<&'a Partition>; 2]);
 /// The selected partitions of a source. If the source is a single partition directory, it is compared
 /// whatever its suffix is: `-future` is a copy that is being moved to another disk, `-delete` and `-stray`
 /// were set aside.
-fn partitions(source: &Catalog, selection: &[String]) -> Partitions {
+fn partitions(source: &Catalog, named: &Named) -> Partitions {
     if source.data_directories().next().is_some() {
-        return named::partitions(source, selection);
+        return named.partitions(source);
     }
-    let tree = source.tree();
-    let all = tree.topics.values().flatten();
-    let named = all.map(|partition| (named::text(&partition.name), partition.clone()));
-    named.filter(|(name, _)| named::is_selected(name, selection)).collect()
+    named.among(source.tree().topics.values().flatten())
 }
 
 /// Pairs the partitions of both sources by name.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::args::{DiffArgs, ReportFormat};
 use super::job::Interruption;
 use super::messages::{counted, result_bytes};
-use super::named::{self, Partitions};
+use super::named::{Named, Partitions};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::format::names::INTERNAL_TOPICS;
 use crate::fs::gaps;
@@ -22,16 +22,15 @@ use crate::jobs::selection::is_service_topic;
 use crate::log::gap::Gap;
 use crate::units::printable::escape_json;
 
-pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[Arc<Fs>; 2]) -> anyhow::Result<ExitCode> {
     let mut of_services = BTreeSet::new();
     let [a, b] = sources.each_ref().map(|fs| {
-        let mut all = named::partitions(&fs.source, &args.partitions);
+        let mut all = named.partitions(&fs.source);
         all.retain(|_, partition| {
             !args.partitions.is_empty() || !INTERNAL_TOPICS.contains(&partition.name.topic.as_str())
         });
         let topics = all.values().map(|partition| &partition.name.topic);
-        of_services
-            .extend(topics.filter(|topic| args.partitions.is_empty() && is_service_topic(topic)).cloned());
+        of_services.extend(topics.filter(|topic| !named.spells(topic) && is_service_topic(topic)).cloned());
         all.retain(|_, partition| !of_services.contains(&partition.name.topic));
         all
     });
@@ -39,7 +38,7 @@ pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<Exi
         let names = Vec::from_iter(of_services).join(", ");
         eprintln!("topicfs: a service's own topics are compared only if they are named: {names}");
     }
-    named::check(&args.partitions, &a.keys().chain(b.keys()))?;
+    named.check(a.values().chain(b.values()).map(|partition| &partition.name))?;
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
     if args.cut {
         let topics: BTreeSet<_> = a.values().map(|partition| partition.name.topic.as_str()).collect();
@@ -52,7 +51,7 @@ pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<Exi
     let compared =
         Interruption::default().observe(|observer| compare([&sources[0], &sources[1]], &pairs, observer))?;
     let mut code = 0;
-    let mut gaps = [source_gaps(&sources[0], &a, args), source_gaps(&sources[1], &b, args)].concat();
+    let mut gaps = [source_gaps(&sources[0], &a, named), source_gaps(&sources[1], &b, named)].concat();
     for (name, mut compared) in common.iter().zip(compared) {
         print(args.format, name, describe(&compared));
         code = code.max(compared.difference.map_or(0, |_| FOUND_WRONG));
@@ -73,10 +72,10 @@ pub(super) fn run(args: &DiffArgs, sources: &[Arc<Fs>; 2]) -> anyhow::Result<Exi
 }
 
 /// Returns the gaps that lie in none of the partitions.
-fn source_gaps(fs: &Fs, partitions: &Partitions, args: &DiffArgs) -> Vec<Gap> {
+fn source_gaps(fs: &Fs, partitions: &Partitions, named: &Named) -> Vec<Gap> {
     let call = fs.call();
     let tree = call.tree();
-    let is_whole = |topic: &str| named::is_selected(topic, &args.partitions);
+    let is_whole = |topic: &str| named.has_whole(topic);
     let topics: BTreeSet<_> =
         partitions.values().map(|one| &one.name.topic).filter(|topic| is_whole(topic)).collect();
     let of_topics = topics.into_iter().flat_map(|topic| gaps::of_topic(&call, topic));

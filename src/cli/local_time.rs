@@ -8,6 +8,7 @@ use jiff::tz::TimeZone;
 use crate::config::local_timezone;
 use crate::fs::names::grammar::ViewName;
 use crate::fs::names::time_names::{ByTime, Clock};
+use crate::fs::names::typed_times::argument;
 use crate::fs::options::Options;
 
 static NOTED: Once = Once::new();
@@ -34,7 +35,10 @@ fn note_name(options: &Options, topic: &str, name: &str) {
     }
     let Some(local) = local_timezone() else { return };
     let now = jiff::Timestamp::now();
-    let period = |zone| ByTime::parse(name, &Clock { now: now.to_zoned_datetime(zone) }, &options.formats);
+    let period = |zone| {
+        let clock = Clock { now: now.to_zoned_datetime(zone) };
+        (ByTime::parse(name, &clock, &options.formats), argument(name, &clock))
+    };
     if period(TimeZone::UTC) != period(local.clone()) {
         let own = local.iana_name().unwrap_or("your own timezone");
         NOTED.call_once(|| eprintln!("topicfs: {name} is taken as UTC; -o timezone=local takes it in {own}"));

@@ -8,9 +8,11 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context;
 use syslog::{Facility, Formatter3164, Logger, LoggerBackend};
-use tracing::Metadata;
+use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
+use tracing_subscriber::registry::LookupSpan;
 
 use crate::mount::sys;
 use crate::units::printable::Printable;
@@ -53,18 +55,54 @@ pub fn start(to: LogDestination, level: Option<Level>, usual: Level) -> anyhow::
     start_filtered(to, level, directives(usual))
 }
 
+/// Starts logging for a command other than a mount.
+pub(super) fn start_for_command(level: Option<Level>) -> anyhow::Result<()> {
+    start_with_warnings(level, directives(Level::Warn))
+}
+
 /// Starts logging for a command that names damage and undecoded records itself.
 pub(super) fn start_without_misses(level: Option<Level>) -> anyhow::Result<()> {
     let usual = directives(Level::Warn)
         + ",topicfs::view::records::damage=error,topicfs::log::gap=error,topicfs::decode::notes=error";
-    start_filtered(LogDestination::Stderr, level, usual)
+    start_with_warnings(level, usual)
 }
 
 /// Does some work before logging has started.
 pub(super) fn with_warnings_on_stderr<T>(work: impl FnOnce() -> T) -> T {
+    tracing::subscriber::with_default(warnings(&directives(Level::Warn)), work)
+}
+
+/// Only a user who asks for a log gets times and levels.
+fn start_with_warnings(level: Option<Level>, usual: String) -> anyhow::Result<()> {
+    if level.is_some() || std::env::var_os("RUST_LOG").is_some_and(|filter| !filter.is_empty()) {
+        return start_filtered(LogDestination::Stderr, level, usual);
+    }
+    // A second start (in tests) keeps the first destination.
+    let _ = tracing_subscriber::util::SubscriberInitExt::try_init(warnings(&usual));
+    Ok(())
+}
+
+fn warnings(filter: &str) -> impl Subscriber + Send + Sync + use<> {
     let lines =
-        tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_target(false).with_ansi(false);
-    tracing::subscriber::with_default(lines.with_writer(Printing(io::stderr)).finish(), work)
+        tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).event_format(CommandWarning);
+    lines.with_writer(Printing(io::stderr)).finish()
+}
+
+/// Gives the warnings of all layers the form of a command's own messages.
+struct CommandWarning;
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'static> FormatEvent<S, N>
+    for CommandWarning
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> std::fmt::Result {
+        writer.write_str("topicfs: ")?;
+        context.format_fields(writer, event)
+    }
 }
 
 fn start_filtered(to: LogDestination, level: Option<Level>, usual: String) -> anyhow::Result<()> {

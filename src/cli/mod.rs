@@ -8,7 +8,7 @@
 //! | [`args`] | defines the commands and options, with their help texts |
 //! | [`mount`] | `mount`, `umount`, and `mount.topicfs`, which mount(8) calls |
 //! | [`demo`] | `demo` |
-//! | [`ls`], [`cat`], [`tail`], [`index`] | work on the same files without a mount |
+//! | [`ls`], [`cat`], `head`, [`tail`], [`index`] | work on the same files without a mount |
 //! | `choice`, `stream` | obey the flags that choose and show records; `cat` and `tail` with these flags |
 //! | `arrow`, `splits` | print records in Arrow, and pieces of work, for other programs |
 //! | `topics` | lists topics, and describes one |
@@ -23,6 +23,7 @@
 //! | [`reindex`] | rebuilds indexes from logs |
 //! | [`diff`], `diff_records` | compare two copies of partitions, with or without their offsets |
 //! | [`truncate`] | truncates a log at an offset |
+//! | `habits` | turns the words of other tools into the line to type |
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
 //! | `own`, `named` | lock data directories for writing; select partitions by name |
 //! | [`dump`] | prints single files like kafka-dump-log |
@@ -72,6 +73,8 @@ pub mod documents;
 pub mod dump;
 mod grep;
 pub mod groups;
+mod habits;
+mod head;
 pub mod index;
 mod job;
 mod local_time;
@@ -106,7 +109,6 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, FromArgMatches, Parser};
 
-use crate::fs::names::grammar::find_name;
 use crate::fs::names::suggest::near;
 use crate::mount::sys::{self, ClosedPipe};
 use args::{Command, HelperArgs, TopicFs};
@@ -126,12 +128,16 @@ pub fn main() -> ExitCode {
     crate::log::archive::show_progress(progress::of_archive);
     let result = match helper_words(&words) {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
-        None => parse(words).map(|topicfs| dispatch(&topicfs)),
+        None => parse(&words).map(|topicfs| dispatch(&topicfs)),
     };
-    let result = result.unwrap_or_else(|error| Ok(usage(error)));
+    let advice =
+        || habits::advice(words.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect());
+    let result = result.unwrap_or_else(|error| Ok(usage(error, advice)));
     match (result, output::failure()) {
         (Ok(code), None) => code,
-        (Err(error), None) => fail(&with_causes(&error)),
+        (Err(error), None) => {
+            fail(&Vec::from_iter([with_causes(&error)].into_iter().chain(advice())).join("; "))
+        }
         (result, Some(unwritten)) => {
             // The command may have stopped because of the output, or for a reason of its own.
             let is_same = |error: &anyhow::Error| error.to_string() == unwritten.to_string();
@@ -143,7 +149,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn parse(words: Vec<OsString>) -> Result<TopicFs, clap::Error> {
+fn parse(words: &[OsString]) -> Result<TopicFs, clap::Error> {
     TopicFs::from_arg_matches(&args::overview::by_job(TopicFs::command()).try_get_matches_from(words)?)
 }
 
@@ -156,6 +162,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Topics(args) => prepare_reading(level).and_then(|()| topics::run(args)),
         Command::Ls(args) => prepare_reading(level).and_then(|()| ls::run(args)),
         Command::Cat(args) => prepare_reading(level).and_then(|()| cat::run(args)),
+        Command::Head(args) => prepare_reading(level).and_then(|()| head::run(args)),
         Command::Tail(args) => prepare_reading(level).and_then(|()| tail::run(args)),
         Command::Grep(args) => grep::run(args, level),
         Command::Splits(args) => prepare_reading(level).and_then(|()| splits::run(args)),
@@ -188,7 +195,7 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
 
 /// Starts logging for commands that print data. Only warnings and errors appear on stderr.
 fn prepare_reading(level: Option<logging::Level>) -> anyhow::Result<()> {
-    logging::start(logging::LogDestination::Stderr, level, logging::Level::Warn)
+    logging::start_for_command(level)
 }
 
 /// Like [`prepare_reading`], for commands that change files. They finish their work even if the reader of
@@ -218,7 +225,7 @@ fn fail(text: &str) -> ExitCode {
 }
 
 /// Prints the help or version text of clap, or its error on one line.
-fn usage(mut error: clap::Error) -> ExitCode {
+fn usage(mut error: clap::Error, advice: impl Fn() -> Option<String>) -> ExitCode {
     if !error.use_stderr() {
         print_help(&error.render());
         return ExitCode::SUCCESS;
@@ -228,28 +235,28 @@ fn usage(mut error: clap::Error) -> ExitCode {
         eprint!("{text}");
         return ExitCode::from(COULD_NOT_RUN);
     }
+    if let Some(advice) = advice() {
+        return fail(&format!(
+            "{}; {advice}",
+            text.lines().next().unwrap_or_default().trim_start_matches("error: ")
+        ));
+    }
+    // Few values look like a flag, so clap's tip for passing one would mislead.
+    let is_flag =
+        |word: &str| matches!(word.as_bytes(), [b'-', b'-', ..] | [b'-', b'a'..=b'z' | b'A'..=b'Z']);
+    if matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(word)) if is_flag(word)) {
+        error.insert(ContextKind::Suggested, ContextValue::None);
+    }
     suggest_command(&mut error);
     fail(&one_line_of_clap(&error.render().to_string()))
 }
 
 /// Replaces clap's guess at a mistyped command by the nearest one. For `cta`, clap would suggest `tail`.
 fn suggest_command(error: &mut clap::Error) {
-    /// The words of other Kafka tools, and our commands for their jobs.
-    const SYNONYMS: [(&str, &str); 9] = [
-        ("consume", "cat"),
-        ("read", "cat"),
-        ("produce", "append"),
-        ("send", "append"),
-        ("follow", "tail"),
-        ("list", "topics"),
-        ("describe", "topics"),
-        ("search", "grep"),
-        ("lag", "groups"),
-    ];
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return };
     let command = TopicFs::command();
     let names = command.get_subcommands().map(clap::Command::get_name);
-    let near = find_name(SYNONYMS, word).or_else(|| near(word, names));
+    let near = habits::command_for(word).or_else(|| near(word, names));
     let near = near.map_or(ContextValue::None, |near| ContextValue::Strings(vec![near.to_owned()]));
     error.insert(ContextKind::SuggestedSubcommand, near);
 }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 
-use crate::format::names::PartitionDir;
+use crate::format::names::{INTERNAL_TOPICS, PartitionDir};
 pub(super) use crate::jobs::observer::path_of as text;
 use crate::log::catalog::Catalog;
 use crate::log::partition::Partition;
+use crate::log::pattern::{Pattern, has_wildcards};
 use crate::units::TopicPartition;
 
 /// Partitions by name, as in `orders/0`.
@@ -24,38 +25,72 @@ pub(super) fn parse(text: &str) -> anyhow::Result<TopicPartition> {
     Ok(parsed.ok_or_else(|| anyhow!("{text:?}: expected TOPIC/PARTITION"))?.partition)
 }
 
-/// Returns the partitions of `source` that `selection` names, or all if it is empty. Leftovers such as
-/// `0.delete` are never included.
-pub(super) fn partitions(source: &Catalog, selection: &[String]) -> Partitions {
-    let tree = source.tree();
-    let all = tree.topics.values().flatten();
-    let in_use = all.filter(|partition| partition.label == partition.name.partition.to_string());
-    let named = in_use.map(|partition| (text(&partition.name), partition.clone()));
-    named.filter(|(name, _)| is_selected(name, selection)).collect()
+/// The names and patterns of a command. Without any, all partitions are selected.
+pub(super) struct Named {
+    patterns: Vec<Pattern>,
+    /// Whether an internal topic has to be written out.
+    is_for_deleting: bool,
 }
 
-/// Whether `selection` names a partition or its topic, or is empty.
-pub(super) fn is_selected(partition: &str, selection: &[String]) -> bool {
-    selection.is_empty() || selection.iter().any(|selection| is_named(partition, selection))
-}
-
-/// Checks that each name in `selection` has a partition.
-///
-/// # Errors
-/// If a name matches no partition. The first such name is reported.
-pub(super) fn check<'a>(
-    selection: &[String],
-    found: &(impl Iterator<Item = &'a String> + Clone),
-) -> anyhow::Result<()> {
-    let is_missing = |selection: &&String| !found.clone().any(|found| is_named(found, selection));
-    match selection.iter().find(is_missing) {
-        Some(missing) => Err(anyhow!("{missing}: there is no such partition")),
-        None => Ok(()),
+impl Named {
+    pub(super) fn new(texts: &[String]) -> anyhow::Result<Self> {
+        Ok(Self { patterns: Pattern::parse_all(texts)?, is_for_deleting: false })
     }
-}
 
-/// Whether `selection` is the name of a partition or of its topic.
-fn is_named(partition: &str, selection: &str) -> bool {
-    let selection = selection.trim_end_matches('/');
-    partition.strip_prefix(selection).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    pub(super) fn for_deleting(self) -> Self {
+        Self { is_for_deleting: true, ..self }
+    }
+
+    /// Leftovers such as `0.delete` are never included.
+    pub(super) fn partitions(&self, source: &Catalog) -> Partitions {
+        let tree = source.tree();
+        self.among(
+            tree.topics
+                .values()
+                .flatten()
+                .filter(|partition| partition.label == partition.name.partition.to_string()),
+        )
+    }
+
+    pub(super) fn among<'a>(&self, all: impl Iterator<Item = &'a Arc<Partition>>) -> Partitions {
+        all.filter(|partition| self.has(&partition.name))
+            .map(|partition| (text(&partition.name), partition.clone()))
+            .collect()
+    }
+
+    pub(super) fn has(&self, name: &TopicPartition) -> bool {
+        self.patterns.is_empty() || self.patterns.iter().any(|pattern| self.selects(pattern, name))
+    }
+
+    pub(super) fn has_whole(&self, topic: &str) -> bool {
+        self.patterns.is_empty()
+            || self.patterns.iter().any(|pattern| pattern.label().is_none() && pattern.selects_topic(topic))
+    }
+
+    /// Whether the user has written this name out.
+    pub(super) fn spells(&self, topic: &str) -> bool {
+        self.patterns.iter().any(|pattern| pattern.spells_topic(topic))
+    }
+
+    /// Fails for the first name or pattern that selects none of these partitions.
+    pub(super) fn check<'a>(
+        &self,
+        found: impl IntoIterator<Item = &'a TopicPartition>,
+    ) -> anyhow::Result<()> {
+        let found = Vec::from_iter(found);
+        for pattern in &self.patterns {
+            ensure!(
+                found.iter().any(|name| self.selects(pattern, name)),
+                "{}: there is no such partition",
+                pattern.text
+            );
+        }
+        Ok(())
+    }
+
+    fn selects(&self, pattern: &Pattern, TopicPartition { topic, partition }: &TopicPartition) -> bool {
+        let is_protected =
+            self.is_for_deleting && INTERNAL_TOPICS.contains(&topic.as_str()) && has_wildcards(&pattern.text);
+        pattern.selects_topic(topic) && pattern.matches_label(&partition.to_string()) && !is_protected
+    }
 }

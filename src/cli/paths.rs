@@ -1,19 +1,113 @@
 //! Finds the files that the command line names, and reports invalid paths.
 
+use std::collections::HashSet;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 
 use super::args::PrintArgs;
+use super::choice::PARQUET_ADVICE;
 use super::local_time;
-use super::status::{COULD_NOT_RUN, FOUND_WRONG, report_path_error};
+use super::status::{COULD_NOT_RUN, FOUND_WRONG, missing_path, report_path_error};
 use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::walk::ExistingPath;
+use crate::log::catalog::Tree;
+use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
 use crate::view::formats::format::Format;
+
+/// The words of `head` and `tail` that are no flags.
+pub(super) struct Operands<'a> {
+    pub(super) source: &'a str,
+    pub(super) paths: Vec<&'a String>,
+    /// The old form `-5` for `-n 5`, which can be in any position.
+    pub(super) count: Option<u64>,
+}
+
+impl<'a> Operands<'a> {
+    pub(super) fn of(command: &str, first: &'a String, others: &'a [String]) -> anyhow::Result<Self> {
+        let number = |word: &str| word.strip_prefix('-')?.parse().ok();
+        let words = || std::iter::once(first).chain(others);
+        let mut paths = Vec::from_iter(words().filter(|word| number(word).is_none()));
+        ensure!(paths.len() >= 2, "{}", missing_path(command));
+        Ok(Self { source: paths.remove(0), paths, count: words().find_map(|word| number(word)) })
+    }
+}
+
+/// The patterns of a command that follows, and the topics and partitions that they have matched.
+pub(super) struct Followed<'a> {
+    patterns: Vec<&'a String>,
+    tree: Option<Arc<Tree>>,
+    known: HashSet<Place>,
+}
+
+/// A topic, and the label of a partition.
+type Place = (Option<Arc<str>>, Option<Arc<str>>);
+
+impl<'a> Followed<'a> {
+    pub(super) fn new(paths: &[&'a String], found: &[ExistingPath]) -> Self {
+        let patterns = paths.iter().copied().filter(|path| has_wildcards(path)).collect();
+        Self { patterns, tree: None, known: found.iter().map(place_of).collect() }
+    }
+
+    /// Returns the files in the topics and partitions that were created since the last call.
+    pub(super) fn take_new(&mut self, fs: &Fs, print: &PrintArgs) -> Vec<ExistingPath> {
+        let tree = fs.source.tree();
+        if self.tree.replace(tree.clone()).is_some_and(|old| Arc::ptr_eq(&old, &tree)) {
+            return Vec::new();
+        }
+        let mut new = Vec::new();
+        for pattern in &self.patterns {
+            let (found, failed) = fs.expand_readable(pattern);
+            // A partition without a leader is tried again at the next call.
+            self.tree.take_if(|_| failed.iter().any(|(_, error)| !matches!(error, FsError::NotFound)));
+            new.extend(without_reports(pattern, found));
+        }
+        // A directory that is being created or deleted has a suffix, and is no partition to follow.
+        let is_in_use = |(topic, label): &Place| {
+            let mut partitions = topic.iter().flat_map(|topic| tree.numbered(topic));
+            partitions.any(|one| label.as_ref().is_none_or(|label| **label == one.label))
+        };
+        new.retain(|found| !self.known.contains(&place_of(found)) && is_in_use(&place_of(found)));
+        self.known.extend(new.iter().map(place_of));
+        // Only a signal or a failure ends the command, so the status is of no use.
+        let mut code = ExitCode::SUCCESS;
+        new.iter().filter_map(|found| file_to_print(fs, found, print, &mut code)).collect()
+    }
+}
+
+fn place_of(found: &ExistingPath) -> Place {
+    (found.node.topic().cloned(), found.node.partition().map(|key| key.label.clone()))
+}
+
+/// Like [`existing_paths`], for a command that prints records.
+pub(super) fn paths_to_print(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec<ExistingPath> {
+    let found = without_reports(pattern, existing_paths(fs, pattern, code));
+    let of_records = found.iter().filter(|one| one.node.format().is_some() || one.node.is_dir());
+    let partitions = of_records.filter_map(|one| one.node.partition()).map(|key| (&*key.topic, &*key.label));
+    warning_of_copies(partitions).inspect(|warning| eprintln!("topicfs: {pattern}: {warning}"));
+    found
+}
+
+/// A pattern that matches topics or partitions means these as in other commands, and not files such as `info` beside them.
+fn without_reports(pattern: &str, mut found: Vec<ExistingPath>) -> Vec<ExistingPath> {
+    let Some(Ok(pattern)) = has_wildcards(pattern).then(|| Pattern::parse(pattern)) else { return found };
+    let is_selected = |one: &ExistingPath| {
+        stands_for_log(&one.node) && one.node.topic().is_some_and(|topic| pattern.selects_topic(topic))
+    };
+    if found.iter().any(is_selected) {
+        found.retain(is_selected);
+    }
+    found
+}
+
+const fn stands_for_log(node: &Node) -> bool {
+    matches!(node, Node::Topic(_) | Node::Partition(_) | Node::All(_))
+}
 
 /// Returns the paths that `pattern` names. Reports those that can't be looked up, and then sets `code`.
 pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec<ExistingPath> {
@@ -26,8 +120,7 @@ pub(super) fn existing_paths(fs: &Fs, pattern: &str, code: &mut ExitCode) -> Vec
     found
 }
 
-/// Returns the file to print for a path: a topic stands for its `log`. So does a partition, if flags say which records are
-/// meant or in which format. Reports a failure, and then sets `code`.
+/// Returns the file to print for a path: a topic or a partition stands for its `log`. Reports a failure, and then sets `code`.
 pub(super) fn file_to_print(
     fs: &Fs,
     found: &ExistingPath,
@@ -35,12 +128,7 @@ pub(super) fn file_to_print(
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
     let has_flags = print.narrows() || print.format.is_some() || print.decoded || print.pretty;
-    let log = match found.node {
-        Node::Partition(_) | Node::All(_) if has_flags || print.choice.range.committed => {
-            fs.log_of(found).map(Some)
-        }
-        _ => fs.log_in(found),
-    };
+    let log = stands_for_log(&found.node).then(|| fs.log_of(found)).transpose();
     let log = log.map_err(|error| *code = report_path_error(&found.path, &error)).ok()?;
     let mut file = log.unwrap_or_else(|| found.clone());
     // The kernel repeats such a look-up for a mount. Opening the file reports any error.
@@ -85,17 +173,11 @@ fn as_flags_say(fs: &Fs, node: &Node, print: &PrintArgs) -> anyhow::Result<Node>
 /// Reports an invalid path, with a suggestion if a similar one exists. Returns the exit code to end with.
 pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitCode {
     let near = match error {
+        FsError::NotFound if path.ends_with(".parquet") => Some(PARQUET_ADVICE.to_owned()),
         FsError::NotFound | FsError::NotADirectory => fs.why_missing(path).or_else(|| fs.suggest(path)),
-        FsError::IsADirectory => log_below(fs, path),
         _ => None,
     };
     let Some(near) = near else { return report_path_error(path, error) };
     eprintln!("topicfs: {path}: {error}; {near}");
     ExitCode::from(FOUND_WRONG)
-}
-
-/// Names the log of a partition or of `all`, for a user who typed only the directory.
-fn log_below(fs: &Fs, directory: &str) -> Option<String> {
-    let log = format!("{}/log", directory.trim_end_matches('/'));
-    fs.resolve(&log).is_ok().then(|| format!("did you mean {log}?"))
 }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use super::args::ReindexArgs;
 use super::messages::counted;
+use super::named::Named;
 use super::own::Configs;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use super::{named, own, progress};
@@ -55,19 +56,20 @@ struct Results {
 fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Results) -> anyhow::Result<()> {
     let source = crate::reader::opening::open_catalog(&args.source, &mut config.options.clone())?;
     source.keep_first_copies();
-    let partitions = named::partitions(&source, &args.partitions);
+    let selection = Named::new(&args.partitions)?;
+    let partitions = selection.partitions(&source);
     // These directories may be partitions, or hold some.
     for note in source.tree().notes.iter().filter(|note| note.kind == Kind::Unreadable) {
         let parsed = note.file.file_name().and_then(|name| PartitionDir::parse(name.to_str()?));
-        let text = parsed.map(|parsed| named::text(&parsed.partition));
-        if text
-            .is_none_or(|text| named::is_selected(&text, &args.partitions) && !partitions.contains_key(&text))
+        if parsed
+            .map(|parsed| parsed.partition)
+            .is_none_or(|name| selection.has(&name) && !partitions.contains_key(&named::text(&name)))
         {
             eprintln!("topicfs: {}: {}", note.file.display(), note.cause);
             results.status = COULD_NOT_RUN;
         }
     }
-    named::check(&args.partitions, &partitions.keys())?;
+    selection.check(partitions.values().map(|partition| &partition.name))?;
     own::create_empty_directory("into", out, &source.directories())?;
     let configs =
         Configs { options: &config.options, cluster: Cluster::of(&source, config.options.of_source()) };
@@ -118,12 +120,12 @@ fn selected_partitions<'a>(
     directories: impl Iterator<Item = &'a Path>,
     args: &ReindexArgs,
 ) -> anyhow::Result<Vec<Vec<(TopicPartition, PathBuf)>>> {
+    let selection = Named::new(&args.partitions)?;
     let mut all = directories.map(written_down::partitions).collect::<Result<Vec<_>, _>>()?;
     for partitions in &mut all {
-        partitions.retain(|(name, _)| named::is_selected(&named::text(name), &args.partitions));
+        partitions.retain(|(name, _)| selection.has(name));
     }
-    let found: Vec<String> = all.iter().flatten().map(|(name, _)| named::text(name)).collect();
-    named::check(&args.partitions, &found.iter())?;
+    selection.check(all.iter().flatten().map(|(name, _)| name))?;
     Ok(all)
 }
 

@@ -1,4 +1,4 @@
-//! `topicfs cat` and `tail` with flags that choose records, for a split, or in Arrow.
+//! `topicfs head`; and `cat` and `tail` with flags that choose or count records, for a split, or in Arrow.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
@@ -6,18 +6,19 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, ensure};
+use parking_lot::Mutex;
 
 use super::args::{PrintArgs, ProgramArgs};
 use super::choice::{fail_at_gaps, read_committed, report_filter, watch_filter};
 use super::output::{self, Stdout};
-use super::paths::{existing_paths, file_to_print};
+use super::paths::{Followed, file_to_print, paths_to_print};
 use super::pretty::Look;
 use super::status::FOUND_WRONG;
 use super::{arrow, mount};
 use crate::config::{self, Config};
+use crate::decode::Part;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::ViewName;
-use crate::fs::names::walk::ExistingPath;
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
 use crate::jobs::stream::{self, Lanes, Request, Start};
@@ -32,12 +33,34 @@ pub(super) struct Stream<'a> {
     pub(super) print: &'a PrintArgs,
     pub(super) program: &'a ProgramArgs,
     pub(super) start: Start,
+    pub(super) limit: u64,
+    pub(super) only_counts: bool,
     pub(super) follows: bool,
     /// Whether several files get titles, as in `tail`.
     pub(super) has_titles: bool,
 }
 
-impl Stream<'_> {
+impl<'a> Stream<'a> {
+    /// Prints all chosen records, and ends.
+    pub(super) const fn new(
+        source: &'a str,
+        paths: Vec<&'a String>,
+        print: &'a PrintArgs,
+        program: &'a ProgramArgs,
+    ) -> Self {
+        Self {
+            source,
+            paths,
+            print,
+            program,
+            start: Start::After(0),
+            limit: u64::MAX,
+            only_counts: false,
+            follows: false,
+            has_titles: false,
+        }
+    }
+
     pub(super) fn run(&self, mut config: Config) -> anyhow::Result<ExitCode> {
         let print = self.print;
         ensure!(
@@ -56,23 +79,31 @@ impl Stream<'_> {
         let mut code = ExitCode::SUCCESS;
         let of_split = split.as_ref().map(Split::path);
         let patterns = self.paths.iter().copied().chain(&of_split);
-        let found = Vec::from_iter(patterns.flat_map(|pattern| existing_paths(&fs, pattern, &mut code)));
+        let found = Vec::from_iter(patterns.flat_map(|pattern| paths_to_print(&fs, pattern, &mut code)));
         let files =
             &Vec::from_iter(found.iter().filter_map(|found| file_to_print(&fs, found, print, &mut code)));
-        if (print.bookmark.is_some() || types.is_some()) && code != ExitCode::SUCCESS {
+        if (print.bookmark.is_some() || types.is_some() || self.only_counts) && code != ExitCode::SUCCESS {
             return Ok(code);
+        }
+        if let Some(other) = files.iter().find(|file| file.node.format().is_none()) {
+            anyhow::bail!("{}: expected a topic, a partition or a file of records", other.path);
         }
         let bookmark = print.open_bookmark(&fs, condition, self.purpose())?;
         let follows = self.follows || files.iter().any(|file| file.node.follow_start().is_some());
         if follows {
+            ensure!(!self.only_counts, "--count needs a file that ends");
             watch_filter(condition)?;
             output::end_with_reader()?;
         }
+        let followed = Mutex::new(Followed::new(&self.paths, &found));
         let request = Request {
             files,
             bounds: &bounds,
             condition,
             start: self.start,
+            limit: self.limit,
+            only_counts: self.only_counts,
+            new_files: &|| followed.lock().take_new(&fs, print),
             follows,
             types: None,
             split: split.as_ref(),
@@ -80,6 +111,7 @@ impl Stream<'_> {
         };
         let is_whole = match types {
             Some(types) => arrow::print(&fs, &request, bookmark, print, types)?,
+            None if self.only_counts => print_count(&fs, &request)?,
             None => self.print_text(&fs, &request, bookmark)?,
         };
         Ok(if is_whole || code != ExitCode::SUCCESS { code } else { ExitCode::from(FOUND_WRONG) })
@@ -118,37 +150,53 @@ impl Stream<'_> {
         let files = request.files;
         let look = Look::of(self.print);
         let mut out = look.output(&fs.options);
-        let mut titled = None;
-        let mut sink = |file: usize, bytes: &[u8]| {
-            self.print_title(files, file, titled.replace(file))?;
-            out.write_all(bytes)
+        let is_one_table = self.print.is_one_table(fs.formats());
+        let paths = Mutex::new(Vec::from_iter(files.iter().map(|file| file.path.clone())));
+        let new_files = &|| {
+            let new = (request.new_files)();
+            paths.lock().extend(new.iter().map(|file| file.path.clone()));
+            new
         };
-        let is_whole = stream::run(fs, request, Lanes::of(fs, files), bookmark, &mut sink)?;
+        let mut titled = None;
+        let mut begun_files = 0;
+        let mut sink = |file: usize, bytes: &[u8]| {
+            let is_header = file == begun_files;
+            begun_files += usize::from(is_header);
+            if self.has_titles && !is_one_table {
+                print_title(&paths.lock(), file, titled.replace(file))?;
+            }
+            if is_one_table && is_header && file > 0 { Ok(()) } else { out.write_all(bytes) }
+        };
+        let outcome =
+            stream::run(fs, &Request { new_files, ..*request }, Lanes::of(fs, files), bookmark, &mut sink)?;
         let is_judged = report_filter(request.condition);
-        if let Some(hint) =
-            files.first().filter(|_| io::stdout().is_terminal()).and_then(|file| look.schema_hint(fs, file))
+        // A user whose filter sees fields expects them in a pipe too.
+        let wants_fields = io::stdout().is_terminal() || request.condition.parts().contains(&Part::Value);
+        if let Some(hint) = files.first().filter(|_| wants_fields).and_then(|file| look.schema_hint(fs, file))
         {
             eprintln!("topicfs: {hint}");
         }
-        Ok(is_whole && is_judged)
-    }
-
-    fn print_title(&self, files: &[ExistingPath], file: usize, previous: Option<usize>) -> io::Result<()> {
-        if !self.has_titles || files.len() == 1 || previous == Some(file) {
-            return Ok(());
-        }
-        writeln!(
-            Stdout,
-            "{}==> {} <==",
-            if previous.is_some() { "\n" } else { "" },
-            Printable(&files[file].path)
-        )
+        Ok(outcome.is_whole && is_judged)
     }
 
     fn purpose(&self) -> Purpose {
         let start = if let Start::Last(count) = self.start { Some(format!("--lines={count}")) } else { None };
         Purpose { selection: self.paths.iter().map(|path| partitions_in(path)).collect(), start }
     }
+}
+
+/// Returns whether there was no fault.
+fn print_count(fs: &Fs, request: &Request<'_>) -> anyhow::Result<bool> {
+    let outcome = stream::run(fs, request, Lanes::of(fs, request.files), None, &mut |_, _| Ok(()))?;
+    println!("{}", outcome.records);
+    Ok(report_filter(request.condition) && outcome.is_whole)
+}
+
+fn print_title(paths: &[String], file: usize, previous: Option<usize>) -> io::Result<()> {
+    if paths.len() == 1 || previous == Some(file) {
+        return Ok(());
+    }
+    writeln!(Stdout, "{}==> {} <==", if previous.is_some() { "\n" } else { "" }, Printable(&paths[file]))
 }
 
 /// Returns `orders` for `orders/all@decoded/log.jsonl`, so that a bookmark works in any format.

@@ -4,15 +4,14 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 
-use super::args::{Lines, ProgramArgs, TailArgs};
-use super::messages::counted;
+use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs};
 use super::mount;
 use super::output::{self, Stdout};
-use super::paths::{existing_paths, file_to_print, report_invalid_path};
+use super::paths::{Followed, Operands, file_to_print, paths_to_print, report_invalid_path};
 use super::pretty::{Look, Output};
-use super::status::{missing_path, report_path_error};
+use super::status::report_path_error;
 use super::stream::Stream;
 use crate::fs::error::{FsError, retry_if_transactions_changed};
 use crate::fs::gaps::Moment;
@@ -28,8 +27,6 @@ use crate::view::scope::Effort;
 
 /// How many bytes are read at once.
 const PIECE: usize = 128 * 1024;
-/// The most records that are read again to see whether values have several lines.
-const MOST_CHECKED: u64 = 1000;
 /// How often to check files for new lines: the first interval is for files that can't be watched by inotify,
 /// the second is a fallback for all others.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -40,12 +37,16 @@ const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
 /// # Errors
 /// If the command can't run. The text says what would work.
 pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
-    let TailRequest { source, paths, lines } = TailRequest::of(args)?;
+    let Operands { source, paths, count } = Operands::of("tail", &args.source, &args.paths)?;
+    let lines = count.map_or(args.lines, Lines::Last);
     let TailArgs { print, options, .. } = args;
     // Each record of `--pretty` names its partition.
     let has_titles = !args.quiet && !print.pretty;
     let (source, config) = print.load(options, source)?;
-    if print.narrows() || print.is_arrow(&config.options.formats) {
+    // Only these two formats have exactly one line for each record.
+    if print.narrows()
+        || !matches!(print.format(&config.options.formats)?, None | Some(Format::Jsonl | Format::Tsv))
+    {
         ensure!(
             args.follow || print.bookmark.is_none(),
             "tail takes --bookmark only with -f; cat prints all new records and ends"
@@ -55,13 +56,18 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             Lines::From(first) => Start::After(first.saturating_sub(1)),
         };
         let program = &ProgramArgs::default();
-        return Stream { source: &source, paths, print, program, start, follows: args.follow, has_titles }
-            .run(config);
+        return Stream {
+            start,
+            follows: args.follow,
+            has_titles,
+            ..Stream::new(&source, paths, print, program)
+        }
+        .run(config);
     }
     let fs = mount::open(&source, &config)?;
     let (look, mut code, mut found) = (Look::of(print), ExitCode::SUCCESS, Vec::new());
-    for pattern in paths {
-        found.extend(existing_paths(&fs, pattern, &mut code));
+    for pattern in &paths {
+        found.extend(paths_to_print(&fs, pattern, &mut code));
     }
     let (mut followed, mut hint) = (Vec::new(), None);
     let titled = found.len() > 1 && has_titles;
@@ -82,6 +88,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
                 continue;
             }
         };
+        let has_earlier_lines = opened.end > 0;
         let check = |moment| fs.check_gaps(&shown.node, moment).map_err(ReadError::Fs);
         match check(Moment::Start)
             .and_then(|()| opened.print_new(&fs, None))
@@ -90,7 +97,10 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             Ok(()) => {
                 // Only one file is checked, since each may cost a round trip.
                 if followed.is_empty() && std::io::stdout().is_terminal() {
-                    hint = look.schema_hint(&fs, &shown).or_else(|| lines_hint(&fs, &shown, lines));
+                    hint = look.schema_hint(&fs, &shown);
+                }
+                if has_earlier_lines && hint.is_none() {
+                    hint = lines_hint(&fs, &shown, lines);
                 }
                 followed.push(opened);
             }
@@ -102,7 +112,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     // With no readable file, `-f` would wait for ever.
     if args.follow && !followed.is_empty() {
         output::end_with_reader()?;
-        follow(&fs, followed, titled)?;
+        follow(&fs, followed, Followed::new(&paths, &found), print, has_titles)?;
         code = ExitCode::FAILURE;
     }
     Ok(code)
@@ -142,43 +152,35 @@ impl OpenFile<'_> {
     }
 }
 
-/// The parsed arguments.
-struct TailRequest<'a> {
-    source: &'a str,
-    paths: Vec<&'a String>,
-    lines: Lines,
-}
-
-impl<'a> TailRequest<'a> {
-    /// Accepts the old form `tail -5 SOURCE PATH` for `tail -n 5 SOURCE PATH`. The number can be in any
-    /// position.
-    fn of(args: &'a TailArgs) -> anyhow::Result<Self> {
-        let number = |word: &str| word.strip_prefix('-')?.parse().ok().map(Lines::Last);
-        let words = || std::iter::once(&args.source).chain(&args.paths);
-        let lines = words().find_map(|word| number(word)).unwrap_or(args.lines);
-        let mut paths: Vec<_> = words().filter(|word| number(word).is_none()).collect();
-        if paths.len() < 2 {
-            bail!("{}", missing_path("tail"));
-        }
-        let source = paths.remove(0);
-        Ok(Self { source, paths, lines })
-    }
-}
-
 /// Prints new lines of the files, until the process is interrupted or none of the files can be read any more.
-fn follow(fs: &Fs, mut files: Vec<OpenFile<'_>>, titled: bool) -> anyhow::Result<()> {
+fn follow<'a>(
+    fs: &'a Fs,
+    mut files: Vec<OpenFile<'a>>,
+    mut patterns: Followed<'_>,
+    print: &PrintArgs,
+    has_titles: bool,
+) -> anyhow::Result<()> {
     let mut last = files.last().map(|open| open.file.path.clone());
-    let watches: Vec<_> = files.iter().filter_map(|open| Watches::of(&fs.call(), &open.file.node)).collect();
-    let limit = if watches.len() == files.len() { FALLBACK_INTERVAL } else { POLL_INTERVAL };
+    let mut watches: Vec<_> = files.iter().map(|open| Watches::of(&fs.call(), &open.file.node)).collect();
     while !files.is_empty() {
         let count = fs.signal.count();
-        watches.iter().for_each(|watches| watches.watch_new_partitions(&fs.call()));
+        for file in patterns.take_new(fs, print) {
+            watches.push(Watches::of(&fs.call(), &file.node));
+            match fs.content(0, &file.node) {
+                Ok(content) => {
+                    files.push(OpenFile { out: Look::of(print).output(&fs.options), file, content, end: 0 });
+                }
+                Err(error) => _ = report_path_error(&file.path, &error),
+            }
+        }
+        let limit = if watches.iter().all(Option::is_some) { FALLBACK_INTERVAL } else { POLL_INTERVAL };
+        watches.iter().flatten().for_each(|watches| watches.watch_new_partitions(&fs.call()));
         let mut write_error = None;
         files.retain_mut(|open| {
             if write_error.is_some() {
                 return true;
             }
-            let is_other = titled && last.as_ref() != Some(&open.file.path);
+            let is_other = has_titles && last.as_ref() != Some(&open.file.path);
             let (title, end) = (is_other.then(|| open.file.path.clone()), open.end);
             match open.print_new(fs, title.as_deref()) {
                 Ok(()) if open.end > end => last = Some(open.file.path.clone()),
@@ -214,22 +216,44 @@ fn last_records(fs: &Fs, found: &ExistingPath, file: &ExistingPath, lines: Lines
     Ok(tail.unwrap_or_else(|| file.node.clone()))
 }
 
-/// Names the file with the last records, if their values have several lines.
+/// Says how to get whole records, if one of the counted values has several lines. `.tsv` shows that, with one line for each record.
 fn lines_hint(fs: &Fs, file: &ExistingPath, lines: Lines) -> Option<String> {
-    let Lines::Last(count @ 1..=MOST_CHECKED) = lines else { return None };
-    let (directory, "log" | "tail" | "log.txt" | "tail.txt") = file.path.rsplit_once('/')? else {
-        return None;
+    let format = file.node.format().filter(|_| !matches!(lines, Lines::Last(0)))?;
+    let hint = |cause: &str| {
+        let extension = fs.formats().extension(format);
+        Some(format!(
+            "{}: {cause}, and -n counts lines; with --format {extension} it counts records",
+            file.path
+        ))
     };
-    file.node.format().filter(|format| *format == Format::Text)?;
-    let (path, mut newlines) = (format!("{directory}/tail-{count}"), 0);
-    let count_lines = |piece: &[u8]| {
-        newlines += memchr::memchr_iter(b'\n', piece).count() as u64;
-        Ok(())
+    let table = match format {
+        Format::Log => return hint("the file has batches"),
+        Format::Text | Format::Csv | Format::Template(_) => file.node.in_format(Format::Tsv)?,
+        _ => return None,
     };
-    fs.read_whole(&fs.resolve(&path).ok()?, count_lines).ok()?;
-    let records = counted(count, "record");
-    (newlines > count)
-        .then(|| format!("values have several lines, and -n counts lines; {path} has the last {records}"))
+    let ((content, mut position), mut rows_left) = match lines {
+        Lines::From(first) => (open_at_lines(fs, &table, Lines::From(1)).ok()?, first.saturating_sub(1)),
+        Lines::Last(count) => {
+            let shorter =
+                fs.with_last_records(&table, count).ok()?.or(fs.with_last_lines(&table, count).ok()?);
+            (open_at_lines(fs, &shorter.unwrap_or(table), lines).ok()?, count)
+        }
+    };
+    let mut rows = Vec::new();
+    while rows_left > 0 {
+        let begun = rows.len();
+        fs.read_content(&content, position, PIECE, &mut rows).ok().filter(|()| rows.len() > begun)?;
+        position += (rows.len() - begun) as u64;
+        let whole = memchr::memrchr(b'\n', &rows).map_or(0, |last| last + 1);
+        for row in rows.drain(..whole).as_slice().split_inclusive(|byte| *byte == b'\n') {
+            let value = String::from_utf8_lossy(row.rsplit(|byte| *byte == b'\t').next()?);
+            if rows_left > 0 && value.split(r"\\").any(|part| part.contains(r"\n")) {
+                return hint("values have several lines");
+            }
+            rows_left = rows_left.saturating_sub(1);
+        }
+    }
+    None
 }
 
 /// Opens a file and finds the position at which the requested lines begin.

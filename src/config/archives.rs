@@ -6,7 +6,8 @@ use jiff::tz::TimeZone;
 
 use super::Config;
 use super::kind::Texts;
-use crate::fs::names::time_names::{Clock, argument};
+use crate::fs::names::time_names::Clock;
+use crate::fs::names::typed_times::argument;
 
 pub(super) const ENDPOINT: Texts<Config> = Texts {
     syntax: "=URL",

@@ -299,7 +299,7 @@ fn errors_of_sections_say_where() {
         ),
         (
             "topics:\n  a:\n    value: jason\n",
-            "t.yaml:3:12: topics.a.value: expected `text`, `base64`, `hex`, `json`, `decoded`, `int`, `long`, `double`, `uuid`, `protobuf-raw` or `uuid-binary`, not `jason`, did you mean `json`?",
+            "t.yaml:3:12: topics.a.value: expected `text`, `base64`, `hex`, `json`, `decoded`, `int`, `long`, `double`, `uuid`, `protobuf-raw`, `uuid-binary` or `gzip`, not `jason`, did you mean `json`?",
         ),
         (
             "topics:\n  a:\n    timezone: Berlin\n",

@@ -135,25 +135,18 @@ const SIZES: &[(&[&str], u64)] = &[
     (&["tb"], 1_000_000_000_000),
 ];
 
-const DURATIONS: &[(&[&str], u64)] =
-    &[(&["ms"], 1), (&["s"], 1_000), (&["m", "min"], 60_000), (&["h"], 3_600_000), (&["d"], 86_400_000)];
-
 /// Parses `64MiB`, `64M`, `64MB` or `67108864`.
 pub(crate) fn parse_size(text: &str) -> Option<u64> {
-    parse_with_unit(text, SIZES)
-}
-
-/// Parses `500ms`, `10s`, `2m`, `1h` or `1d`.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    parse_with_unit(text, DURATIONS).map(Duration::from_millis)
-}
-
-fn parse_with_unit(text: &str, units: &[(&[&str], u64)]) -> Option<u64> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
     let unit = unit.trim_start().to_ascii_lowercase();
-    let (_, factor) = units.iter().find(|(names, _)| names.contains(&unit.as_str()))?;
+    let (_, factor) = SIZES.iter().find(|(names, _)| names.contains(&unit.as_str()))?;
     number.parse::<u64>().ok()?.checked_mul(*factor)
+}
+
+/// Parses `500ms`, `10S` or `1h30m`.
+pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
+    crate::units::duration::fixed(&text.to_ascii_lowercase())
 }
 
 /// Formats a size with the largest unit that is exact.

@@ -147,7 +147,7 @@ impl Subject {
             PlainType::Long => ColumnType::Int64,
             PlainType::Double => ColumnType::Float64,
             PlainType::Uuid | PlainType::BinaryUuid | PlainType::Text => ColumnType::Text,
-            PlainType::ProtobufRaw => ColumnType::Json,
+            PlainType::ProtobufRaw | PlainType::Gzip => ColumnType::Json,
         })
     }
 

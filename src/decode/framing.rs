@@ -69,10 +69,15 @@ pub(crate) fn may_have_framed_key(record: &Record<'_>) -> bool {
         || record.headers.iter().any(|header| names_key(header.name))
 }
 
-/// Whether a key or value may be an Avro container, or compressed by Glue.
+/// Whether a key or value may be an Avro container, or compressed by Glue or with gzip.
 #[inline]
 pub(crate) const fn may_be_compressed(bytes: &[u8]) -> bool {
-    matches!(bytes, [b'O', b'b', b'j', 1, ..] | [3, 5, ..])
+    matches!(bytes, [b'O', b'b', b'j', 1, ..] | [3, 5, ..]) || is_gzip(bytes)
+}
+
+#[inline]
+pub(crate) const fn is_gzip(bytes: &[u8]) -> bool {
+    matches!(bytes, [0x1f, 0x8b, 8, ..])
 }
 
 /// Whether a header of this name may name a schema.

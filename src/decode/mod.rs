@@ -81,7 +81,7 @@ pub(crate) use decoder::{SchemaDecoder, Way, may_have_convention};
 pub(crate) use encoder::{Compared, Described, Encoder, Line};
 pub(crate) use fault::Misfit;
 pub(crate) use framing::{
-    Encoded, may_be_compressed, may_be_framed, may_have_framed_key, may_have_id, may_have_prefix,
+    Encoded, is_gzip, may_be_compressed, may_be_framed, may_have_framed_key, may_have_id, may_have_prefix,
 };
 pub(crate) use meanings::Meanings;
 pub(crate) use migration::{Conflict, NewIds, UsedIds};

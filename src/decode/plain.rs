@@ -2,9 +2,12 @@
 
 use std::borrow::Cow;
 
+use crate::decode::avro::container::read_payload;
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::jackson::java_float;
-use crate::decode::json::{as_json, parse_uuid, push_float, push_integer, push_text, uuid_text};
+use crate::decode::json::{
+    as_json, parse_uuid, push_float, push_integer, push_minified, push_text, uuid_text,
+};
 use crate::decode::numbers::Numbers;
 use crate::decode::protobuf;
 use crate::decode::style::Context;
@@ -20,6 +23,8 @@ pub(crate) enum PlainType {
     /// Many others write the 16 bytes.
     BinaryUuid,
     ProtobufRaw,
+    /// JSON or text that the application has compressed itself.
+    Gzip,
     /// The text before a window.
     Text,
 }
@@ -34,6 +39,7 @@ impl PlainType {
             Self::Uuid => "uuid",
             Self::BinaryUuid => "uuid-binary",
             Self::ProtobufRaw => "protobuf-raw",
+            Self::Gzip => "gzip",
             Self::Text => "string",
         }
     }
@@ -46,6 +52,7 @@ impl PlainType {
             Self::Uuid,
             Self::BinaryUuid,
             Self::ProtobufRaw,
+            Self::Gzip,
             Self::Text,
         ];
         all.into_iter().find(|own| own.name() == name)
@@ -71,6 +78,14 @@ impl PlainType {
             }
             Self::BinaryUuid => push_text(&uuid_text(u128::from_be_bytes(exactly(bytes)?)), out),
             Self::ProtobufRaw => protobuf::raw::decode(bytes, context, out)?,
+            Self::Gzip => {
+                let payload = read_payload(flate2::read::MultiGzDecoder::new(bytes))?;
+                (context.on_bytes)(&payload);
+                match as_json(&payload) {
+                    Some(json) => push_minified(json, out),
+                    None => push_text(std::str::from_utf8(&payload).map_err(|_| Fault::NotUtf8)?, out),
+                }
+            }
             Self::Text => {
                 let text = std::str::from_utf8(bytes).ok().filter(|text| !text.contains(char::is_control));
                 push_text(text.ok_or(Fault::NotOfType)?, out);
@@ -93,6 +108,7 @@ impl PlainType {
             (Self::ProtobufRaw, _) => {
                 return Err(Misfit::new("protobuf-raw has no types, so it can't be encoded"));
             }
+            (Self::Gzip, _) => return Err(Misfit::new("topicfs only unpacks gzip")),
             (Self::Int, Json::Number(text)) => {
                 text.parse().ok().map(|number| i32::to_be_bytes(number).into())
             }

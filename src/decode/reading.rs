@@ -94,6 +94,12 @@ impl<'a> Reader<'a> {
         out: &mut Vec<u8>,
     ) -> Result<Reading, Failure> {
         let start = out.len();
+        // Many applications compress only their large values.
+        if self.plain == Some(PlainType::Gzip)
+            && std::str::from_utf8(bytes).is_ok_and(|text| !text.starts_with('\0'))
+        {
+            return Err(Failure::Unframed);
+        }
         if let Some(plain) = self.plain {
             return self.read_as(plain.of(bytes), bytes, out);
         }

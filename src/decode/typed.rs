@@ -64,7 +64,7 @@ impl Encoder {
                 input.part.name()
             ))),
             Notation::Text
-                if plain == PlainType::ProtobufRaw
+                if matches!(plain, PlainType::ProtobufRaw | PlainType::Gzip)
                     && input.line.provenance == Provenance::Export
                     && as_json(input.bytes).is_some() =>
             {

@@ -23,12 +23,16 @@ pub(crate) enum Concern {
     OtherOrigin,
     /// A dead letter has no value.
     OnlyHeaders,
+    /// An export may have left this part out.
+    Missing,
+    /// An export may have changed the bytes of a header.
+    BinaryHeader,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Warnings {
     /// Two bits for each concern.
-    given: Cell<u16>,
+    given: Cell<u32>,
     new: RefCell<Vec<String>>,
 }
 
@@ -50,6 +54,6 @@ impl Warnings {
     }
 }
 
-const fn bit(part: Part, concern: Concern) -> u16 {
-    1 << (2 * concern as u16 + part as u16)
+const fn bit(part: Part, concern: Concern) -> u32 {
+    1 << (2 * concern as u32 + part as u32)
 }

@@ -99,13 +99,18 @@ pub(super) fn check_state_topic(
         if !spread.missing.contains(&number) {
             gaps.extend(partition.lost_start()?.into_iter().chain(partition.lost_end()?));
         }
-        // The answer itself names these partitions, so they need no warning.
         let is_named = spread.damaged.contains(&number) || spread.missing.contains(&number);
         if is_named && call.of_topic(topic).scope().fail_on_damage {
             gaps.push(Gap::at(
                 partition.origin.path(),
                 Cause::Unreadable,
                 "some of its records can't be read",
+            ));
+        } else if spread.damaged.contains(&number) {
+            gaps.push(Gap::at(
+                partition.origin.path(),
+                Cause::Unexplained,
+                "its damage may hide newer commits or states than those that are shown",
             ));
         }
     }

@@ -1,10 +1,10 @@
 //! The whole topics that a backup or a restore takes.
 
-use anyhow::{Context as _, ensure};
-use globset::{Glob, GlobMatcher};
+use anyhow::ensure;
 
 use crate::format::names::INTERNAL_TOPICS;
 use crate::log::catalog::Tree;
+use crate::log::pattern::Pattern;
 
 /// The beginnings of the names of topics that a service or an operator fills for one cluster. Other names with underscores, such
 /// as those of ksqlDB and of MSK Connect, have the state of the user's applications.
@@ -32,8 +32,8 @@ const SERVICE_TOPICS: [&str; 17] = [
 #[derive(Debug)]
 pub(crate) struct Selection {
     /// Without any, all topics are selected.
-    named: Vec<GlobMatcher>,
-    excluded: Vec<GlobMatcher>,
+    named: Vec<Pattern>,
+    excluded: Vec<Pattern>,
 }
 
 impl Selection {
@@ -45,9 +45,12 @@ impl Selection {
             );
         }
         let matcher = |text: &String| {
-            let pattern = text.trim_end_matches('/');
-            ensure!(!pattern.contains('/'), "{text}: expected a whole topic, or a pattern such as 'pay*'");
-            Ok(Glob::new(pattern).with_context(|| text.clone())?.compile_matcher())
+            let pattern = Pattern::parse(text)?;
+            ensure!(
+                pattern.label().is_none(),
+                "{text}: expected a whole topic, or a pattern such as 'pay*'; `topicfs copy` takes one partition"
+            );
+            Ok(pattern)
         };
         Ok(Self {
             named: named.iter().map(matcher).collect::<Result<_, _>>()?,
@@ -56,11 +59,12 @@ impl Selection {
     }
 
     pub(super) fn has(&self, topic: &str) -> bool {
-        !self.excludes(topic) && (self.named.is_empty() || self.named.iter().any(|name| name.is_match(topic)))
+        !self.excludes(topic)
+            && (self.named.is_empty() || self.named.iter().any(|name| name.matches_topic(topic)))
     }
 
     pub(super) fn excludes(&self, topic: &str) -> bool {
-        INTERNAL_TOPICS.contains(&topic) || self.excluded.iter().any(|name| name.is_match(topic))
+        INTERNAL_TOPICS.contains(&topic) || self.excluded.iter().any(|name| name.matches_topic(topic))
     }
 
     /// Whether the user has named no topic, and so wants the whole cluster.
@@ -70,13 +74,14 @@ impl Selection {
 
     /// Whether the user has written this name out.
     pub(super) fn spells(&self, topic: &str) -> bool {
-        self.named.iter().any(|name| name.glob().glob() == topic)
+        self.named.iter().any(|name| name.spells_topic(topic))
     }
 
     /// Returns the names and patterns that match none of these topics.
     pub(super) fn unmatched(&self, topics: &[&str]) -> Vec<&str> {
-        let unmatched = self.named.iter().filter(|name| !topics.iter().any(|topic| name.is_match(topic)));
-        unmatched.map(|name| name.glob().glob()).collect()
+        let unmatched =
+            self.named.iter().filter(|name| !topics.iter().any(|topic| name.matches_topic(topic)));
+        unmatched.map(|name| name.text.as_str()).collect()
     }
 }
 

@@ -10,6 +10,7 @@
 //! | [`archive`] | opens tar files, buckets and backups |
 //! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
 //! | [`catalog`] | the topics and partitions of all sources that the user named |
+//! | `pattern` | the names and patterns that choose among them |
 //! | `replicas` | chooses among several copies of a partition |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
@@ -62,6 +63,7 @@ pub mod manifest;
 pub mod metadata;
 pub(crate) mod notes;
 pub mod partition;
+pub(crate) mod pattern;
 pub mod problem;
 pub mod quick_summary;
 mod replicas;

@@ -7,7 +7,8 @@ use crate::fs::coordinators::answers;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::GROUP_PREFIX;
-use crate::fs::names::time_names::{Clock, argument, end_of_range};
+use crate::fs::names::time_names::{Clock, end_of_range};
+use crate::fs::names::typed_times::{argument, as_name};
 use crate::fs::options::Options;
 use crate::log::LogError;
 use crate::log::coordinators::groups::Group;
@@ -97,7 +98,8 @@ impl Bound {
     fn parse_range(texts: [Option<&str>; 2], clock: &Clock) -> Result<[Option<Self>; 2], Error> {
         let parse = |flag, text: Option<&str>| text.map(|text| Self::parse(flag, text, clock)).transpose();
         let mut range = [parse("--from", texts[0])?, parse("--to", texts[1])?];
-        if let ([Some(from), Some(to)], [_, Some(Self::Time(end))]) = (texts, &mut range) {
+        let names = texts.map(|text| as_name(text?, clock));
+        if let ([Some(from), Some(to)], [_, Some(Self::Time(end))]) = (&names, &mut range) {
             *end = end_of_range(from, to, clock).unwrap_or(*end);
         }
         match range {
@@ -121,7 +123,7 @@ impl Bound {
             _ => argument(text, clock).map(Self::Time),
         };
         bound.ok_or_else(|| {
-            Error::argument(format!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861"))
+            Error::argument(format!("{flag} {text}: expected an offset, or a time such as 2026-11-28T10:05, today, last-1h or @1795391861. A timezone is written as +01:00"))
         })
     }
 

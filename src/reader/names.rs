@@ -3,32 +3,23 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use globset::{Glob, GlobMatcher};
-
 use crate::format::key_hash::KeyHash;
-use crate::format::schema::InternalTopic;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::log::catalog::Tree;
-use crate::log::gap::Gap;
+use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
+use crate::log::pattern::{Pattern, warning_of_copies};
 use crate::reader::error::Error;
 use crate::units::PartitionId;
 
 /// The names that the user has given, and the partitions that they have selected so far.
 pub(crate) struct Names {
-    names: Vec<Name>,
+    names: Vec<Pattern>,
     tree: Arc<Tree>,
     /// The partitions of the last tree that was looked at. They are kept, so that their addresses stay unique.
     known: Vec<Arc<Partition>>,
     is_first_look: bool,
-}
-
-struct Name {
-    text: String,
-    topic: GlobMatcher,
-    /// `None` for all partitions that are in use.
-    label: Option<GlobMatcher>,
 }
 
 /// A partition to read.
@@ -42,19 +33,20 @@ impl Names {
     /// Fails for a name that selects nothing.
     pub(crate) fn new(fs: &Fs, names: &[String]) -> Result<Self, Error> {
         let (tree, all) = (fs.source.tree(), ["*".to_owned()]);
-        let parsed = if names.is_empty() { &all } else { names }.iter().map(|text| Name::parse(text));
-        let selection =
-            Self { names: parsed.collect::<Result<_, _>>()?, tree, known: Vec::new(), is_first_look: true };
+        let parsed = Pattern::parse_all(if names.is_empty() { &all } else { names });
+        let parsed =
+            parsed.map_err(|error| Error::argument(format!("{error}; --from and --to choose records")))?;
+        let selection = Self { names: parsed, tree, known: Vec::new(), is_first_look: true };
         let (tree, unlisted) = (&selection.tree, selection.unlisted());
-        let selects_any = |name: &Name| {
+        let selects_any = |name: &Pattern| {
             tree.topics
                 .keys()
                 .flat_map(|topic| tree.with_aliases(topic))
-                .any(|partition| name.selects(tree, partition))
+                .any(|partition| selects(name, tree, partition))
         };
         match selection.names.iter().find(|name| !selects_any(name)) {
             // The partitions may be those that can't be listed.
-            Some(Name { text, .. }) if !names.is_empty() && unlisted.is_empty() => {
+            Some(Pattern { text, .. }) if !names.is_empty() && unlisted.is_empty() => {
                 let near = fs.suggest(text).map(|near| format!("; {near}")).unwrap_or_default();
                 Err(Error::argument(format!("{text}: the source has no such topic or partition{near}")))
             }
@@ -81,7 +73,7 @@ impl Names {
             // A pattern may match both labels of a chosen copy.
             let mut places = HashSet::new();
             let is_selected = |partition: &&Arc<Partition>| {
-                self.names.iter().any(|name| name.selects(&self.tree, partition))
+                self.names.iter().any(|name| selects(name, &self.tree, partition))
                     && places.insert((partition.name.partition, partition.origin.path().to_owned()))
                     && !known.contains(&Arc::as_ptr(partition))
             };
@@ -99,11 +91,26 @@ impl Names {
     /// Returns the gaps that lie in none of the selected partitions.
     pub(crate) fn gaps(&self, fs: &Fs) -> Vec<Gap> {
         let call = fs.call();
-        let is_whole =
-            |topic: &&String| self.names.iter().any(|name| name.label.is_none() && name.selects_topic(topic));
+        let is_whole = |topic: &&String| {
+            self.names.iter().any(|name| name.label().is_none() && name.selects_topic(topic))
+        };
         let of_topics =
             self.tree.topics.keys().filter(is_whole).flat_map(|topic| gaps::of_topic(&call, topic));
-        self.unlisted().into_iter().chain(of_topics).collect()
+        self.unlisted()
+            .into_iter()
+            .chain(of_topics)
+            .chain(self.names.iter().filter_map(|name| self.copies(name)))
+            .collect()
+    }
+
+    fn copies(&self, name: &Pattern) -> Option<Gap> {
+        let all =
+            self.tree.topics.values().flatten().filter(|partition| selects(name, &self.tree, partition));
+        let warning =
+            warning_of_copies(all.map(|partition| (partition.name.topic.as_str(), partition.label.as_str())));
+        warning
+            .filter(|_| name.label().is_some())
+            .map(|text| Gap::at(name.text.as_ref(), Cause::Unexplained, text))
     }
 
     /// Returns the places that may have selected partitions which the source doesn't list.
@@ -121,35 +128,12 @@ impl Selected {
     }
 }
 
-impl Name {
-    fn parse(text: &str) -> Result<Self, Error> {
-        let name = text.trim_matches('/');
-        let (topic, label) = name.split_once('/').unwrap_or((name, "all"));
-        if label.contains('/') {
-            return Err(Error::argument(format!(
-                "{text}: expected TOPIC or TOPIC/PARTITION; --from and --to choose records"
-            )));
-        }
-        let matcher = |pattern| {
-            Glob::new(pattern)
-                .map(|glob| glob.compile_matcher())
-                .map_err(|error| Error::argument(format!("{text}: {error}")))
-        };
-        let label = (label != "all").then(|| matcher(label)).transpose()?;
-        Ok(Self { text: name.to_owned(), topic: matcher(topic)?, label })
-    }
-
-    /// Kafka's own topics are hidden from patterns that don't begin with `_`, as dot files are in a shell.
-    fn selects_topic(&self, topic: &str) -> bool {
-        self.topic.is_match(topic) && (self.text.starts_with('_') || InternalTopic::of_name(topic).is_none())
-    }
-
-    /// Leftovers such as `0.delete` have to be named, unless the topic has nothing else.
-    fn selects(&self, tree: &Tree, partition: &Partition) -> bool {
-        let topic = &partition.name.topic;
-        let is_in_use =
-            || partition.label.parse::<PartitionId>().is_ok() || tree.numbered(topic).next().is_none();
-        self.selects_topic(topic)
-            && self.label.as_ref().map_or_else(is_in_use, |label| label.is_match(&partition.label))
-    }
+/// Leftovers such as `0.delete` have to be named, unless the topic has nothing else.
+fn selects(name: &Pattern, tree: &Tree, partition: &Partition) -> bool {
+    let topic = &partition.name.topic;
+    let is_in_use =
+        || partition.label.parse::<PartitionId>().is_ok() || tree.numbered(topic).next().is_none();
+    name.selects_topic(topic)
+        && name.matches_label(&partition.label)
+        && (name.label().is_some() || is_in_use())
 }

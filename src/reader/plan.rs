@@ -9,6 +9,7 @@ use crate::log::LogError;
 use crate::log::catalog::Tree;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
+use crate::log::side_by_side::Crew;
 use crate::log::source::on_demand::Detail;
 use crate::reader::bounds::Bound;
 use crate::reader::piece::{NO_END, Piece};
@@ -81,7 +82,13 @@ fn plan_after(
         Ok(plan)
     };
     let mut plans = Vec::new();
-    let Ok(()) = super::rounds::crew(fs, wanted.len()).each(wanted, plan_one, |plan| {
+    // After `DeleteRecords`, a broker's answer about a time is checked with requests for that one partition.
+    let has_time =
+        |one: &Wanted| one.from.into_iter().chain(one.to).any(|bound| matches!(bound, Bound::Time(_)));
+    let may_wait =
+        fs.source.read_cost().is_far() && !fs.source.has_far_files() && wanted.iter().any(has_time);
+    let crew = if may_wait { Crew::FOR_REQUESTS } else { super::rounds::crew(fs, wanted.len()) };
+    let Ok(()) = crew.each(wanted, plan_one, |plan| {
         plans.push(plan);
         Ok::<(), Infallible>(())
     });
@@ -125,7 +132,7 @@ impl Wanted {
             tree.replica_gaps(&snapshot.partition).iter().filter(|gap| gap.touches(&wanted)).cloned(),
         );
         gaps.extend(tree.outdated_choice(&snapshot.partition));
-        gaps.extend(self.doubt_about_commits(&snapshot)?);
+        gaps.extend(self.doubt_about_bounds(&snapshot)?);
         gaps.extend(self.doubt_about_offsets(&snapshot)?);
         gaps.extend(snapshot.passed_cut(limit)?.filter(|_| !self.passes_open_transactions));
         if is_from_time && from > start {
@@ -159,13 +166,14 @@ impl Wanted {
     }
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.
-    fn doubt_about_commits(&self, snapshot: &Snapshot) -> Result<Option<Gap>, LogError> {
+    fn doubt_about_bounds(&self, snapshot: &Snapshot) -> Result<Option<Gap>, LogError> {
         let text = match (self.from, self.to) {
             (Some(Bound::Commit(None)), _) | (_, Some(Bound::Commit(None)))
                 if snapshot.start()? < snapshot.end()? =>
             {
                 "the group has no commit in some partitions, so all their records count as unread"
             }
+            (Some(Bound::Offset(from)), _) => return snapshot.deleted_start(from),
             (Some(Bound::Commit(Some(commit))), _) if commit < snapshot.start()? => {
                 "retention has deleted records that the group has not read"
             }

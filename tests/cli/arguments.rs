@@ -62,7 +62,6 @@ fn directories_and_forgotten_words_get_a_suggestion() {
             1,
             "orders/lgo: no such file or directory; did you mean orders/log?".to_owned(),
         ),
-        ("tail data orders/1", 1, "orders/1: is a directory; did you mean orders/1/log?".to_owned()),
         ("cat data orders/1/segments", 1, "orders/1/segments: is a directory".to_owned()),
         ("cat data/orders-0", 2, needs("cat")),
         ("tail orders/0/log", 2, needs("tail")),

@@ -220,10 +220,12 @@ fn tail_mentions_records_if_values_have_several_lines() {
         "mkdir data; printf 'a\\nb\\0c\\nd\\0' | topicfs append --create data t/0.nul; seq 5 | topicfs append --create data u",
     );
     assert!(
-        on_terminal(data.path(), "topicfs tail -n 2 data t").ends_with("t/tail-2 has the last 2 records\n")
+        on_terminal(data.path(), "topicfs tail -n 2 data t")
+            .ends_with("with --format txt it counts records\n")
     );
     assert_eq!(on_terminal(data.path(), "topicfs tail -n 2 data u/0/log"), "4\n5\n");
-    assert_eq!(bash(data.path(), "topicfs tail -n 2 data t/0/log"), (0, "c\nd\n".to_owned(), String::new()));
+    let (code, output, said) = bash(data.path(), "topicfs tail -n 2 data t/0/log");
+    assert!(code == 0 && output == "c\nd\n" && said.contains("-n counts lines"), "{output}{said}");
 }
 
 #[test]
@@ -241,8 +243,8 @@ fn habits_of_other_tools_get_a_hint() {
         ("topics SASL_SSL://host:1", "kafka://host:1 -X security.protocol=SASL_SSL\n"),
         ("topics PLAINTEXT://me:secret@host:1", "can't contain credentials"),
         ("topics kafka://host:1/orders", "`topicfs cat kafka://host:1 orders`"),
-        ("consume data orders", "exists: 'cat'"),
-        ("produce data orders", "exists: 'append'"),
+        ("consume data orders", "`topicfs cat data orders`"),
+        ("produce data orders", "`topicfs append data orders`"),
     ];
     cases.extend(can_mount().then_some(("mount host:1 k", "a live cluster is kafka://host:1\n")));
     for (words, hint) in cases {

@@ -213,7 +213,7 @@ fn difference(step: &Step, ran: &CommandResult, permitted: &IntendedDifferences)
     };
     let said = if ran.stderr.is_empty() { String::new() } else { format!("stderr:\n{}", ran.stderr) };
     let Step { command, answer, .. } = step;
-    (!is_same && !permitted.has(command, "*"))
+    (!is_same && !permitted.has(&format!("{command}$"), "*"))
         .then(|| format!("{command}\nfirst release:\n{answer}now:\n{new}{said}"))
 }
 

@@ -441,7 +441,12 @@ fn on_damage_error_makes_commands_and_reads_fail() {
     let (code, _, said) = run(&["tail", "-n", "70", source, "seg-size/0/log"]);
     assert!(code == Some(1) && said.contains("on_damage is error"), "{said}");
     let (code, printed, said) = run(&["ls", "-l", source, "seg-size/0"]);
-    assert!(code == Some(0) && !said.contains("topicfs:") && !printed.is_empty(), "{said}");
+    assert!(
+        code == Some(0)
+            && said.lines().all(|line| line.starts_with("topicfs: damage in the source"))
+            && !printed.is_empty(),
+        "{said}"
+    );
     let (code, _, said) = run(&["ls", source, "seg-size/0/by-offset/0..80"]);
     assert!(code == Some(1) && said.contains("on_damage is error"), "{said}");
 

@@ -14,12 +14,13 @@ use crate::common::store::Store;
 /// A reader's name, and its exit status at a fault: by default, and with `on_damage=error`.
 pub type Reader = (&'static str, [i32; 2]);
 
-pub const READERS: [Reader; 15] = [
+pub const READERS: [Reader; 16] = [
     ("cat", [0, 1]),
     ("cat of each partition", [0, 1]),
     ("cat of a period", [0, 1]),
     ("cat with a filter", [0, 1]),
     ("cat with a bookmark", [1, 1]),
+    ("head", [0, 1]),
     ("tail", [0, 1]),
     ("tail with a filter", [0, 1]),
     ("grep", [2, 2]),
@@ -66,6 +67,7 @@ impl Source<'_> {
             "cat with a filter" => "topicfs cat --where .value -o $O $S t",
             "cat with a bookmark" => "rm -f mark; topicfs cat --bookmark mark -o $O $S t",
             "tail with a filter" => "topicfs tail -n 1000 --where .value -o $O $S t",
+            "head" => "topicfs head -n 1000 -o $O $S t",
             "tail" => "topicfs tail -n 1000 -o $O $S t",
             "grep" => "topicfs grep -o $O --format txt '' $S t",
             "grep backwards" => {

@@ -116,7 +116,7 @@ fn the_sound_fixtures_raise_no_alarm() {
     for case in some_of(fixtures::cases()).filter(|case| !["damaged", "torn"].contains(&&*case.name)) {
         for data in case.data_dirs() {
             let script = format!(
-                "topicfs cat -o on_damage=error,isolation=read_committed {data:?} '*/[0-9]*/log' >/dev/null"
+                "topicfs cat --log-level warn -o on_damage=error,isolation=read_committed {data:?} '*/[0-9]*/log' >/dev/null"
             );
             let (_, said) = run(&scratch, 0, &script);
             assert!(!said.contains("WARN"), "{}: {said}", data.display());

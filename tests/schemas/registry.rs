@@ -213,6 +213,18 @@ fn an_outage_makes_a_search_incomplete_even_if_it_ignores_missing_schemas() {
 }
 
 #[test]
+fn a_bookmark_stays_before_the_records_of_an_outage() {
+    let data = orders();
+    let registry = Registry::start();
+    let cat =
+        format!("topicfs cat --json --bookmark mark -o {},cache_dir=$PWD/cache data t", registry.option());
+    registry.state().outage = Some(500);
+    assert_eq!(data.run(&cat).0, 1);
+    registry.state().outage = None;
+    assert!(data.run(&cat).1.contains(ORDER_JSON));
+}
+
+#[test]
 fn a_mount_decodes_again_after_an_outage_and_open_files_keep_their_bytes() {
     let (data, registry) = (orders(), Registry::start());
     let Some(mount) = Mounted::with(data.path("data"), &registry.option()) else { return };

@@ -31,7 +31,7 @@ fn damage_that_costs_records_is_named_once() {
                     "{} {order}: {code} {said}",
                     case.name
                 );
-                assert!(!said.contains("WARN"), "{}: {said}", case.name);
+                assert!(!said.contains("damage in the source"), "{}: {said}", case.name);
                 named += 1;
             }
         }

@@ -132,8 +132,8 @@ pub(crate) struct SelectionArgs {
 /// Other backup tools take `6m` for six months. As minutes, it would remove nearly all runs.
 fn duration(text: &str) -> Result<Duration, &'static str> {
     parse_duration(text)
-        .filter(|_| !text.ends_with(['m', 'M']))
-        .ok_or("expected a number with s, min, h or d, such as 30d")
+        .filter(|_| !text.ends_with(['m', 'M']) || text.contains('h'))
+        .ok_or("expected a number with s, min, h, d or w, such as 30d")
 }
 
 fn renaming(text: &str) -> Result<(String, String), &'static str> {

@@ -32,6 +32,12 @@ pub(crate) struct ChoiceArgs {
     /// Only records that pass this filter of jq, such as '.value.total > 100'. It sees topic, partition, offset, timestamp, key, value and headers; may be repeated
     #[arg(long = "where", value_name = "FILTER", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) filters: Vec<String>,
+    /// Give the filter the variable $NAME with this text; may be repeated
+    #[arg(long = "arg", num_args = 2, value_names = ["NAME", "TEXT"], requires = "filters", allow_hyphen_values = true, help_heading = CHOOSING)]
+    pub(crate) text_variables: Vec<String>,
+    /// The same with a number or any other JSON
+    #[arg(long = "argjson", num_args = 2, value_names = ["NAME", "JSON"], requires = "filters", allow_hyphen_values = true, help_heading = CHOOSING)]
+    pub(crate) json_variables: Vec<String>,
     /// For binary data: keys and values that seem to name an unknown schema are no error
     #[arg(long, help_heading = CHOOSING)]
     pub(crate) ignore_missing_schemas: bool,
@@ -45,9 +51,12 @@ pub(crate) struct PrintArgs {
     /// Only the records that are new since the last run with this file
     #[arg(long, value_name = "FILE", conflicts_with = "to", help_heading = CHOOSING)]
     pub(crate) bookmark: Option<PathBuf>,
-    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own. cat and tail also write arrow
-    #[arg(long, help_heading = SHOWING)]
+    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own; or as kcat does, such as '%k %s\n'. All but grep also write arrow
+    #[arg(long, default_value_if("json", "true", "jsonl"), help_heading = SHOWING)]
     pub(crate) format: Option<String>,
+    /// The same as --format jsonl
+    #[arg(long, conflicts_with_all = ["format", "pretty"], help_heading = SHOWING)]
+    json: bool,
     /// Print Avro and Protobuf as JSON, as below @decoded
     #[arg(long, help_heading = SHOWING)]
     pub(crate) decoded: bool,

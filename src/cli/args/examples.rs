@@ -63,6 +63,8 @@ Examples:
   echo shipped | topicfs append --key order-1 kafka://localhost:9092 orders
   topicfs append --create --partitions 6 data notes < notes.txt
   topicfs append data notes/0 < notes.txt                one partition
+  topicfs append -K : data notes < keys-and-values.txt
+  topicfs append --input json --strict data orders < indented.json
   topicfs append data customers/append.csv < sheet.csv
   topicfs append -o value_schema=latest data orders < orders.json    JSON becomes Avro or Protobuf
   topicfs append --tombstone -o key=long --key 42 data customers

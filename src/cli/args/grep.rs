@@ -71,16 +71,16 @@ pub struct GrepArgs {
     #[arg(long, short = 'C', value_name = "N", value_parser = value_parser!(u16).range(..=MAX_CONTEXT))]
     pub(crate) context: Option<u16>,
     /// Print the number of hits of each partition that has any
-    #[arg(long, short = 'c', conflicts_with_all = ["only_matching", "format", "pretty"])]
+    #[arg(long, short = 'c', conflicts_with_all = ["only_matching", "format", "json", "pretty"])]
     pub(crate) count: bool,
     /// Print the partitions that have hits
-    #[arg(long, short = 'l', conflicts_with_all = ["count", "format", "pretty", "bookmark"])]
+    #[arg(long, short = 'l', conflicts_with_all = ["count", "format", "json", "pretty", "bookmark"])]
     pub(crate) files_with_matches: bool,
     /// Print nothing, and stop at the first hit
     #[arg(long, short = 'q', conflicts_with = "bookmark")]
     pub(crate) quiet: bool,
     /// Print each match on a line, without the rest of the record
-    #[arg(long, conflicts_with_all = ["invert_match", "format", "pretty"])]
+    #[arg(long, conflicts_with_all = ["invert_match", "format", "json", "pretty"])]
     pub(crate) only_matching: bool,
     /// When to use colours: auto, always, never
     #[arg(

@@ -47,7 +47,7 @@ pub(crate) struct ResetArgs {
     /// Move the group to earliest, latest, an offset, or a time: 2026-11-28T10:05, last-1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) to: Option<String>,
-    /// With --to: only this topic or partition; may be repeated
+    /// With --to: only this topic, partition or pattern; may be repeated
     #[arg(long = "topic", value_name = "TOPIC[/N]", requires = "to", conflicts_with_all = ["skip", "from_file"])]
     pub(crate) topics: Vec<String>,
     /// Move the group to the offsets in a file with lines of TOPIC,PARTITION,OFFSET

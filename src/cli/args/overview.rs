@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use clap::Command;
 
 const JOBS: [(&str, &[&str]); 6] = [
-    ("Read and search", &["topics", "cat", "tail", "grep", "ls", "groups", "splits"]),
+    ("Read and search", &["topics", "cat", "head", "tail", "grep", "ls", "groups", "splits"]),
     ("Mount", &["mount", "umount", "demo", "index"]),
     ("Write, copy and back up", &["append", "copy", "backup", "restore"]),
     ("Inspect files", &["verify", "dump", "diff", "manifest"]),

@@ -14,7 +14,7 @@ pub struct DiffArgs {
     pub a: String,
     /// A source with the other copies
     pub b: String,
-    /// Partitions such as orders/0, or whole topics; by default all
+    /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
     pub partitions: Vec<String>,
     /// Compare only the committed records in their order, as after a restore or a copy
@@ -24,8 +24,11 @@ pub struct DiffArgs {
     #[arg(long, requires = "ignore_offsets")]
     pub cut: bool,
     /// How the report is printed; json has one line per partition
-    #[arg(long, value_enum, default_value_t = ReportFormat::Text)]
+    #[arg(long, value_enum, default_value_t = ReportFormat::Text, default_value_if("json", "true", "json"))]
     pub format: ReportFormat,
+    /// The same as --format json
+    #[arg(long, conflicts_with = "format")]
+    pub json: bool,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -97,7 +100,7 @@ pub struct ReindexArgs {
     /// A data directory, several separated by commas, or a server.properties. The broker must be stopped.
     /// With --into, any source that `mount` takes
     pub source: String,
-    /// Partitions such as orders/0, or whole topics; by default all
+    /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
     pub partitions: Vec<String>,
     /// Print what would be rebuilt, and change nothing. The broker may be running

@@ -21,6 +21,9 @@ pub struct SplitsArgs {
     /// About so many stored bytes make a piece
     #[arg(long, default_value = "512M", value_parser = size)]
     pub(crate) size: u64,
+    /// Accepted and ignored: the pieces are always JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     pub(crate) range: RangeArgs,
     #[command(flatten)]

@@ -10,12 +10,15 @@ use super::OptionArgs;
 pub struct CleanArgs {
     /// A data directory, several separated by commas, or a server.properties. The broker must be stopped
     pub source: String,
-    /// Partitions such as orders/0, or whole topics; by default all
+    /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
     pub partitions: Vec<String>,
     /// Explain what a broker and what `topicfs clean` would do, and change nothing. The broker may be running
     #[arg(long)]
     pub dry_run: bool,
+    /// Confirm that all partitions which a pattern matches may be cleaned
+    #[arg(long, conflicts_with = "dry_run")]
+    pub execute: bool,
     /// Trust the cluster's metadata in the source, although other nodes may have changed it since
     #[arg(long)]
     pub trust_metadata: bool,

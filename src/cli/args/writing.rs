@@ -27,6 +27,15 @@ pub struct AppendArgs {
     /// The key of all records, as `-o key=` or `-o key_schema=` shows it
     #[arg(long, short = 'k', allow_hyphen_values = true)]
     pub(crate) key: Option<String>,
+    /// Each line begins with its key, which ends at this text, such as : or '\t'. Lines have no escapes
+    #[arg(long, short = 'K', value_name = "SEPARATOR", conflicts_with_all = ["key", "input", "tombstone"], allow_hyphen_values = true, value_parser = separator)]
+    pub(crate) key_separator: Option<String>,
+    /// Each JSON document is a value, whether it is indented or not
+    #[arg(long, value_name = "json", value_parser = ["json"], hide_possible_values = true, conflicts_with = "tombstone")]
+    pub(crate) input: Option<String>,
+    /// Stop before the first line that would get a warning
+    #[arg(long)]
+    pub(crate) strict: bool,
     /// Delete the key: append one record without a value, and read no input
     #[arg(long, requires = "key")]
     pub(crate) tombstone: bool,
@@ -89,4 +98,10 @@ pub(crate) struct LayoutArgs {
 fn header(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
+}
+
+fn separator(text: &str) -> Result<String, &'static str> {
+    let separator = text.replace(r"\t", "\t");
+    let is_valid = !separator.is_empty() && !separator.contains(['\n', '\\']);
+    is_valid.then_some(separator).ok_or(r"expected a text within a line, with no other escape than \t")
 }

@@ -5,8 +5,9 @@ use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 
-use super::{check, due, explained, selected_partitions};
+use super::{due, explained, selected_partitions};
 use crate::cli::args::upkeep::CleanArgs;
+use crate::cli::named::Named;
 use crate::cli::own::{self, Configs};
 use crate::cli::progress;
 use crate::config::Config;
@@ -64,17 +65,18 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
 
 fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
     let (configs, limits) = (Configs::new(&args.source, config), config.options.of_source().limits);
+    let named = Named::new(&args.partitions)?.for_deleting();
     let mut all = Vec::new();
     for data in own::check_lock_and_recovery(&args.source, config)? {
         let (written, is_stopped) = (Checkpoints::read(&data), !DirectoryLock::is_taken(&data));
-        for (name, directory) in selected_partitions(&data, args)? {
-            let due = due(args, &configs, &written, &name, &directory);
+        for (name, directory) in selected_partitions(&data, &named)? {
+            let due = due(args, &named, &configs, &written, &name, &directory);
             let interval = due.configs.log_config().index_interval_bytes;
             let repair = is_stopped.then(|| recovery_input(&written, &name, interval, limits));
             all.push(Selected { bounds: written.bounds(&name), name, directory, due, repair });
         }
     }
-    check(args, all.iter().map(|one| &one.name))?;
+    named.check(all.iter().map(|one| &one.name))?;
     Ok(all)
 }
 

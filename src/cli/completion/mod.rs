@@ -53,7 +53,9 @@ fn candidates(before: &[String], typed: &str) -> Option<Vec<String>> {
     topicfs.build();
     // In `tail -5 SOURCE`, the number would be parsed as the source.
     let is_count = |index: usize, word: &str| {
-        before[0] == "tail" && word.parse::<i64>().is_ok_and(i64::is_negative) && before[index - 1] != "-n"
+        (before[0] == "head" || before[0] == "tail")
+            && word.parse::<i64>().is_ok_and(i64::is_negative)
+            && before[index - 1] != "-n"
     };
     let kept = before
         .iter()
@@ -123,7 +125,7 @@ fn of_argument(command: &Command, matches: &ArgMatches, arg: &Arg, typed: &str) 
             return Some(config::source_names().ok()?.into_iter().chain([FILES]).collect());
         }
         ("grep", "others") => ("second", Names::Partitions),
-        ("ls" | "cat" | "tail", "paths") => ("source", Names::Paths),
+        ("ls" | "cat" | "head" | "tail", "paths") => ("source", Names::Paths),
         ("topics", "topic") | ("backup" | "restore", "topics" | "exclude") => ("source", Names::Topics),
         ("copy", "new_topic") => ("destination", Names::Topics),
         ("groups", "group") => ("source", Names::Groups),

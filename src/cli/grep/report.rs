@@ -153,6 +153,11 @@ impl Report {
         self.messages.insert(message);
     }
 
+    /// Counts a missing schema as a miss also in the parts that are only printed.
+    pub(super) fn need_all_schemas(&mut self) {
+        self.parts = Part::BOTH.into();
+    }
+
     /// Names the undecoded values that reading a partition has met so far.
     pub(super) fn check_schemas(&mut self, lane: usize) {
         let view = &self.lanes[lane].view;

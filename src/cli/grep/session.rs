@@ -166,6 +166,12 @@ impl<'a> Session<'a> {
         if query.condition.undecoded_among(&piece.snapshot.renderer, &query.compared_parts()).is_some() {
             bookmark.hold(piece.lane);
         }
+        if let Output::Format(format) = self.request.search.output
+            && query.condition.undecoded_in_output(&piece.snapshot.renderer, format).is_some()
+        {
+            bookmark.hold(piece.lane);
+            self.report.lock().need_all_schemas();
+        }
         bookmark.advance(Step::of(piece, turn));
     }
 

@@ -7,13 +7,14 @@ use serde::Serialize;
 
 use super::offsets_file::{self, Row};
 use crate::cli::args::ResetArgs;
-use crate::cli::named;
+use crate::cli::named::{self, Named};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::time_names::Clock;
 use crate::log::coordinators::next_records::{Next, NextRecords};
 use crate::log::coordinators::state_topic::copies;
 use crate::log::partition::look_at_all;
+use crate::log::pattern::has_wildcards;
 use crate::reader::bounds::Bound;
 use crate::units::{Offset, PartitionId, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
@@ -98,6 +99,11 @@ fn partitions(fs: &Fs, named: &[String], lag: &GroupLag) -> anyhow::Result<Vec<T
     for text in if named.is_empty() { Vec::from_iter(own) } else { Vec::from_iter(named) } {
         let of_topic: Vec<_> = copies(&tree, text).values().map(|partition| partition.name.clone()).collect();
         match of_topic.is_empty() {
+            true if has_wildcards(text) => {
+                let matches = Named::new(std::slice::from_ref(text))?.partitions(&fs.source);
+                ensure!(!matches.is_empty(), "{text}: the source has no such topic");
+                all.extend(matches.values().map(|partition| partition.name.clone()));
+            }
             true if text.contains('/') => all.push(named::parse(text)?),
             true if named.is_empty() => {
                 eprintln!("topicfs: {text} is left out: the source has no such topic");

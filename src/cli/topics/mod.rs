@@ -14,7 +14,6 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::process::ExitCode;
 
-use anyhow::anyhow;
 use serde::Serialize;
 
 use super::args::{TopicOrder, TopicsArgs};
@@ -24,7 +23,7 @@ use super::status::{self, FOUND_WRONG, Reading};
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::suggest::near;
-use crate::fs::options::topic_options::TopicPattern;
+use crate::log::pattern::Pattern;
 use crate::view::reports::coordinators::files::push_json_line;
 use facts::{PartitionFacts, TopicFacts};
 use histogram::Bar;
@@ -46,10 +45,11 @@ struct Description<'a> {
 /// Runs `topicfs topics`.
 pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
     let text = args.topic.as_deref().map_or("*", |text| text.trim_end_matches('/'));
-    let pattern = TopicPattern::parse(text).map_err(|message| anyhow!("{text}: {message}"))?;
+    let pattern = Pattern::parse(text)?;
     let fs = open_named(&args.source, &args.options)?;
     let tree = fs.source.tree();
-    let names: Vec<_> = tree.topics.keys().map(String::as_str).filter(|name| pattern.matches(name)).collect();
+    let names: Vec<_> =
+        tree.topics.keys().map(String::as_str).filter(|name| pattern.matches_topic(name)).collect();
     let mut topics = facts::of_topics(&fs, &tree, &names);
     if args.sort == TopicOrder::Size {
         topics.sort_by_key(|topic| Reverse((topic.bytes, topic.records)));
@@ -64,7 +64,7 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
                 .map(|near| format!("; did you mean {near}?"));
             faults.push(format!("{text}: the source has no such topic{}", near.unwrap_or_default()));
         }
-        [topic] if topic.topic == text => faults
+        [topic] if pattern.spells_topic(&topic.topic) => faults
             .extend(describe(&fs, topic, args).err().map(|error| format!("{text}: no histogram: {error}"))),
         _ if args.json => topics.iter().for_each(print_json),
         _ => result_bytes(tables::topics(&topics)),

@@ -138,8 +138,7 @@ pub(crate) fn committed_offset(
     partition: &TopicPartition,
 ) -> Result<i64, FsError> {
     let name = unescaped(call, escaped)?;
-    let read = || groups_of(call, GroupFilter::One(&name)).and_then(|known| only_group(known, &name));
-    let group = call.coordinators.recent_group(&name, read)?;
+    let group = call.coordinators.recent_group(&name, || checked_group(call, escaped))?;
     group.offset_in(partition).filter(|offset| *offset >= 0).ok_or(FsError::NotFound)
 }
 

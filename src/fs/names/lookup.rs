@@ -344,6 +344,9 @@ fn range(
     format: Option<Format>,
 ) -> Result<Item, FsError> {
     let log_start = snapshot.start()?;
+    if let Some(OffsetExpr::At(from)) = from {
+        snapshot.obey(Vec::from_iter(snapshot.deleted_start(from)?))?;
+    }
     let log_end = match to {
         RangeEnd::Before(OffsetExpr::At(end))
             if from.is_none_or(|from| matches!(from, OffsetExpr::At(_))) =>

@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`grammar`], [`time_names`], [`key_names`] | parse and build the names of records, times and keys |
+//! | `typed_times` | the other forms of times that commands take |
 //! | [`node`], `control_file` | all kinds of nodes, and their inode numbers |
 //! | [`lookup`], [`listing`] | finds a name in a directory; lists a directory |
 //! | `by_time`, [`by_key`], `offsets`, `dumps`, `all` | the directories of these names |
@@ -40,6 +41,7 @@ pub mod suggest;
 mod table;
 pub(crate) mod tails;
 pub mod time_names;
+pub(crate) mod typed_times;
 pub(crate) mod unreadable;
 pub mod walk;
 

@@ -15,12 +15,6 @@ use crate::view::formats::format::Format;
 use crate::view::scope::Isolation;
 
 impl Fs {
-    /// Returns the `log` of a topic, also of `TOPIC@decoded`. `None` for any other path.
-    pub(crate) fn log_in(&self, directory: &ExistingPath) -> Result<Option<ExistingPath>, FsError> {
-        let is_topic = directory.node.topic().is_some() && !directory.path.contains('/');
-        is_topic.then(|| self.log_of(directory)).transpose()
-    }
-
     pub(crate) fn log_of(&self, directory: &ExistingPath) -> Result<ExistingPath, FsError> {
         let node = self.child(&directory.node, "log".as_ref())?;
         Ok(ExistingPath { path: format!("{}/log", directory.path), node })

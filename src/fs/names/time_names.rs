@@ -20,7 +20,7 @@ use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{Offset as UtcOffset, TimeZone};
 use jiff::{Span, ZonedDateTime};
 
-use crate::units::{Period, Timestamp};
+use crate::units::{Period, Timestamp, duration};
 use crate::view::formats::format::{Format, Formats};
 
 /// The first millisecond of the year 10000.
@@ -118,11 +118,6 @@ pub fn instant(text: &str, clock: &Clock) -> Option<Timestamp> {
     ago(text, clock).or_else(|| named(text, clock).map(|named| named.period.from))
 }
 
-/// Like [`instant`], for the command line. There, seconds since 1970 may have an `@` before them.
-pub(crate) fn argument(text: &str, clock: &Clock) -> Option<Timestamp> {
-    instant(text.strip_prefix('@').unwrap_or(text), clock)
-}
-
 /// Parses the end of a range that begins with `from`. A time without a date has the date and the offset from UTC of the
 /// beginning, or the next date if it is earlier in the day.
 pub(crate) fn end_of_range(from: &str, to: &str, clock: &Clock) -> Option<Timestamp> {
@@ -142,48 +137,23 @@ pub(crate) fn end_of_range(from: &str, to: &str, clock: &Clock) -> Option<Timest
     after_start().or_else(|| instant(to, clock))
 }
 
-/// Parses `last-15m` or `-15m`, and returns that point in time.
+/// Parses `now`, `last-15m`, `now-15m` or `-15m`, and returns that point in time.
 fn ago(text: &str, clock: &Clock) -> Option<Timestamp> {
-    let length = text.strip_prefix("last-").or_else(|| text.strip_prefix('-'))?;
-    let time = clock.now.checked_sub(duration(length)?).ok()?;
+    let length = if text == "now" {
+        "0s"
+    } else {
+        ["last-", "now-", "-"].iter().find_map(|word| text.strip_prefix(word))?
+    };
+    let time = clock.now.checked_sub(duration::on_calendar(length)?).ok()?;
     Some(Timestamp(time.timestamp().as_millisecond()))
 }
 
 /// Returns the time `length` after `start`.
 fn later(start: Timestamp, length: &str, clock: &Clock) -> Option<Timestamp> {
     let start = jiff::Timestamp::from_millisecond(start.0).ok()?.to_zoned_datetime(clock.zone().clone());
-    let length = duration(length)?;
+    let length = duration::on_calendar(length)?;
     let end = start.checked_add(length).map(|end| end.timestamp().as_millisecond());
     Some(Timestamp(end.unwrap_or(END_OF_CALENDAR_MS)))
-}
-
-/// Parses `90s` or `1h30m`. Larger units come first, and each occurs once.
-fn duration(text: &str) -> Option<Span> {
-    type Set = fn(Span, i64) -> Result<Span, jiff::Error>;
-    /// In the order in which they may occur.
-    const UNITS: [(&str, Set); 6] = [
-        ("w", |span, n| span.try_weeks(n)),
-        ("d", |span, n| span.try_days(n)),
-        ("h", |span, n| span.try_hours(n)),
-        ("m", |span, n| span.try_minutes(n)),
-        ("s", |span, n| span.try_seconds(n)),
-        ("ms", |span, n| span.try_milliseconds(n)),
-    ];
-    let (mut span, mut rest, mut units) = (Span::new(), text, &UNITS[..]);
-    if text.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let (number, after) = rest.split_at(digits);
-        let letters = after.bytes().take_while(u8::is_ascii_lowercase).count();
-        let (unit, after) = after.split_at(letters);
-        let index = units.iter().position(|(name, _)| *name == unit)?;
-        let (_, set) = units.get(index)?;
-        span = set(span, number.parse().ok()?).ok()?;
-        (rest, units) = (after, units.get(index + 1..)?);
-    }
-    Some(span)
 }
 
 /// A period that is named without a range.

@@ -21,6 +21,7 @@ use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::schemas;
 use crate::log::coordinators::next_records::NextRecords;
+use crate::log::pattern::has_wildcards;
 use crate::units::Offset;
 use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
@@ -98,13 +99,13 @@ impl Fs {
                 return Ok(());
             }
             Err(FsError::NotFound | FsError::NotADirectory) => {}
-            Err(FsError::BadName { .. }) if is_pattern(component) => {}
+            Err(FsError::BadName { .. }) if has_wildcards(component) => {}
             Err(error) => return Err(error),
         }
         let Some(matcher) = globset::GlobBuilder::new(component).literal_separator(true).build().ok() else {
             return Ok(());
         };
-        if !is_pattern(component) || !at.node.is_dir() {
+        if !has_wildcards(component) || !at.node.is_dir() {
             return Ok(());
         }
         let matcher = matcher.compile_matcher();
@@ -339,11 +340,7 @@ pub(crate) fn are_apart(files: &[ExistingPath], later: &[String]) -> bool {
     );
     let mut later_topics = later.iter().filter_map(|pattern| components(pattern).next());
     (topics.len() == files.len() || partitions.len() == files.len())
-        && !later_topics.any(|name| is_pattern(name) || topics.contains(ViewName::parse(name).label))
-}
-
-fn is_pattern(component: &str) -> bool {
-    component.contains(['*', '?', '[', '{'])
+        && !later_topics.any(|name| has_wildcards(name) || topics.contains(ViewName::parse(name).label))
 }
 
 fn components(path: &str) -> impl Iterator<Item = &str> {

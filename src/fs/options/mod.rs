@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use crate::client::{ClientOptions, Settings};
 use crate::format::batch::Limits;
-use crate::fs::names::time_names::{Clock, argument};
+use crate::fs::names::time_names::Clock;
+use crate::fs::names::typed_times::argument;
 use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::log::LogError;
 use crate::log::archive::{self, ArchiveOptions};

@@ -141,7 +141,12 @@ impl Packing<'_> {
         if self.config.needs_keys
             && let Some(record) = records.clone().find(|record| record.key.is_none() && chooser.takes(record))
         {
-            return Err(io::Error::other(format!("offset {}: {}", record.offset, AppendError::NoKey)));
+            const WAYS: &str = "A new copy with --where '.key != null' leaves such records out, and one with --create -o cleanup.policy=delete keeps them";
+            return Err(io::Error::other(format!(
+                "offset {}: {}. {WAYS}",
+                record.offset,
+                AppendError::NoKey
+            )));
         }
         let time = Some(batch.header.max_timestamp).filter(|time| !time.is_none());
         packed.oldest = packed.oldest.into_iter().chain(time).min();

@@ -43,26 +43,39 @@ struct Queue {
 
 struct Output<'a> {
     sink: Sink<'a>,
-    headers: Vec<&'static [u8]>,
-    /// For each file, the number of records that are still to be left out.
-    skips: Vec<u64>,
+    files: Vec<File>,
+    records: u64,
     begun_files: usize,
     file: usize,
     buffer: Vec<u8>,
 }
 
+pub(super) struct File {
+    pub(super) header: &'static [u8],
+    /// The number of records that are still to be left out, and the most that may follow them.
+    pub(super) skip: u64,
+    pub(super) limit: u64,
+}
+
 impl<'a> Merge<'a> {
-    /// Leaves out the first `skip` records of each file.
-    pub(super) fn new(sink: Sink<'a>, headers: Vec<&'static [u8]>, skip: u64) -> Self {
-        let output = Output {
-            sink,
-            skips: vec![skip; headers.len()],
-            headers,
-            begun_files: 0,
-            file: 0,
-            buffer: Vec::new(),
-        };
+    pub(super) fn new(sink: Sink<'a>) -> Self {
+        let output =
+            Output { sink, files: Vec::new(), records: 0, begun_files: 0, file: 0, buffer: Vec::new() };
         Self { queues: Vec::new(), ranks: BinaryHeap::new(), output }
+    }
+
+    pub(super) fn add_file(&mut self, file: File) {
+        self.output.files.push(file);
+    }
+
+    /// Returns the number of records that were written.
+    pub(super) const fn records(&self) -> u64 {
+        self.output.records
+    }
+
+    /// Whether the file of a lane has reached its limit.
+    pub(super) fn is_full(&self, lane: usize) -> bool {
+        self.output.files[self.queues[lane].section.file].limit == 0
     }
 
     pub(super) fn add_lane(&mut self, section: Section) {
@@ -112,7 +125,7 @@ impl<'a> Merge<'a> {
                 *first = Reverse((section, next_time, lane));
             } else if let Some(text) = queue.take() {
                 self.output.push(section.file, text)?;
-            } else if queue.is_open {
+            } else if queue.is_open && self.output.files[section.file].limit > 0 {
                 break;
             } else {
                 queue.is_ranked = false;
@@ -121,7 +134,7 @@ impl<'a> Merge<'a> {
         }
         self.output.flush()?;
         if self.ranks.is_empty() {
-            self.output.begin_files(self.output.headers.len())?;
+            self.output.begin_files(self.output.files.len())?;
         }
         Ok(steps)
     }
@@ -166,16 +179,21 @@ impl Output<'_> {
             self.file = file;
         }
         self.begin_files(file + 1)?;
-        match &mut self.skips[file] {
-            0 => self.buffer.extend_from_slice(text),
-            left => *left -= 1,
+        match &mut self.files[file] {
+            File { limit: 0, .. } => {}
+            File { skip: 0, limit, .. } => {
+                *limit -= 1;
+                self.records += 1;
+                self.buffer.extend_from_slice(text);
+            }
+            File { skip, .. } => *skip -= 1,
         }
         Ok(())
     }
 
     fn begin_files(&mut self, count: usize) -> io::Result<()> {
         while self.begun_files < count {
-            (self.sink)(self.begun_files, self.headers[self.begun_files])?;
+            (self.sink)(self.begun_files, self.files[self.begun_files].header)?;
             self.begun_files += 1;
         }
         Ok(())

@@ -13,6 +13,12 @@ pub(crate) struct Request<'a> {
     pub(crate) bounds: &'a Bounds,
     pub(crate) condition: &'a Condition,
     pub(crate) start: Start,
+    /// The most records of each file.
+    pub(crate) limit: u64,
+    /// Whether the records have no text, since only their number is wanted.
+    pub(crate) only_counts: bool,
+    /// Returns the files that patterns match since the last call. It is called while the stream follows.
+    pub(crate) new_files: &'a (dyn Fn() -> Vec<ExistingPath> + Sync),
     /// Whether the files that grow are read without an end.
     pub(crate) follows: bool,
     /// With these, the output is rows for an Arrow stream.

@@ -7,13 +7,14 @@ use parking_lot::RwLock;
 
 use super::lanes::{self, Lane, Lanes};
 use super::last;
-use super::merge::{Merge, Sink};
+use super::merge::{File, Merge, Sink};
 use super::rendering::{Rendered, Rendering, Shape};
 use super::request::{Request, Start};
 use super::verdict::Verdict;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
+use crate::fs::names::walk::ExistingPath;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
@@ -34,6 +35,8 @@ struct Session<'a> {
     fs: &'a Fs,
     request: &'a Request<'a>,
     work: &'a Rendering<'a>,
+    /// Those of the request, and then those that were added.
+    files: Vec<Node>,
     merge: Merge<'a>,
     verdict: Verdict<'a>,
     bookmark: Option<Bookmark>,
@@ -42,14 +45,19 @@ struct Session<'a> {
     has_caught_up: bool,
 }
 
-/// Returns whether there was no fault.
+pub(crate) struct Outcome {
+    /// Whether there was no fault.
+    pub(crate) is_whole: bool,
+    pub(crate) records: u64,
+}
+
 pub(crate) fn run(
     fs: &Fs,
     request: &Request<'_>,
     lanes: Lanes,
     bookmark: Option<Bookmark>,
     sink: Sink<'_>,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Outcome> {
     let Request { files, condition, types, split, .. } = *request;
     let command = match bookmark {
         Some(_) => |_| Reading::Bookmark,
@@ -61,13 +69,13 @@ pub(crate) fn run(
     failures.into_iter().for_each(|text| verdict.faults.add(text));
     // Without its partitions, a bookmark would take them for deleted.
     if bookmark.is_some() && !verdict.faults.is_empty() {
-        return Ok(verdict.faults.finish());
+        return Ok(Outcome { is_whole: verdict.faults.finish(), records: 0 });
     }
     fs.source.begin_scan();
     // The search for the last records reads them twice. A table for a program is filled faster from large fetches.
     let takes_one_pass =
         matches!((files, request.start), ([file], Start::After(_)) if file.node.takes_one_pass());
-    if takes_one_pass && !request.follows && !request.is_for_program() {
+    if takes_one_pass && request.limit == u64::MAX && !request.follows && !request.is_for_program() {
         fs.source.expect_reads(Reads::Once);
     }
     // Threads can share one partition only if no other is merged with it, and no batch has to stay whole.
@@ -79,32 +87,42 @@ pub(crate) fn run(
         lanes: &RwLock::default(),
         order,
         sharing: None,
-        shape: types.map_or(Shape::OfLane, Shape::Rows),
+        shape: types.map_or(if request.only_counts { Shape::Blank } else { Shape::OfLane }, Shape::Rows),
         split,
     };
-    let headers = files.iter().map(|file| lanes::format_of(file).header()).collect();
-    let skip = if let Start::After(count) = request.start { count } else { 0 };
-    let merge = Merge::new(sink, headers, skip);
     let mut session = Session {
         fs,
         request,
         work: &work,
-        merge,
+        files: Vec::new(),
+        merge: Merge::new(sink),
         verdict,
         bookmark,
         failed: HashSet::new(),
         has_caught_up: false,
     };
+    session.add_files(files, if let Start::After(count) = request.start { count } else { 0 });
     let pieces = session.add_lanes(lanes)?;
     session.check_topics();
     let endless = session.catch_up(pieces)?;
     following::follow(fs, &work, endless, &mut session)?;
     session.write_due()?;
     session.bookmark.as_mut().map(Bookmark::save).transpose()?;
-    Ok(session.verdict.faults.finish())
+    Ok(Outcome { records: session.merge.records(), is_whole: session.verdict.faults.finish() })
 }
 
 impl Session<'_> {
+    fn add_files(&mut self, files: &[ExistingPath], skip: u64) {
+        for file in files {
+            self.files.push(file.node.clone());
+            self.merge.add_file(File {
+                header: lanes::format_of(file).header(),
+                skip,
+                limit: self.request.limit,
+            });
+        }
+    }
+
     fn add_lanes(&mut self, new: Vec<Lane>) -> anyhow::Result<Vec<Piece>> {
         let first_lane = self.work.lanes.read().len();
         let new = Vec::from_iter(new.into_iter().map(Arc::new));
@@ -213,6 +231,7 @@ impl Session<'_> {
         let lanes = pieces.len();
         let mut endless = Vec::new();
         while !pieces.is_empty() && !self.is_done() {
+            pieces.retain(|piece| self.wants(piece.lane));
             let mut due =
                 Vec::from_iter(pieces.extract_if(.., |piece| self.merge.has_room(piece.lane, lanes)));
             rounds::round(self.fs, &work, &mut due, self)?;
@@ -239,7 +258,7 @@ impl Session<'_> {
 
     /// Returns the partitions that were added to the topic of a merged file.
     fn new_lanes_of(&self, file: usize) -> anyhow::Result<Vec<Lane>> {
-        let Node::OfAll(key, _) = &self.request.files[file].node else { return Ok(Vec::new()) };
+        let Node::OfAll(key, _) = &self.files[file] else { return Ok(Vec::new()) };
         let lanes = self.work.lanes.read();
         let own = Vec::from_iter(lanes.iter().filter(|lane| lane.file == file && self.is_endless(lane)));
         let Some(first) = own.first() else { return Ok(Vec::new()) };
@@ -264,9 +283,13 @@ impl Receiver<Rendered> for Session<'_> {
     type Error = anyhow::Error;
 
     fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> anyhow::Result<()> {
-        let is_judged =
-            self.verdict.add_turn(piece, &self.work.lanes.read()[piece.lane].records.filter, &turn);
-        if let (Some(bookmark), false) = (&mut self.bookmark, is_judged) {
+        let lane = self.work.lanes.read()[piece.lane].clone();
+        let is_judged = self.verdict.add_turn(piece, &lane.records.filter, &turn);
+        // The columns of a table are judged with each turn.
+        let is_text = self.request.types.is_none();
+        if let Some(bookmark) = &mut self.bookmark
+            && (!is_judged || is_text && !self.verdict.check_output(&piece.snapshot, lane.format))
+        {
             bookmark.hold(piece.lane);
         }
         let step = Step::of(piece, &turn);
@@ -280,13 +303,14 @@ impl Receiver<Rendered> for Session<'_> {
     }
 
     fn wants(&self, lane: usize) -> bool {
-        !self.failed.contains(&lane)
+        !self.failed.contains(&lane) && !self.merge.is_full(lane)
     }
 
     /// A script learns of a fault only by the exit status.
     fn is_done(&self) -> bool {
         let stops = if self.bookmark.is_some() { self.has_caught_up } else { self.request.is_for_program() };
-        stops && !self.verdict.faults.is_empty()
+        let is_full = self.merge.records() >= self.request.limit.saturating_mul(self.files.len() as u64);
+        is_full || stops && !self.verdict.faults.is_empty()
     }
 }
 
@@ -294,9 +318,14 @@ impl Follower<Rendered> for Session<'_> {
     fn new_pieces(&mut self) -> anyhow::Result<Vec<Piece>> {
         self.write_due()?;
         let mut new = Vec::new();
-        for file in 0..self.request.files.len() {
+        for file in 0..self.files.len() {
             new.extend(self.new_lanes_of(file)?);
         }
+        let files = (self.request.new_files)();
+        let Lanes { all, failures } = Lanes::of(self.fs, &files);
+        failures.into_iter().for_each(|text| self.verdict.faults.add(text));
+        new.extend(all.into_iter().map(|lane| Lane { file: self.files.len() + lane.file, ..lane }));
+        self.add_files(&files, 0);
         self.add_lanes(new)
     }
 

@@ -13,6 +13,8 @@ use crate::units::{Offset, TopicPartition};
 use crate::view::columns::Types;
 use crate::view::condition::Condition;
 use crate::view::find::passing::Filter;
+use crate::view::formats::format::Format;
+use crate::view::records::partition_view::PartitionView;
 
 pub(super) struct Verdict<'a> {
     pub(super) faults: Faults<'a>,
@@ -60,6 +62,14 @@ impl<'a> Verdict<'a> {
         }
         let undecoded = self.condition.undecoded_among(&view.renderer, &self.decoded);
         undecoded.inspect(|cause| self.faults.add(format!("{}: {cause}", name()))).is_none()
+    }
+
+    /// Returns whether this partition's output is decoded as `format` should be. A bookmark would never print the records again.
+    pub(super) fn check_output(&mut self, view: &PartitionView, format: Format) -> bool {
+        let undecoded = self.condition.undecoded_in_output(&view.renderer, format);
+        undecoded
+            .inspect(|cause| self.faults.add(format!("{}: {cause}", path_of(&view.partition.name))))
+            .is_none()
     }
 
     fn add_removed_rows(&mut self, partition: &TopicPartition) {

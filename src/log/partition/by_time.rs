@@ -33,6 +33,9 @@ impl Partition {
         start: Offset,
     ) -> Result<Option<TimeAnswer>, LogError> {
         let known = self.find_time(TimeQuery::AtOrAfter(time))?;
+        if known.is_none() && self.makes_segments() {
+            return self.first_in_fetched(time).map(Some);
+        }
         if known.is_some() || !self.has_far_files() {
             return Ok(known);
         }
@@ -52,6 +55,21 @@ impl Partition {
             }
         }
         Ok(Some(None))
+    }
+
+    /// Searches a live log from its start. A broker fails on times of deleted records, so the first batch is usually the answer.
+    fn first_in_fetched(&self, time: Timestamp) -> Result<TimeAnswer, LogError> {
+        let mut next = self.log_start()?;
+        let end = self.log_end()?;
+        while next < end
+            && let Some(segment) = self.fetch_segment(next..next.next())?
+        {
+            if let Some(found) = first_in_segment(&segment, time, next)? {
+                return Ok(Some(found));
+            }
+            next = segment.next_segment_offset().max(next.next());
+        }
+        Ok(None)
     }
 }
 

@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use globset::{GlobBuilder, GlobMatcher};
-
 use crate::format::checkpoint;
 use crate::format::names::{self, PartitionDir};
 use crate::format::properties::MetaProperties;
@@ -16,6 +14,7 @@ use crate::log::files::access::{self, Access};
 use crate::log::files::{disk, durable};
 use crate::log::gap::Gap;
 use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::log::pattern::{Pattern, PatternError};
 use crate::log::problem::{Kind, Problem};
 use crate::log::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
 use crate::log::salvage::{Options, Writing};
@@ -94,40 +93,15 @@ pub enum PlanError {
     Log(#[from] LogError),
 }
 
-/// A glob for names such as `orders/0`.
-struct Pattern {
-    text: String,
-    topic: GlobMatcher,
-    label: Option<GlobMatcher>,
-    /// Whether the pattern can match leftovers such as `orders/0.stray`.
-    has_suffix: bool,
+/// Only a pattern with a dot in its label matches leftovers such as `orders/0.stray`.
+fn takes(pattern: &Pattern, partition: &Partition) -> bool {
+    let has_suffix = pattern.label().is_some_and(|label| label.contains('.'));
+    matches(pattern, &partition.name.topic, &partition.label) && (has_suffix || !is_leftover(partition))
 }
 
-impl Pattern {
-    fn parse(text: &str) -> Result<Self, PlanError> {
-        let (topic, label) = match text.trim_matches('/').split_once('/') {
-            Some((topic, label)) => (topic, Some(label)),
-            None => (text.trim_matches('/'), None),
-        };
-        let matcher = |glob: &str| match GlobBuilder::new(glob).literal_separator(true).build() {
-            Ok(glob) => Ok(glob.compile_matcher()),
-            Err(error) => Err(PlanError::Pattern { pattern: text.to_owned(), cause: error.to_string() }),
-        };
-        Ok(Self {
-            text: text.to_owned(),
-            topic: matcher(topic)?,
-            label: label.map(matcher).transpose()?,
-            has_suffix: label.is_some_and(|label| label.contains('.')),
-        })
-    }
-
-    fn takes(&self, partition: &Partition) -> bool {
-        self.names(&partition.name.topic, &partition.label) && (self.has_suffix || !is_leftover(partition))
-    }
-
-    fn names(&self, topic: &str, label: &str) -> bool {
-        self.topic.is_match(topic) && self.label.as_ref().is_none_or(|of| of.is_match(label))
-    }
+/// A broker needs its internal topics, so `*` includes them here.
+fn matches(pattern: &Pattern, topic: &str, label: &str) -> bool {
+    pattern.matches_topic(topic) && pattern.matches_label(label)
 }
 
 /// Whether this is a broker's leftover or a second copy, not the partition that readers see.
@@ -140,7 +114,8 @@ fn is_leftover(partition: &Partition) -> bool {
 /// # Errors
 /// If a pattern matches nothing or is malformed, or two replicas would get the same directory. Nothing is written yet.
 pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, PlanError> {
-    let patterns = patterns.iter().map(|text| Pattern::parse(text)).collect::<Result<Vec<_>, _>>()?;
+    let patterns = Pattern::parse_all(patterns)
+        .map_err(|PatternError { pattern, cause }| PlanError::Pattern { pattern, cause })?;
     let tree = source.tree();
     let roots: Vec<PathBuf> = source.paths().into_iter().map(Path::to_owned).collect();
     let partitions: Vec<_> = tree.topics.values().flatten().cloned().collect();
@@ -153,7 +128,7 @@ pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, P
             patterns.is_empty() && (!is_leftover(partition) || roots.iter().any(|root| root == path));
         let alias = tree.aliases(&partition.name.topic).iter().find(|alias| alias.origin == partition.origin);
         for (pattern, used) in patterns.iter().zip(&mut used) {
-            if pattern.takes(partition) || alias.is_some_and(|alias| pattern.takes(alias)) {
+            if takes(pattern, partition) || alias.is_some_and(|alias| takes(pattern, alias)) {
                 (taken, *used) = (true, true);
             }
         }
@@ -186,7 +161,7 @@ fn left_out(note: &Problem, patterns: &[Pattern], used: &mut [bool]) -> OmittedF
     let name = name.filter(|name| name.kind == names::Kind::Current).map(|name| name.partition);
     let mut is_selected = patterns.is_empty();
     for (pattern, used) in patterns.iter().zip(used) {
-        let is_named = |name: &TopicPartition| pattern.names(&name.topic, &name.partition.to_string());
+        let is_named = |name: &TopicPartition| matches(pattern, &name.topic, &name.partition.to_string());
         if name.as_ref().is_none_or(is_named) {
             is_selected = true;
             *used |= name.is_some();

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::OnceLock;
 
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
@@ -9,10 +10,13 @@ use roaring::RoaringTreemap;
 use super::input::{self, Input};
 use super::program::Program;
 use super::syntax::FilterError;
-use crate::decode::{Effect, KeyTexts, Part, SchemaId, Schemas as _};
+use super::variables::Variable;
+use crate::decode::{Effect, KeyTexts, Part, SchemaId, Schemas as _, is_gzip};
 use crate::format::record::Record;
 use crate::units::printable::counted;
 use crate::units::{Offset, TopicPartition};
+use crate::view::formats::encoding::Encoding;
+use crate::view::formats::format::Format;
 use crate::view::formats::renderer::Renderer;
 
 /// The message of a filter's error may quote a whole value. So many characters of each end are kept.
@@ -22,7 +26,12 @@ const QUOTED_CHARS: usize = 80;
 #[derive(Default)]
 pub(crate) struct Condition {
     key: Option<String>,
+    /// The key as a number, if it is one.
+    key_number: Option<i64>,
     program: Option<Program>,
+    variables: Vec<Variable>,
+    /// The first topic with a value that was judged without unpacking it.
+    gzip_topic: OnceLock<String>,
     missing_schemas: MissingSchemas,
     failures: Mutex<BTreeMap<TopicPartition, Failures>>,
     told: Mutex<Vec<String>>,
@@ -59,11 +68,14 @@ impl Condition {
     pub(crate) fn new(
         key: Option<String>,
         filter: Option<&str>,
+        variables: Vec<Variable>,
         missing_schemas: MissingSchemas,
     ) -> Result<Self, FilterError> {
         Ok(Self {
+            key_number: key.as_ref().and_then(|key| key.parse().ok()),
             key,
-            program: filter.map(Program::compile).transpose()?,
+            program: filter.map(|filter| Program::compile(filter, &variables)).transpose()?,
+            variables,
             missing_schemas,
             ..Self::default()
         })
@@ -80,7 +92,10 @@ impl Condition {
     /// Returns the flags as words of a command line. Bookmarks and the state of a copy store them.
     pub(crate) fn words(&self) -> Vec<String> {
         let key = self.key.iter().map(|key| format!("--key={key}"));
-        key.chain(self.program.iter().map(|program| format!("--where={}", program.text))).collect()
+        let variables = self.variables.iter().map(|Variable { name, json }| format!("{name}={json}"));
+        key.chain(self.program.iter().map(|program| format!("--where={}", program.text)))
+            .chain(variables)
+            .collect()
     }
 
     pub(crate) fn chooser<'a>(&'a self, renderer: &'a Renderer) -> Chooser<'a> {
@@ -111,8 +126,29 @@ impl Condition {
 
     /// Like [`Self::undecoded_in`], for a caller that judges more parts.
     pub(crate) fn undecoded_among(&self, renderer: &Renderer, parts: &[Part]) -> Option<String> {
+        Self::first_undecoded(renderer, parts, self.missing_schemas)
+    }
+
+    /// Says why some records were not decoded as `format` should. `.jsonl` does without a schema that no place has.
+    pub(crate) fn undecoded_in_output(&self, renderer: &Renderer, format: Format) -> Option<String> {
+        let (renderer, format) = renderer.of_format(format);
+        Part::BOTH.into_iter().filter(|part| renderer.decoder_for(format, *part).is_some()).find_map(|part| {
+            let is_demanded = part.choose([renderer.encodings.key, renderer.encodings.value]).decodes();
+            Self::first_undecoded(
+                renderer,
+                &[part],
+                if is_demanded { self.missing_schemas } else { MissingSchemas::BinaryData },
+            )
+        })
+    }
+
+    fn first_undecoded(
+        renderer: &Renderer,
+        parts: &[Part],
+        missing_schemas: MissingSchemas,
+    ) -> Option<String> {
         renderer.notes_on(parts).into_iter().find_map(|note| {
-            let advice = match (note.effect, self.missing_schemas) {
+            let advice = match (note.effect, missing_schemas) {
                 (Effect::Outage, _) => "",
                 (Effect::Undecoded, MissingSchemas::Fault) => {
                     "; if this is binary data without a schema, add --ignore-missing-schemas"
@@ -144,8 +180,19 @@ impl Condition {
             .iter()
             .flat_map(|program| program.hints.texts())
             .map(|hint| format!("--where: {hint}"));
-        let before = std::mem::replace(&mut *told, hints.chain(self.failure()).collect());
+        let gzip = self.gzip_topic.get().map(|topic| {
+            format!("{topic}: some values are compressed with gzip, and their content is not searched; -o value=gzip unpacks them")
+        });
+        let before = std::mem::replace(&mut *told, hints.chain(gzip).chain(self.failure()).collect());
         told.iter().filter(|text| !before.contains(text)).for_each(tell);
+    }
+
+    /// Notes that a value which decides is compressed with gzip.
+    #[cold]
+    pub(in crate::view) fn note_gzip(&self, renderer: &Renderer) {
+        if renderer.encodings.value != Encoding::Gzip && !renderer.is_encoded(Part::Value) {
+            self.gzip_topic.get_or_init(|| renderer.name.topic.clone());
+        }
     }
 
     fn add_failure(&self, partition: &TopicPartition, offset: Offset, cause: &str) {
@@ -175,7 +222,9 @@ impl Chooser<'_> {
     /// Whether the record has the key as it is stored or shown, in any version of its schema.
     #[inline]
     pub(in crate::view) fn has_key(&mut self, record: &Record<'_>) -> bool {
-        self.condition.key().is_none_or(|key| record.key == Some(key) || self.shows_key(record, key))
+        self.condition.key().is_none_or(|key| {
+            record.key == Some(key) || self.stores_number(record, key) || self.shows_key(record, key)
+        })
     }
 
     #[inline]
@@ -187,10 +236,22 @@ impl Chooser<'_> {
         {
             return passes;
         }
+        if record.value.is_some_and(is_gzip) && input::reads(program, Part::Value) {
+            self.condition.note_gzip(self.renderer);
+        }
         let passes = input.of(record, &mut self.scratch).and_then(|input| program.passes(input));
         passes
             .inspect_err(|cause| self.condition.add_failure(&self.renderer.name, record.offset, cause))
             .unwrap_or(false)
+    }
+
+    /// As in `by-key`, digits also name a `long` or an `int`. Four letters are no `int`.
+    #[inline]
+    fn stores_number(&self, record: &Record<'_>, name: &[u8]) -> bool {
+        let Some((number, key)) = self.condition.key_number.zip(record.key) else { return false };
+        number.to_be_bytes().ends_with(key)
+            && !key.iter().all(u8::is_ascii_graphic)
+            && self.renderer.stored_keys(name).iter().any(|stored| stored == key)
     }
 
     fn shows_key(&mut self, record: &Record<'_>, key: &[u8]) -> bool {

@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{BinaryOp, Pattern};
+use jaq_core::ops::{Cmp, Math};
 use jaq_core::path::{Opt, Part};
 
 use super::syntax::Term;
+use super::times;
 
 /// The parts of a value that a filter may read.
 #[derive(Debug)]
@@ -26,11 +28,20 @@ pub(super) enum Step {
 }
 
 /// An assumption that a filter makes about the value at a path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Expected {
     Present,
     Number,
     Text,
+    /// A time in seconds since 1970.
+    Seconds,
+    /// A number that is no time in seconds.
+    Milliseconds,
+    /// A time of this [`times::shape`], or of one that begins with it.
+    TimeLike {
+        shape: String,
+        may_be_longer: bool,
+    },
 }
 
 pub(super) type Expectations = BTreeSet<(Vec<Step>, Expected)>;
@@ -88,9 +99,15 @@ impl Analysis {
                 self.consume(left, input);
                 return self.follow(right, input);
             }
-            Term::BinOp(left, BinaryOp::Cmp(_), right) => {
-                self.compare(left, right, input);
-                self.compare(right, left, input);
+            Term::BinOp(left, BinaryOp::Cmp(operator), right) => {
+                // A longer spelling of the same time sorts after the constant, so `==` and `<=` would miss it.
+                let is_order = !matches!(operator, Cmp::Eq | Cmp::Ne);
+                self.compare(left, right, input, is_order && !matches!(operator, Cmp::Le));
+                self.compare(right, left, input, is_order && !matches!(operator, Cmp::Ge));
+            }
+            Term::BinOp(left, BinaryOp::Math(Math::Sub), right) if times::gives_seconds(left) => {
+                self.consume(left, input);
+                self.compare(right, left, input, false);
             }
             Term::BinOp(
                 left,
@@ -175,15 +192,36 @@ impl Analysis {
         }
     }
 
-    fn compare(&mut self, term: &Term<'_>, other: &Term<'_>, input: &[Step]) {
+    fn compare(&mut self, term: &Term<'_>, other: &Term<'_>, input: &[Step], may_be_longer: bool) {
+        let Some(path) = self.consume(term, input) else { return };
+        let is_like_seconds =
+            |digits: &str| digits.parse().is_ok_and(|number| times::LIKELY_SECONDS.contains(&number));
         let expected = match other {
-            Term::Num(_) | Term::Neg(_) => Some(Expected::Number),
-            Term::Str(..) => Some(Expected::Text),
-            _ => None,
+            _ if times::gives_seconds(other) => Expected::Seconds,
+            Term::Num(digits) if is_timestamp(&path) && is_like_seconds(digits) => Expected::Seconds,
+            Term::Num(_) | Term::Neg(_) => Expected::Number,
+            _ if times::gives_milliseconds(other) => Expected::Number,
+            Term::Str(..) => Expected::Text,
+            Term::BinOp(_, BinaryOp::Pipe(None), last)
+                if matches!(**last, Term::Call("todate" | "todateiso8601" | "strftime", _)) =>
+            {
+                Expected::Text
+            }
+            _ => return,
         };
-        let path = self.consume(term, input);
-        self.expected.extend(path.zip(expected));
+        if times::gives_milliseconds(other) {
+            self.expected.insert((path.clone(), Expected::Milliseconds));
+        }
+        if let Some(shape) = constant_text(other).as_deref().and_then(times::shape) {
+            self.expected.insert((path.clone(), Expected::TimeLike { shape, may_be_longer }));
+        }
+        self.expected.insert((path, expected));
     }
+}
+
+/// Whether a path leads to the record's own timestamp.
+pub(super) fn is_timestamp(path: &[Step]) -> bool {
+    matches!(path, [Step::Member(name)] if name == "timestamp")
 }
 
 pub(super) fn constant_text(term: &Term<'_>) -> Option<String> {

@@ -1,10 +1,13 @@
-//! Notices the mistakes for which jq has no error: a field that no record has, and a number that is compared with text.
+//! Notices the mistakes for which jq has no error: a field that no record has, and a comparison with another type or form of time.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use jaq_json::Val;
+use jaq_std::ValT as _;
 
-use super::fields::{Expectations, Expected, Step};
+use super::fields::{Expectations, Expected, Step, is_timestamp};
+use super::times;
 
 pub(super) struct Hints(Vec<Expectation>);
 
@@ -14,12 +17,19 @@ struct Expectation {
     /// Whether any record agrees with it, and whether any contradicts it.
     is_met: AtomicBool,
     is_missed: AtomicBool,
+    /// A time of another shape.
+    example: OnceLock<String>,
 }
 
 impl Hints {
     pub(super) fn new(all: Expectations) -> Self {
-        let unseen =
-            |(path, expected)| Expectation { path, expected, is_met: false.into(), is_missed: false.into() };
+        let unseen = |(path, expected)| Expectation {
+            path,
+            expected,
+            is_met: false.into(),
+            is_missed: false.into(),
+            example: OnceLock::new(),
+        };
         Self(all.into_iter().map(unseen).collect())
     }
 
@@ -48,11 +58,29 @@ impl Expectation {
         {
             return self.observe(member, rest);
         }
-        let verdict = match (rest, value, self.expected) {
+        let verdict = match (rest, value, &self.expected) {
             ([], _, Expected::Present)
             | ([], Val::Num(_), Expected::Number)
             | ([], Val::TStr(_), Expected::Text) => &self.is_met,
-            ([], Val::Null, _) => return,
+            ([], Val::Num(_), Expected::Seconds) if value.as_f64() < Some(times::LIKELY_SECONDS.end) => {
+                &self.is_met
+            }
+            ([], _, Expected::Milliseconds) => match value.as_f64() {
+                Some(number) if times::LIKELY_SECONDS.contains(&number) => &self.is_missed,
+                Some(_) => &self.is_met,
+                None => return,
+            },
+            ([], Val::TStr(text), Expected::TimeLike { shape, may_be_longer }) => {
+                let text = String::from_utf8_lossy(text);
+                let Some(own) = times::shape(&text) else { return };
+                if own == *shape || *may_be_longer && own.starts_with(shape) {
+                    &self.is_met
+                } else {
+                    self.example.get_or_init(|| format!("{text:.40}"));
+                    &self.is_missed
+                }
+            }
+            ([], Val::Null, _) | ([], _, Expected::TimeLike { .. }) => return,
             ([], ..) => &self.is_missed,
             ([Step::Each, rest @ ..], Val::Arr(items), _) => {
                 return items.iter().for_each(|item| self.observe(item, rest));
@@ -75,7 +103,18 @@ impl Expectation {
             Step::Each => "[]".to_owned(),
         };
         let path: String = self.path.iter().map(step).collect();
-        match (self.expected, self.path.len()) {
+        match (&self.expected, self.path.len()) {
+            (Expected::Seconds | Expected::Text, _) if is_timestamp(&self.path) => {
+                ".timestamp has milliseconds, and is compared with seconds or a text; --from last-1h and --to 2026-11-28T10:05 choose by time".to_owned()
+            }
+            (Expected::Seconds, _) => format!(
+                "{path} is compared with seconds, but no record has seconds there; ({path} / 1000) converts milliseconds, and (now | todate) is a text"
+            ),
+            (Expected::Milliseconds, _) => format!("{path} is compared with milliseconds, but all records seem to have seconds there"),
+            (Expected::TimeLike { .. }, _) => format!(
+                "{path} is compared letter by letter with a time of another form; write it as the records do, such as \"{}\"",
+                self.example.get().map_or("", String::as_str)
+            ),
             (Expected::Present, 1) => format!("no record has the field {path}; did you mean .value{path}?"),
             (Expected::Present, _) => format!("no record has the field {path}; --pretty shows the fields"),
             (Expected::Number, _) => format!(

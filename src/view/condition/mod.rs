@@ -8,7 +8,8 @@
 //! | `fields` | finds the fields that a filter reads |
 //! | `input`, `parsing` | the record as a filter sees it; parses only the needed fields of JSON |
 //! | `comparisons`, `scalars` | decides filters that only compare fields without jaq; reads these fields |
-//! | `hints` | notices fields that no record has |
+//! | `hints`, `times` | notices fields that no record has, and times of another form |
+//! | `variables` | `--arg` and `--argjson` |
 
 mod builtins;
 mod choice;
@@ -22,5 +23,8 @@ mod regex;
 mod rewriting;
 mod scalars;
 mod syntax;
+mod times;
+mod variables;
 
 pub(crate) use choice::{Chooser, Condition, MissingSchemas};
+pub(crate) use variables::Variable;

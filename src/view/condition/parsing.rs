@@ -24,8 +24,21 @@ pub(super) fn needed_of(text: &str, needed: &Needed) -> Option<Result<Val, Strin
             return reader.end().ok().map(|()| object);
         }
     }
-    serde_json::from_str::<IgnoredAny>(text).ok()?;
-    Some(whole(text.as_bytes()))
+    (is_json(text) || is_json_with_nan(text)).then(|| whole(text.as_bytes()))
+}
+
+fn is_json(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+/// Python writes these words for numbers that JSON lacks, and jq reads them.
+fn is_json_with_nan(text: &str) -> bool {
+    let with_nulls = || {
+        ["NaN", "-Infinity", "Infinity"]
+            .iter()
+            .fold(text.to_owned(), |text, word| text.replace(word, " null"))
+    };
+    text.trim_ascii_start().starts_with(['{', '[']) && is_json(&with_nulls())
 }
 
 /// Returns the bytes of a string, for a function that takes nothing else.

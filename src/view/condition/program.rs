@@ -13,6 +13,7 @@ use super::fields::{self, Needed};
 use super::hints::Hints;
 use super::rewriting::rewrite;
 use super::syntax::{self, FilterError};
+use super::variables::Variable;
 
 /// jaq loads only text, so the rewritten filter becomes a function of this name.
 const MAIN: &str = "_where";
@@ -26,8 +27,9 @@ pub(super) struct Program {
 }
 
 impl Program {
-    pub(super) fn compile(text: &str) -> Result<Self, FilterError> {
-        let mut body = syntax::parse(text)?;
+    pub(super) fn compile(text: &str, variables: &[Variable]) -> Result<Self, FilterError> {
+        let mut body =
+            variables.iter().try_fold(syntax::parse(text)?, |filter, variable| variable.bind(filter))?;
         let (needed, expected) = fields::read_by(&body);
         let comparisons = Comparisons::of(&body);
         rewrite(&mut body);

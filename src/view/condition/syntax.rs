@@ -29,6 +29,27 @@ pub(crate) enum FilterError {
     Builtins,
 }
 
+impl FilterError {
+    /// Returns jq's spelling for a habit of another language that the filter shows.
+    pub(crate) fn advice(&self, filter: &str) -> Option<String> {
+        match self {
+            Self::Undefined { name, .. } if name.starts_with('$') => {
+                Some(format!("--arg {} VALUE defines it", &name[1..]))
+            }
+            Self::Undefined { name, .. } => {
+                let mut words = filter.split(|one: char| !one.is_alphanumeric() && !"_-".contains(one));
+                let word = words.find(|word| word.split('-').skip(1).any(|part| part == name))?;
+                Some(format!("a name with a hyphen is written as .\"{word}\""))
+            }
+            Self::Syntax { .. } if ["&&", "||", " AND ", " OR "].iter().any(|word| filter.contains(word)) => {
+                Some("jq writes `and` and `or`".to_owned())
+            }
+            Self::Syntax { .. } if filter.contains('\'') => Some("text needs double quotes".to_owned()),
+            _ => None,
+        }
+    }
+}
+
 pub(super) fn parse(text: &str) -> Result<Term<'_>, FilterError> {
     let expected = |expected: &str, found| FilterError::Syntax {
         expected: expected.to_owned(),

@@ -51,7 +51,7 @@ impl PartitionView {
         let Some(schemas) = &self.renderer.schemas else { return Ok(false) };
         match self.renderer.encodings.key {
             _ if schemas.style.is_readable => Ok(true),
-            Encoding::Json | Encoding::Double | Encoding::ProtobufRaw => Ok(true),
+            Encoding::Json | Encoding::Double | Encoding::ProtobufRaw | Encoding::Gzip => Ok(true),
             Encoding::Int | Encoding::Long | Encoding::Uuid | Encoding::UuidBinary => Ok(false),
             _ if schemas.has_rule(Part::Key) => Ok(true),
             _ => Ok((schemas.has_places() || name.starts_with(b"{")) && self.has_framed_keys()?),

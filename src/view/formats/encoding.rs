@@ -6,7 +6,7 @@
 //! | `base64` | base64 | always `{"base64":".."}` |
 //! | `hex` | hexadecimal digits | always `{"hex":".."}` |
 //! | `decoded` | JSON, if the bytes have a schema or belong to one of Kafka's internal topics | as `text` |
-//! | `int`, `long`, `double`, `uuid`, `uuid-binary`, `protobuf-raw` | the value, if the bytes have that type | as `text`, and the value as `key_json` or `value_json` |
+//! | `int`, `long`, `double`, `uuid`, `uuid-binary`, `protobuf-raw`, `gzip` | the value, if the bytes have that type | as `text`, and the value as `key_json` or `value_json` |
 //! | `json` | the bytes | valid JSON is inlined as `key_json` or `value_json`; anything else as `text` |
 //!
 //! Null stays null in each format, and an empty key or value stays empty. Exact bytes (a record's file without
@@ -43,6 +43,8 @@ pub enum Encoding {
     ProtobufRaw,
     /// Always 16 bytes.
     UuidBinary,
+    /// JSON or text that the application has compressed with gzip.
+    Gzip,
 }
 
 impl Encoding {
@@ -59,6 +61,7 @@ impl Encoding {
         "uuid",
         "protobuf-raw",
         "uuid-binary",
+        "gzip",
     ];
 
     /// The name in options and configuration files.
@@ -75,13 +78,22 @@ impl Encoding {
             Self::Uuid => "uuid",
             Self::ProtobufRaw => "protobuf-raw",
             Self::UuidBinary => "uuid-binary",
+            Self::Gzip => "gzip",
         }
     }
 
     /// Returns the encoding with this name.
     pub fn from_name(name: &str) -> Option<Self> {
         let all = [Self::Text, Self::Base64, Self::Hex, Self::Json, Self::Decoded];
-        let types = [Self::Int, Self::Long, Self::Double, Self::Uuid, Self::ProtobufRaw, Self::UuidBinary];
+        let types = [
+            Self::Int,
+            Self::Long,
+            Self::Double,
+            Self::Uuid,
+            Self::ProtobufRaw,
+            Self::UuidBinary,
+            Self::Gzip,
+        ];
         all.into_iter().chain(types).find(|encoding| encoding.name() == name)
     }
 
@@ -99,6 +111,7 @@ impl Encoding {
             Self::Uuid => 8,
             Self::ProtobufRaw => 9,
             Self::UuidBinary => 10,
+            Self::Gzip => 11,
         }
     }
 
@@ -113,6 +126,7 @@ impl Encoding {
             Self::Uuid => Way::As(PlainType::Uuid),
             Self::ProtobufRaw => Way::As(PlainType::ProtobufRaw),
             Self::UuidBinary => Way::As(PlainType::BinaryUuid),
+            Self::Gzip => Way::As(PlainType::Gzip),
         }
     }
 

@@ -25,7 +25,7 @@ use std::fmt;
 use std::ops::Range;
 
 use crate::view::lines::LineFormat;
-use crate::view::lines::ends::{Ends, toggles_quote};
+use crate::view::lines::ends::{Ends, Place};
 use crate::view::lines::error::LineError;
 
 /// The largest buffer, in bytes, that is kept for later lines after a line is complete.
@@ -41,8 +41,8 @@ pub struct LineAssembler {
     rest: Vec<u8>,
     /// The number of accepted bytes in `rest`.
     kept: usize,
-    /// Whether the accepted bytes end within a quoted cell of `.csv`.
-    is_quoted: bool,
+    /// The place after the accepted bytes.
+    place: Place,
 }
 
 impl fmt::Debug for LineAssembler {
@@ -56,7 +56,7 @@ impl LineAssembler {
     /// Creates an assembler without content. An unfinished line of more than `max_bytes` is an error. If the
     /// format has escapes, `max_bytes` must be larger than the largest record.
     pub const fn new(format: LineFormat, max_bytes: usize) -> Self {
-        Self { format, max_bytes, rest: Vec::new(), kept: 0, is_quoted: false }
+        Self { format, max_bytes, rest: Vec::new(), kept: 0, place: Place::Start }
     }
 
     /// The format of the lines.
@@ -67,11 +67,12 @@ impl LineAssembler {
     /// Splits a write into lines. No byte is accepted before [`PendingWrite::commit`].
     pub fn begin<'a>(&'a mut self, bytes: &'a [u8]) -> PendingWrite<'a> {
         self.rest.truncate(self.kept);
-        let end = Ends::new(self.format, bytes, self.is_quoted).next();
-        if let Some(beginning) = end.and_then(|end| bytes.get(..end)).filter(|_| self.kept > 0) {
+        let end = Ends::new(self.format, bytes, self.place).next();
+        if let Some(beginning) = end.as_ref().and_then(|end| bytes.get(..end.start)).filter(|_| self.kept > 0)
+        {
             self.rest.extend_from_slice(beginning);
         }
-        let first_end = end.map_or(LineEnd::NONE, |end| LineEnd(end + 1));
+        let first_end = end.map_or(LineEnd::NONE, |end| LineEnd(end.end));
         PendingWrite { assembler: self, bytes, first_end }
     }
 
@@ -88,13 +89,13 @@ impl LineAssembler {
     /// Removes the unfinished line, and returns it.
     pub fn take_rest(&mut self) -> Vec<u8> {
         self.rest.truncate(self.kept);
-        (self.kept, self.is_quoted) = (0, false);
+        (self.kept, self.place) = (0, Place::Start);
         std::mem::take(&mut self.rest)
     }
 
     /// Removes the unfinished line, after its end was written. Frees the buffer if it is large.
     fn clear_rest(&mut self) {
-        (self.kept, self.is_quoted) = (0, false);
+        (self.kept, self.place) = (0, Place::Start);
         if self.rest.capacity() > MAX_IDLE_BYTES {
             self.rest = Vec::new();
         }
@@ -108,7 +109,7 @@ impl LineAssembler {
         }
         self.rest.truncate(self.kept);
         self.rest.extend_from_slice(bytes);
-        (self.kept, self.is_quoted) = (len, self.is_quoted ^ toggles_quote(self.format, bytes));
+        (self.kept, self.place) = (len, Ends::new(self.format, bytes, self.place).last_place());
         Ok(())
     }
 }
@@ -149,11 +150,11 @@ impl<'a> PendingWrite<'a> {
 
     /// Returns the complete lines, in order.
     pub fn lines(&self) -> Lines<'_> {
-        let LineAssembler { format, rest, kept, is_quoted, .. } = &*self.assembler;
+        let LineAssembler { format, rest, kept, place, .. } = &*self.assembler;
         Lines {
             joined: Some(rest.as_slice()).filter(|_| *kept > 0),
             bytes: self.bytes,
-            ends: Ends::new(*format, self.bytes, *is_quoted),
+            ends: Ends::new(*format, self.bytes, *place),
             start: 0,
         }
     }
@@ -164,8 +165,8 @@ impl<'a> PendingWrite<'a> {
     }
 
     fn has_line_after(&self, done: LineEnd) -> bool {
-        let is_quoted = done == LineEnd::NONE && self.assembler.is_quoted;
-        Ends::new(self.assembler.format, self.after(done), is_quoted).next().is_some()
+        let place = if done == LineEnd::NONE { self.assembler.place } else { Place::Start };
+        Ends::new(self.assembler.format, self.after(done), place).next().is_some()
     }
 
     /// Counts the lines between two ends as an editor does, also those within a row of `.csv`.
@@ -240,8 +241,8 @@ impl<'a> Iterator for Lines<'a> {
     #[inline]
     fn next(&mut self) -> Option<Line<'a>> {
         let end = self.ends.next()?;
-        let own = self.bytes.get(self.start..end).unwrap_or_default();
-        self.start = end + 1;
+        let own = self.bytes.get(self.start..end.start).unwrap_or_default();
+        self.start = end.end;
         Some(Line { bytes: self.joined.take().unwrap_or(own), end: LineEnd(self.start) })
     }
 }

@@ -113,6 +113,20 @@ pub enum LineError {
         /// Says what is wrong, and what would settle it.
         cause: String,
     },
+    /// A record that a tool has exported is invalid or ambiguous.
+    #[error("a record of {tool}: {}", Printable(cause))]
+    Export {
+        /// The tool whose members the record has.
+        tool: &'static str,
+        /// Names the member, and what would settle it.
+        cause: String,
+    },
+    /// The line would get a warning, and the user wants none.
+    #[error("--strict refuses it, since it would get this warning: {}", Printable(warning))]
+    Strict {
+        /// The text of the warning.
+        warning: String,
+    },
     /// The user has given a key for all lines, and this line has another.
     #[error("the line has a key of its own, and --key names another")]
     OtherKey,

@@ -15,7 +15,7 @@ use crate::units::Timestamp;
 use crate::view::lines::LineFormat;
 use crate::view::lines::error::LineError;
 
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Removes a byte-order mark and a carriage return from a line.
 pub(super) fn bare(line: &[u8]) -> &[u8] {
@@ -28,8 +28,8 @@ pub(super) fn bare(line: &[u8]) -> &[u8] {
 pub(super) fn is_blank(format: LineFormat, line: &[u8]) -> bool {
     match format {
         // A record with an empty key and an empty value still has a tab.
-        LineFormat::Tsv => bare(line).iter().all(|byte| *byte == b' '),
-        LineFormat::Jsonl | LineFormat::Csv => bare(line).trim_ascii().is_empty(),
+        LineFormat::Tsv | LineFormat::Keyed => bare(line).iter().all(|byte| *byte == b' '),
+        LineFormat::Jsonl | LineFormat::Csv | LineFormat::Json => bare(line).trim_ascii().is_empty(),
         LineFormat::Text | LineFormat::Nul | LineFormat::Blob => false,
     }
 }
@@ -39,7 +39,11 @@ pub(super) fn is_blank(format: LineFormat, line: &[u8]) -> bool {
 /// # Errors
 /// [`LineError::Utf16`] if the line is UTF-16 and should have more than a value.
 pub(super) fn check_first(format: LineFormat, line: &[u8]) -> Result<(), LineError> {
-    if format.has_keys() && is_utf16(line) { Err(LineError::Utf16) } else { Ok(()) }
+    if (format.has_keys() || format == LineFormat::Json) && is_utf16(line) {
+        Err(LineError::Utf16)
+    } else {
+        Ok(())
+    }
 }
 
 /// Whether a line is UTF-16. Either it has the byte-order mark of UTF-16 and a NUL (tabs, braces and newlines
@@ -64,6 +68,16 @@ pub enum LineWarning {
     Unchecked,
     /// The first line of plain text is a record as `.jsonl` shows it.
     LooksLikeJsonl,
+    /// A line of plain text is only the beginning of a JSON document.
+    PartOfJson,
+    /// The first line of plain text is a word, this separator, and a JSON object.
+    LooksKeyed(char),
+    /// A line has no separator, although it should begin with a key.
+    NoSeparator,
+    /// The lines of `-K` seem to end with a carriage return alone.
+    LoneCarriageReturn,
+    /// A value in `.tsv` is JSON with backslashes, which were taken as escapes.
+    EscapesInJson,
     /// Lines of several partitions go into one.
     SeveralPartitions,
     /// A timestamp is older than the topic keeps records.
@@ -85,6 +99,21 @@ impl fmt::Display for LineWarning {
             ),
             Self::LooksLikeJsonl => f.write_str(
                 "the lines look like .jsonl, but each becomes a value as it is; append.jsonl takes key, value and headers from them",
+            ),
+            Self::PartOfJson => f.write_str(
+                "a JSON document seems to have several lines, but each line becomes a record; `topicfs append --input json` makes a \
+                 value of each document, and append.jsonl takes exported records",
+            ),
+            Self::LooksKeyed(separator) => write!(
+                f,
+                "the lines seem to begin with keys, but each becomes a value as it is; `topicfs append -K {separator:?}` splits the keys off"
+            ),
+            Self::LoneCarriageReturn => f.write_str(
+                r"a carriage return alone ends no line, and becomes part of the value; `tr '\r' '\n'` makes lines",
+            ),
+            Self::NoSeparator => f.write_str("a line lacks the separator of -K, so its record has no key"),
+            Self::EscapesInJson => f.write_str(
+                r"a value is JSON with backslashes, and .tsv takes these as its own escapes; `topicfs append -K '\t' SOURCE TOPIC` keeps each byte",
             ),
             Self::SeveralPartitions => f.write_str(
                 "lines of several partitions go into this one; TOPIC/append.jsonl puts each key into its own partition",

@@ -323,8 +323,10 @@ fn decoded(part: RecordPart, raw: &str) -> Result<Vec<u8>, LineError> {
     bytes.ok_or_else(|| LineError::Encoded { part, encoding: encoding.name(), got: got() })
 }
 
-fn syntax(error: &serde_json::Error) -> LineError {
-    LineError::Syntax { at: error.column(), cause: without_place(error) }
+pub(super) fn syntax(error: &serde_json::Error) -> LineError {
+    let line =
+        if error.line() > 1 { format!(", in line {} of the document", error.line()) } else { String::new() };
+    LineError::Syntax { at: error.column(), cause: without_place(error) + &line }
 }
 
 /// The parser's words without its place, which is the one within a part of the line.

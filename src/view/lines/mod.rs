@@ -6,7 +6,7 @@
 //! | `append.nul` | NUL | its value: the bytes as they are |
 //! | `append.blob` | closing the file, or fsync | its value: the bytes as they are |
 //! | `append.tsv` | newline | a line of `.tsv`: key and value, or all four columns (see [`tsv`]) |
-//! | `append.jsonl` | newline | a line of `.jsonl` (see [`jsonl`]) |
+//! | `append.jsonl` | newline | a line of `.jsonl` (see [`jsonl`]), or the export of another tool (see `exports`) |
 //! | `append.csv` | newline outside quotes | a row of a table with the columns `key` and `value` |
 //!
 //! A line that [`crate::view::formats::tsv`] or [`crate::view::formats::jsonl`] has rendered is read as the same record, if the
@@ -22,13 +22,16 @@ pub(crate) mod csv;
 mod dead_letters;
 mod ends;
 pub mod error;
+mod exports;
 pub mod input;
 pub mod jsonl;
+mod lookalikes;
 pub(crate) mod reader;
 mod record;
 mod refusal;
 pub mod tsv;
 mod types;
+mod values;
 pub mod writer;
 
 pub use record::{LineHeader, LineRecord};
@@ -55,16 +58,20 @@ pub enum LineFormat {
     Blob,
     /// `append.csv`: each row below a header is a record.
     Csv,
+    /// `topicfs append --input json`: each JSON document is a value.
+    Json,
+    /// `topicfs append -K`: each line has a key, a separator and a value, without escapes.
+    Keyed,
 }
 
 impl LineFormat {
-    /// All formats.
+    /// The formats that have append files.
     pub const ALL: [Self; 6] = [Self::Text, Self::Jsonl, Self::Tsv, Self::Nul, Self::Blob, Self::Csv];
 
-    /// The extension of the append file, without a dot. `None` for `append`.
+    /// The extension of the append file, without a dot. `None` for `append`, and for the formats without a file.
     pub const fn extension(self) -> Option<&'static str> {
         match self {
-            Self::Text => None,
+            Self::Text | Self::Json | Self::Keyed => None,
             Self::Tsv => Some("tsv"),
             Self::Jsonl => Some("jsonl"),
             Self::Nul => Some("nul"),
@@ -80,13 +87,13 @@ impl LineFormat {
 
     /// Whether a line has more than a value.
     const fn has_keys(self) -> bool {
-        matches!(self, Self::Tsv | Self::Jsonl | Self::Csv)
+        matches!(self, Self::Tsv | Self::Jsonl | Self::Csv | Self::Keyed)
     }
 
     /// The byte that ends a record. `None` if only closing the file or an fsync does.
     pub const fn terminator(self) -> Option<u8> {
         match self {
-            Self::Text | Self::Tsv | Self::Jsonl | Self::Csv => Some(b'\n'),
+            Self::Text | Self::Tsv | Self::Jsonl | Self::Csv | Self::Json | Self::Keyed => Some(b'\n'),
             Self::Nul => Some(0),
             Self::Blob => None,
         }
@@ -113,6 +120,8 @@ fn parse_with<'a>(format: LineFormat, line: &'a [u8], encoder: &Encoder) -> Resu
             Ok(Parsed { notations: [Some(Notation::Bytes); 2], ..Parsed::of_texts(value(), Provenance::New) })
         }
         LineFormat::Csv => Ok(Parsed::of_texts(csv::parse(line)?, Provenance::Export)),
+        LineFormat::Json => values::of_document(line),
+        LineFormat::Keyed => Ok(values::with_key(line, b"\t")),
         LineFormat::Tsv => tsv::parse_row(input::bare(line)),
         LineFormat::Jsonl => jsonl::parse_with(input::bare(line), encoder),
     }

@@ -10,7 +10,7 @@ use crate::view::lines::error::LineError;
 use crate::view::lines::input::{self, LineWarning};
 use crate::view::lines::record::{LineRecord, Parsed};
 use crate::view::lines::types::LineTypes;
-use crate::view::lines::{LineFormat, dead_letters, jsonl, parse_with};
+use crate::view::lines::{LineFormat, dead_letters, exports, jsonl, lookalikes, parse_with, values};
 
 /// The settings of an input, besides its format.
 #[derive(Debug, Clone, Default)]
@@ -27,6 +27,10 @@ pub(crate) struct LineOptions {
     pub(crate) headers: Vec<(String, String)>,
     /// Whether records get the time of appending, whatever their lines say.
     pub(crate) ignores_times: bool,
+    /// Ends the key in [`LineFormat::Keyed`].
+    pub(crate) key_separator: Vec<u8>,
+    /// Whether a line that would get a warning is refused.
+    pub(crate) is_strict: bool,
 }
 
 /// The state that lasts from line to line.
@@ -79,6 +83,11 @@ impl LineReader {
                 None => return Ok(None),
             },
             _ if input::is_blank(self.format, line) => return Ok(None),
+            LineFormat::Keyed => values::with_key(line, &self.options.key_separator),
+            LineFormat::Jsonl if !line.starts_with(b"{\"") && line.contains(&b'\n') => {
+                self.read_object(&values::on_one_line(line)?)?.into_owned()
+            }
+            LineFormat::Jsonl => self.read_object(input::bare(line))?,
             _ => parse_with(self.format, line, &self.types.encoder)?,
         };
         for (name, value) in &self.options.headers {
@@ -94,6 +103,12 @@ impl LineReader {
         parsed.record.timestamp.take_if(|_| self.options.ignores_times);
         self.is_unchecked = parsed.is_unchecked;
         Ok(Some(parsed.record))
+    }
+
+    #[inline]
+    fn read_object<'a>(&self, line: &'a [u8]) -> Result<Parsed<'a>, LineError> {
+        jsonl::parse_with(line, &self.types.encoder)
+            .or_else(|error| exports::parse(line, &self.types).unwrap_or(Err(error)))
     }
 
     fn add_key(&mut self, record: &mut LineRecord<'_>) -> Result<(), LineError> {
@@ -113,19 +128,45 @@ impl LineReader {
         if record.key == given.key { Ok(()) } else { Err(LineError::OtherKey) }
     }
 
+    /// Fails if a record would get a warning. Call it before the record is sent.
+    pub(super) fn check_strictly(
+        &mut self,
+        line: &[u8],
+        record: &LineRecord<'_>,
+        now: Timestamp,
+    ) -> Result<(), LineError> {
+        self.note_taken(line, record, now);
+        let mut all = self
+            .warnings
+            .drain(..)
+            .map(|warning| warning.to_string())
+            .chain(self.types.encoder.warnings.take());
+        all.next().map_or(Ok(()), |warning| Err(LineError::Strict { warning }))
+    }
+
     /// Notes that a record was taken, and adds warnings about probable mistakes in it.
     #[inline]
-    pub(super) fn note_taken(&mut self, record: &LineRecord<'_>, now: Timestamp) {
-        if self.format == LineFormat::Text {
-            let value = record.value.as_deref().unwrap_or_default();
-            if value.ends_with(b"\r") {
-                self.warn(LineWarning::CarriageReturns);
+    pub(super) fn note_taken(&mut self, line: &[u8], record: &LineRecord<'_>, now: Timestamp) {
+        let value = record.value.as_deref().unwrap_or_default();
+        if self.format == LineFormat::Text && value.ends_with(b"\r") {
+            self.warn(LineWarning::CarriageReturns);
+        }
+        let lookalike = match self.format {
+            LineFormat::Text if !self.has_record || matches!(line, b"{" | b"{\r") => {
+                lookalikes::of_text(line)
             }
-            if !self.has_record
-                && jsonl::parse(value).is_ok_and(|line| line.key.is_some() || line.value.is_some())
-            {
-                self.warn(LineWarning::LooksLikeJsonl);
+            LineFormat::Json if !self.has_record => lookalikes::of_document(value),
+            LineFormat::Keyed if record.key.is_none() => Some(LineWarning::NoSeparator),
+            LineFormat::Keyed if !self.has_record && value.contains(&b'\r') => {
+                Some(LineWarning::LoneCarriageReturn)
             }
+            LineFormat::Tsv if matches!(record.value, Some(Cow::Owned(_))) => {
+                lookalikes::of_escaped_row(line)
+            }
+            _ => None,
+        };
+        if let Some(warning) = lookalike {
+            self.warn(warning);
         }
         self.has_record = true;
         if let Some(time) = record.timestamp {

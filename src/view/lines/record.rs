@@ -42,6 +42,14 @@ impl<'a> Parsed<'a> {
     pub(super) const fn of_texts(record: LineRecord<'a>, provenance: Provenance) -> Self {
         Self { record, provenance, notations: [Some(Notation::Text); 2], is_unchecked: false }
     }
+
+    pub(super) fn into_owned(self) -> Parsed<'static> {
+        let owned = |bytes: Cow<'_, [u8]>| Cow::Owned(bytes.into_owned());
+        let LineRecord { timestamp, key, value, headers, topic, partition } = self.record;
+        let [key, value, topic] = [key, value, topic].map(|bytes| bytes.map(owned));
+        let headers = headers.into_iter().map(|(name, value)| (owned(name), value.map(owned))).collect();
+        Parsed { record: LineRecord { timestamp, key, value, headers, topic, partition }, ..self }
+    }
 }
 
 impl LineRecord<'_> {

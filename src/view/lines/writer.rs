@@ -84,7 +84,9 @@ impl LineWriter {
     pub fn new(format: LineFormat, sink: impl Into<Sink>) -> Self {
         let sink = sink.into();
         let most = match format {
-            LineFormat::Tsv | LineFormat::Csv | LineFormat::Jsonl => longest_line(&sink),
+            LineFormat::Tsv | LineFormat::Csv | LineFormat::Jsonl | LineFormat::Json | LineFormat::Keyed => {
+                longest_line(&sink)
+            }
             // The unfinished value must fit into a batch when the file is closed. With a codec, only the whole value tells that.
             LineFormat::Text | LineFormat::Nul | LineFormat::Blob => {
                 BatchBuilder::longest_value(largest_record(sink.compression().codec, sink.max_batch_bytes()))
@@ -335,15 +337,23 @@ impl Target {
     fn push(&mut self, line: &[u8], to: &mut SinkAppending<'_>, now: Timestamp) -> Result<u64, WriteError> {
         let record = self.reader.read(line).map_err(|error| WriteError::of_line(line, error))?;
         let Some(record) = &record else { return Ok(0) };
+        if self.reader.options.is_strict {
+            self.reader
+                .check_strictly(line, record, now)
+                .map_err(|error| WriteError::of_line(line, error))?;
+        }
         let origin = Origin { topic: record.topic.as_deref(), partition: record.partition };
         to.push_from(&record.as_new(&record.headers(), now), origin)?;
-        self.reader.note_taken(record, now);
+        self.reader.note_taken(line, record, now);
         Ok(1)
     }
 
     /// Reserves disk space for an unfinished record of this length, and checks that the log will accept it.
     fn reserve(&self, len: usize, reserved: &mut u64) -> Result<(), WriteError> {
-        let has_key = self.reader.format.has_keys() || self.reader.options.key.is_some();
+        // White space after a JSON document is no record, so it needs no key.
+        let has_key = self.reader.format.has_keys()
+            || self.reader.format == LineFormat::Json
+            || self.reader.options.key.is_some();
         let wanted = (len + len / 64 + BATCH_OVERHEAD) as u64;
         self.sink.reserve(*reserved, wanted, has_key)?;
         *reserved = wanted;

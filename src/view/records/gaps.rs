@@ -164,6 +164,14 @@ impl Snapshot {
         self.obey([self.holes_in(wanted)?, self.gaps_around(wanted)?].concat())
     }
 
+    /// Warns if the user has named a first offset that is deleted. The gap names only the topic, so that it is given once.
+    pub(crate) fn deleted_start(&self, from: Offset) -> Result<Option<Gap>, LogError> {
+        // Offset 0 is the usual way to say `earliest`.
+        let is_deleted = Offset(0) < from && from < self.start()?;
+        let text = "the first wanted offset is deleted in some partitions, so these are read from their log start offsets";
+        Ok(is_deleted.then(|| Gap::at(self.partition.name.topic.as_ref(), Cause::Unexplained, text)))
+    }
+
     /// See [`Scope::check`].
     pub(crate) fn obey(&self, gaps: Vec<Gap>) -> Result<(), ViewError> {
         self.scope.check(gaps, &self.shared.warnings)

@@ -17,7 +17,8 @@ use std::sync::Arc;
 
 use crate::decode::headers::number_in;
 use crate::decode::{
-    Part, RecordDecoder, SchemaDecoder, may_be_compressed, may_have_convention, may_have_id, may_have_prefix,
+    Part, RecordDecoder, SchemaDecoder, is_gzip, may_be_compressed, may_have_convention, may_have_id,
+    may_have_prefix,
 };
 use crate::format::record::{Header, Record};
 use crate::view::condition::{Chooser, Condition};
@@ -152,6 +153,9 @@ impl BatchQuery<'_> {
     pub(super) fn is_hit(&mut self, record: &Record<'_>) -> bool {
         if !self.chooser.has_key(record) {
             return false;
+        }
+        if record.value.is_some_and(is_gzip) && self.query.parts.contains(&Part::Value) {
+            self.query.condition.note_gzip(self.renderer);
         }
         let mut has_number = false;
         let mut has_id = false;

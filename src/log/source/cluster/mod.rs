@@ -243,6 +243,10 @@ impl Source for ClusterSource {
         };
         let partition = self.look(info, patience)?;
         match self.shared.ask(&partition, question, patience) {
+            Ok(None) => self
+                .shared
+                .confirm_no_record(&partition, question)
+                .map_err(|error| failure(partition.path(), "find a time", &error)),
             Ok(found) => Ok(Some(found)),
             // Only the records can tell.
             Err(failure) if failure.kind == io::ErrorKind::Unsupported => Ok(None),

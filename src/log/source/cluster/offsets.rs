@@ -123,6 +123,31 @@ impl Shared {
         answer
     }
 
+    /// Checks a broker's answer that no record is as new as a time. The outer `None` means that only the records can tell.
+    ///
+    /// A broker searches only its first segment with such a timestamp. After `DeleteRecords`, that may have only deleted records.
+    pub(super) fn confirm_no_record(
+        self: &Arc<Self>,
+        partition: &Arc<ClusterPartition>,
+        question: Question,
+    ) -> Result<Option<TimeAnswer>, ClientError> {
+        let Question::Time(time) = question else { return Ok(Some(None)) };
+        if !may_hide_times(&partition.state.lock()) {
+            return Ok(Some(None));
+        }
+        let is_contradicted = match self.ask(partition, Question::Largest, Patience::Full) {
+            Ok(Some((_, largest))) => largest >= time,
+            // Brokers tell no largest timestamp before Kafka 3.0, or while its record is not replicated.
+            _ => !matches!(self.ask(partition, FIRST_RECORD, Patience::Full), Ok(Some(_))),
+        };
+        // A record may also have arrived between the two answers.
+        if is_contradicted {
+            Ok(self.cluster.offset(&partition.info.name, At::Time(time))?.map(Some))
+        } else {
+            Ok(Some(None))
+        }
+    }
+
     fn wait_for_answer(
         self: &Arc<Self>,
         partition: &Arc<ClusterPartition>,
@@ -162,8 +187,11 @@ impl Shared {
         let need = Need { since: self.walks.current().map_or(now.since, |walk| walk.began), ..now };
         self.ask_all(partitions.to_vec(), need, None, |state| {
             let mut questions = vec![Question::Bounds];
-            questions
-                .extend((detail == Detail::Summary || needs_file_time(state)).then_some(Question::Largest));
+            let checks_time = matches!(detail, Detail::Time(_)) && may_hide_times(state);
+            questions.extend(
+                (detail == Detail::Summary || checks_time || needs_file_time(state))
+                    .then_some(Question::Largest),
+            );
             questions.extend((detail == Detail::Stable).then_some(Question::Stable));
             if let Detail::Time(time) = detail {
                 questions.push(Question::Time(time.max(Timestamp(0))));
@@ -359,6 +387,11 @@ fn take_answers(asked: &Asked, age: Age) -> bool {
     }
     state.set_bounds(bounds);
     true
+}
+
+/// Whether the log may have deleted records before others.
+fn may_hide_times(state: &State) -> bool {
+    state.bounds.as_ref().is_none_or(|bounds| Offset(0) < bounds.start && bounds.start < bounds.end)
 }
 
 /// Whether the largest timestamp will be needed too: each look-up in a mount returns it as the time of a file.

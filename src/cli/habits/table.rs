@@ -1,0 +1,141 @@
+//! The commands and flags of kcat, kafkactl, rpk, kubectl and Kafka's own tools, each with what topicfs has in its place.
+
+use Effect::{Advice, Beginning, Command, Flags, Input, Name, Partition, Source};
+
+/// The first words of a line, and our command for them.
+pub(super) const COMMANDS: [(&[&str], &str); 6] = [
+    (&["topic consume", "consume", "read", "logs"], "cat"),
+    (&["topic produce", "produce", "send"], "append"),
+    (&["follow"], "tail"),
+    (&["search"], "grep"),
+    (
+        &[
+            "get consumer-groups",
+            "get cg",
+            "describe consumer-group",
+            "describe cg",
+            "reset offset",
+            "group list",
+            "group describe",
+            "group seek",
+            "lag",
+        ],
+        "groups",
+    ),
+    (
+        &["get topics", "list topics", "describe topic", "topic list", "topic describe", "list", "describe"],
+        "topics",
+    ),
+];
+
+/// The commands in which it applies, the flags, a regular expression for their value, and the effect.
+pub(super) type Habit = (&'static str, &'static str, &'static str, Effect);
+
+/// In the texts, `$0` is the flag's value, and `$1` its first group.
+#[derive(Clone, Copy)]
+pub(super) enum Effect {
+    Flags(&'static str),
+    /// Another command, and its flags.
+    Command(&'static str, &'static str),
+    Source(&'static str),
+    /// The value is a topic or a group.
+    Name,
+    Partition,
+    /// From the first record, as all commands but `tail` read anyway.
+    Beginning,
+    /// The program that gives the value to standard input.
+    Input(&'static str),
+    /// No line does the same.
+    Advice(&'static str),
+}
+
+/// A line that begins with a flag.
+pub(super) const KCAT: &str = "kcat";
+pub(super) const ALL: &str = "";
+const READ: &str = "cat head tail grep";
+const PRINT: &str = "cat head tail";
+const RECORDS: &str = "cat head tail grep append";
+
+/// A habit with one of these two values gives way to our own flag of that name.
+pub(super) const NO_VALUE: &str = "";
+pub(super) const ANY: &str = ".*";
+
+/// The first row that fits counts.
+#[rustfmt::skip]
+pub(super) const HABITS: &[Habit] = &[
+    (KCAT, "-b", ANY, Source("kafka://$0")),
+    (KCAT, "-F", ANY, Source("$0")),
+    (KCAT, "-C -P -L", NO_VALUE, Flags("")),
+    (KCAT, "-Q", NO_VALUE, Advice("`topicfs cat SOURCE TOPIC/0/offsets/TIME` prints the offset of a time")),
+    (ALL, "-b", r"(?:kafka://)?(.+:\d+)", Source("kafka://$1")),
+    (ALL, "--brokers --bootstrap-server --broker-list", ANY, Source("kafka://$0")),
+    (ALL, "-X", "brokers=(.+)", Source("kafka://$1")),
+    (ALL, "--consumer.config --producer.config", ANY, Flags("--command-config $0")),
+    ("cat head tail grep append topics", "-t --topic", "[^-].*", Name),
+    (RECORDS, "-p --partition", r"\d+(,\d+)*", Partition),
+    (READ, "--partitions", r"\d+(,\d+)*", Partition),
+    (READ, "-r --schema-registry --schema-registry-url", ANY, Flags("--decoded -o schema_registry=$0")),
+    (ALL, "--schema-registry --schema-registry-url", ANY, Flags("-o schema_registry=$0")),
+    (RECORDS, "--key-encoding", ANY, Flags("-o key=$0")),
+    (RECORDS, "--value-encoding", ANY, Flags("-o value=$0")),
+    (ALL, "-o --output --format -f", "json|json-raw|yaml", Flags("--json")),
+    (ALL, "-J", NO_VALUE, Flags("--json")),
+    ("ls", "--json", NO_VALUE, Advice("`topicfs topics --json SOURCE` lists topics as JSON")),
+
+    (READ, "-e --exit -q -u", NO_VALUE, Flags("")),
+    (READ, "-b --from-beginning", NO_VALUE, Beginning),
+    (READ, "-o --offset", "beginning|start|earliest|(start)?:end", Beginning),
+    (PRINT, "-o --offset", "end|latest", Command("tail", "-f -n 0")),
+    (PRINT, "-o --offset", r"-(\d+)", Command("tail", "-n $1")),
+    (READ, "-o --offset", r"(\d+)(:end)?", Flags("--from $1")),
+    (READ, "-o --offset", r"(\d+):(\d+)", Flags("--from $1 --to $2")),
+    (READ, "-o --offset", r"s?@(\d+)(:end)?", Flags("--from @$1")),
+    (READ, "-o --offset", r"e@(\d+)", Flags("--to @$1")),
+    (READ, "-o --offset", r"@-(\w+)(:end)?", Flags("--from last-$1")),
+    (READ, "--offset", ANY, Advice("--from and --to take offsets and times, and TOPIC/0 names a partition")),
+    (READ, "--since", r"(\d+[a-z]+)+", Flags("--from last-$0")),
+    (READ, "--until", r"(\d+[a-z]+)+", Flags("--to last-$0")),
+    (READ, "--since --from-timestamp", r"\d+", Flags("--from @$0")),
+    (READ, "--until --to-timestamp", r"\d+", Flags("--to @$0")),
+    (READ, "--since --since-time --from-timestamp", ANY, Flags("--from $0")),
+    (READ, "--until --to-timestamp", ANY, Flags("--to $0")),
+    ("cat head", "-c -n --num --max-messages --limit", ANY, Command("head", "-n $0")),
+    (PRINT, "--tail --last", ANY, Command("tail", "-n $0")),
+    (READ, "-G -g --group", ANY, Flags("--from group-$0")),
+    (READ, "--read-committed", NO_VALUE, Flags("--committed")),
+    (READ, "--isolation-level", "read_committed|ReadCommitted", Flags("--committed")),
+    (PRINT, "--filter-key --filter-value --filter-header --filter --grep", NO_VALUE, Advice("`topicfs grep PATTERN SOURCE TOPIC` searches, and --key and --where filter")),
+    (PRINT, "-f --format", "(.*)%v(.*)", Flags("--format ${1}%s${2}")),
+    (PRINT, "-f", ".*%.*", Flags("--format $0")),
+    (PRINT, "-f -F --follow", NO_VALUE, Command("tail", "-f")),
+    (PRINT, "-K --separator", ANY, Flags(r"--format %k${0}%s\n")),
+    (READ, "--print-keys --print-key --print-headers --print-timestamps --print-partitions --print-schema --print-all", NO_VALUE, Flags("--json")),
+    (READ, "--property --formatter-property", r"print\..*", Flags("--json")),
+    (READ, "-s", "(key=|value=)?avro", Flags("--decoded")),
+    (READ, "--use-schema-registry", NO_VALUE, Flags("--decoded")),
+    (READ, "-s --key-deserializer --value-deserializer", NO_VALUE, Advice("-o key=long and -o value=int name plain types, and --decoded uses schemas")),
+    (RECORDS, "--proto-file --protoset-file --key-proto-type --value-proto-type", NO_VALUE, Advice("-o schemas=DIRECTORY,value_schema=MESSAGE names a Protobuf type")),
+
+    ("append", "--separator", ANY, Flags("-K $0")),
+    ("append", "--property --reader-property", r"(parse\.key|key\.separator)=.*", Advice("-K SEPARATOR splits the keys off")),
+    ("append", "-H --header", "([^=:]+):([^=]*)", Flags("-H $1=$2")),
+    ("append", "-z --compression", ANY, Flags("-o compression.type=$0")),
+    ("append", "-v --value", ANY, Input("echo")),
+    ("append", "-l --file", ANY, Input("cat")),
+    ("append", "--null-value", NO_VALUE, Flags("--tombstone")),
+    ("append", "-Z", NO_VALUE, Advice("`topicfs append --tombstone --key KEY SOURCE TOPIC` deletes a key")),
+    ("append", "--input-format --json", NO_VALUE, Advice("--input json takes values, and TOPIC/append.jsonl whole records")),
+
+    ("topics groups", "--list --describe --all-groups --all-topics --reset-offsets --dry-run", NO_VALUE, Flags("")),
+    ("topics", "-p --print-partitions", NO_VALUE, Flags("")),
+    ("groups", "-g --group", ANY, Name),
+    ("groups", "--topics", ANY, Flags("--topic $0")),
+    ("groups", "--oldest --to-earliest", NO_VALUE, Flags("--to earliest")),
+    ("groups", "--newest --to-latest", NO_VALUE, Flags("--to latest")),
+    ("groups", "--to", "start", Flags("--to earliest")),
+    ("groups", "--to", "end", Flags("--to latest")),
+    ("groups", "--to-datetime", r"\d+", Flags("--to @$0")),
+    ("groups", "--to-datetime --to-offset --offset", ANY, Flags("--to $0")),
+
+    (ALL, "--json", NO_VALUE, Advice("this command reports only as text")),
+];

@@ -1,0 +1,15 @@
+//! Commands as people type them, and files as they have them. kcat, jq, `date` and Python say what is right.
+//!
+//! | module | content |
+//! |---|---|
+//! | `first_tries` | the lines of `first-tries.txt`, on a real broker |
+//! | `reading` | patterns, `head`, `--count`, tables and times |
+//! | `short_answers` | answers that lack records, or may |
+//! | `writing` | documents, keys and the exports of other tools |
+//! | `brokers` | deleted records, kcat's own exports, and a log shipper |
+
+mod brokers;
+mod first_tries;
+mod reading;
+mod short_answers;
+mod writing;
