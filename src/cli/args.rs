@@ -333,7 +333,7 @@ pub struct ManifestArgs {
         default_value_if("json", "true", "json")
     )]
     pub format: ManifestFormat,
-    /// The same as --format json
+    /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
     /// The arguments `-o` and `--config`.
@@ -379,7 +379,7 @@ pub struct SalvageArgs {
     /// How the report is printed
     #[arg(long, value_enum, default_value_t = ReportFormat::Text, default_value_if("json", "true", "json"))]
     pub format: ReportFormat,
-    /// The same as --format json
+    /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
     /// Options as after `mount -o`, such as follow_symlinks, max_batch_bytes, s3.endpoint and tiered_key
@@ -400,7 +400,7 @@ pub struct VerifyArgs {
     /// How problems are printed, one per line
     #[arg(long, value_enum, default_value_t = ReportFormat::Text, default_value_if("json", "true", "json"))]
     pub format: ReportFormat,
-    /// The same as --format json
+    /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
     /// Print only problems: no notes, no summary, no progress

@@ -22,7 +22,7 @@ use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
 use crate::jobs::stream::Start;
 use crate::units::printable::Printable;
-use crate::view::formats::format::Format;
+use crate::view::formats::format::{Encodable, Format};
 use crate::view::scope::Effort;
 
 /// How many bytes are read at once.
@@ -229,13 +229,16 @@ fn lines_hint(fs: &Fs, file: &ExistingPath, lines: Lines) -> Option<String> {
     let table = match format {
         Format::Log => return hint("the file has batches"),
         Format::Text | Format::Csv | Format::Template(_) => file.node.in_format(Format::Tsv)?,
+        Format::Decoded(Encodable::Text | Encodable::Csv) => file.node.in_format(Format::Tsv.decoded())?,
         _ => return None,
     };
     let ((content, mut position), mut rows_left) = match lines {
         Lines::From(first) => (open_at_lines(fs, &table, Lines::From(1)).ok()?, first.saturating_sub(1)),
         Lines::Last(count) => {
-            let shorter =
-                fs.with_last_records(&table, count).ok()?.or(fs.with_last_lines(&table, count).ok()?);
+            let shorter = fs
+                .with_last_records(&table, count)
+                .ok()?
+                .or_else(|| fs.with_last_lines(&table, count).ok()?);
             (open_at_lines(fs, &shorter.unwrap_or(table), lines).ok()?, count)
         }
     };

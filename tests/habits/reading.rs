@@ -131,6 +131,7 @@ fn a_table_has_one_header_and_tail_takes_whole_records() {
         );
     }
     says(&home, 0, "topicfs tail -n +4 data t/0", "with --format txt");
+    says(&home, 0, "mkdir schemas; topicfs tail -2 --decoded -o schemas=schemas data t", "with --format txt");
     quiet(&home, "topicfs tail -n +3 data t/0");
     says(&home, 0, "topicfs tail -1 data t/0/by-offset/0..3.log", "with --format log");
     assert_eq!(quiet(&home, "topicfs tail -1 data t/0/by-offset/0..2.txt"), "b\n");

@@ -35,7 +35,7 @@ pub(crate) struct ChoiceArgs {
     /// Give the filter the variable $NAME with this text; may be repeated
     #[arg(long = "arg", num_args = 2, value_names = ["NAME", "TEXT"], requires = "filters", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) text_variables: Vec<String>,
-    /// The same with a number or any other JSON
+    /// Give the filter the variable $NAME with this JSON value; may be repeated
     #[arg(long = "argjson", num_args = 2, value_names = ["NAME", "JSON"], requires = "filters", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) json_variables: Vec<String>,
     /// For binary data: keys and values that seem to name an unknown schema are no error
@@ -54,7 +54,7 @@ pub(crate) struct PrintArgs {
     /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own; or as kcat does, such as '%k %s\n'. All but grep also write arrow
     #[arg(long, default_value_if("json", "true", "jsonl"), help_heading = SHOWING)]
     pub(crate) format: Option<String>,
-    /// The same as --format jsonl
+    /// Print each record as a line of JSON, like --format jsonl
     #[arg(long, conflicts_with_all = ["format", "pretty"], help_heading = SHOWING)]
     json: bool,
     /// Print Avro and Protobuf as JSON, as below @decoded

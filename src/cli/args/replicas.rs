@@ -26,7 +26,7 @@ pub struct DiffArgs {
     /// How the report is printed; json has one line per partition
     #[arg(long, value_enum, default_value_t = ReportFormat::Text, default_value_if("json", "true", "json"))]
     pub format: ReportFormat,
-    /// The same as --format json
+    /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
     /// The arguments `-o` and `--config`.

@@ -32,7 +32,7 @@ impl DraftRun<'_> {
         cluster.map_or(Ok(()), |cluster| self.check_partitions(cluster))
     }
 
-    /// Fails if there are any. The cut has only their recent offsets, and an earlier run's are outdated.
+    /// Fails if the user may not describe some groups. The cut has only their recent offsets, and an earlier run's are outdated.
     fn drop_hidden_groups(&mut self, cluster: &Cluster, topics: &[String]) -> anyhow::Result<()> {
         let taken = topics.iter().filter_map(|name| self.topics.current.get(name));
         let groups: BTreeSet<_> =

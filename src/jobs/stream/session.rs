@@ -35,7 +35,7 @@ struct Session<'a> {
     fs: &'a Fs,
     request: &'a Request<'a>,
     work: &'a Rendering<'a>,
-    /// Those of the request, and then those that were added.
+    /// The files of the request, and then the files that a followed pattern has matched since.
     files: Vec<Node>,
     merge: Merge<'a>,
     verdict: Verdict<'a>,
