@@ -22,6 +22,7 @@ use clap::builder::ArgPredicate;
 use clap::{Args, Parser, Subcommand};
 
 use super::logging::Level;
+use crate::cli::report::ReportArgs;
 
 pub use backup::{BackupArgs, RestoreArgs};
 pub use cache::CacheArgs;
@@ -158,6 +159,9 @@ pub struct RecoverArgs {
     /// Where to keep what is cut off, if that is more than an incomplete last batch: a new or empty directory
     #[arg(long, value_name = "DIR")]
     pub quarantine: Option<PathBuf>,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -225,6 +229,9 @@ pub struct LsArgs {
     /// Print help
     #[arg(long, action = clap::ArgAction::Help)]
     pub help: Option<bool>,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,

@@ -4,9 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
+use serde_json::{Value, json};
+
 use super::args::upkeep::CleanArgs;
 use super::named::Named;
 use super::own::Configs;
+use super::report::{ReportArgs, print_json_of};
 use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::Config;
@@ -70,7 +73,7 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
         }
     }
     let checked = named.check(all.iter().map(|one| &one.name));
-    let all_done = checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes);
+    let all_done = checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes, args.report);
     // Close the directories cleanly even after an error.
     owned.iter().try_for_each(OwnedDirectory::close)?;
     checked?;
@@ -86,7 +89,7 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
 }
 
 /// Applies the policy of each partition. Returns false if a partition was skipped or failed.
-fn clean_all(all: &[DuePartition<'_>], map_bytes: usize) -> bool {
+fn clean_all(all: &[DuePartition<'_>], map_bytes: usize, report: ReportArgs) -> bool {
     let refused = DuePartition::refused_topics(all);
     let mut all_done = true;
     for partition in all {
@@ -94,17 +97,19 @@ fn clean_all(all: &[DuePartition<'_>], map_bytes: usize) -> bool {
         let failure = match (&due.doubt, refused.get(&*name.topic)) {
             (Some(doubt), _) => Some(format!("nothing is deleted or compacted: {doubt}")),
             (None, Some(error)) => Some(error.to_string()),
-            (None, None) => clean_one(&partition.job(), map_bytes).err().map(|error| error.to_string()),
+            (None, None) => {
+                clean_one(&partition.job(), map_bytes, report).err().map(|error| error.to_string())
+            }
         };
         if let Some(failure) = failure {
-            println!("{name}: {failure}");
+            print_step(report, name, &failure, json!({"error": failure}));
             all_done = false;
         }
     }
     all_done
 }
 
-fn clean_one(job: &Job<'_>, map_bytes: usize) -> Result<(), UpkeepError> {
+fn clean_one(job: &Job<'_>, map_bytes: usize, report: ReportArgs) -> Result<(), UpkeepError> {
     let Job { name, policy, .. } = *job;
     // Without a policy, not even records below the log start offset are deleted, since that offset may belong to an old copy. But
     // a partition that can't be read is reported.
@@ -115,7 +120,8 @@ fn clean_one(job: &Job<'_>, map_bytes: usize) -> Result<(), UpkeepError> {
     bar.set_message(name.to_string());
     let retained = job.retain()?;
     if retained.segments > 0 {
-        println!("{name}: {}", explained::retained(&retained));
+        let object = json!({"deleted_segments": retained.segments, "deleted_bytes": retained.bytes});
+        print_step(report, name, &explained::retained(&retained), object);
     }
     if policy.compact {
         if !bar.is_hidden() {
@@ -123,13 +129,23 @@ fn clean_one(job: &Job<'_>, map_bytes: usize) -> Result<(), UpkeepError> {
         }
         let begun = Instant::now();
         if let Some(compacted) = job.compact(map_bytes, &|bytes| bar.inc(bytes))? {
-            println!("{name}: {}", explained::compacted(&compacted, begun.elapsed()));
+            let (before, after) = compacted.records;
+            let object = json!({"compacted_to": compacted.end, "former_records": before, "records": after});
+            print_step(report, name, &explained::compacted(&compacted, begun.elapsed()), object);
         }
     }
     bar.finish_and_clear();
     // Delete the files at once. No file in this process has them open, and other processes keep their open
     // files.
     Ok(job.owned.remove_set_aside(removal::Due::All)?)
+}
+
+fn print_step(report: ReportArgs, name: &TopicPartition, text: &str, object: Value) {
+    if report.json {
+        print_json_of(name, object);
+    } else {
+        println!("{name}: {text}");
+    }
 }
 
 /// The partitions of a data directory that the arguments select, with their directories.

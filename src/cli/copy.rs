@@ -4,10 +4,13 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use serde_json::json;
+
 use super::args::CopyArgs;
 use super::choice::{report_filter, watch_filter};
 use super::job::{Interruption, load_sides};
 use super::messages::counted;
+use super::report::{ReportArgs, print_json};
 use super::status::FOUND_WRONG;
 use super::{mount, named, own};
 use crate::config::Config;
@@ -47,6 +50,7 @@ pub(super) fn run(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         interruption.observe(|observer| copy::run(&source, destination, topic, &request, observer))
     })?;
     report_filter(&source.condition);
+    print_partitions(&state, args.report);
     report(&state, begun.elapsed());
     interruption.obey();
     let is_exact = state.lacking().is_empty()
@@ -82,11 +86,25 @@ fn is_new_directory(spec: &str) -> bool {
 }
 
 /// Prints the counts of the whole copy, also those of earlier runs.
-fn report(state: &State, time: Duration) {
-    println!("PARTITION       RECORDS  SOURCE-OFFSETS            COPY-OFFSETS");
+fn print_partitions(state: &State, report: ReportArgs) {
+    if !report.json {
+        println!("PARTITION       RECORDS  SOURCE-OFFSETS            COPY-OFFSETS");
+    }
     for (partition, Place { records, first, next, start, end, .. }) in &state.partitions {
+        if report.json {
+            print_json(&json!({
+                "partition": partition,
+                "records": records,
+                "source": {"start_offset": first, "end_offset": next},
+                "copy": {"start_offset": start, "end_offset": end},
+            }));
+            continue;
+        }
         println!("{partition:<9} {records:>13}  {:<25} {start}..{end}", format!("{first}..{next}"));
     }
+}
+
+fn report(state: &State, time: Duration) {
     // The filter has reported its own failures.
     for note in state.lacking().into_iter().filter(|note| Some(*note) != state.run.filter_failure.as_ref()) {
         eprintln!("topicfs: not copied: {note}");

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
+use serde_json::json;
 
 use super::args::{LsArgs, TopicFs};
 use super::mount::open_named;
@@ -17,6 +18,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::ExistingPath;
 use crate::units::printable::Printable;
+use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// A file name, and its attributes if an option needs them.
@@ -57,15 +59,15 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
             Err(error) => code = report_path_error(&file.path, &error),
         }
     }
-    out.write_all(text(rows, args).as_bytes())?;
-    let titled = directories.len() > 1 || !files.is_empty();
+    out.write_all(&text("", rows, args))?;
+    let titled = !args.report.json && (directories.len() > 1 || !files.is_empty());
     for (index, directory) in directories.iter().enumerate() {
         if titled {
             let gap = if index > 0 || !files.is_empty() { "\n" } else { "" };
             writeln!(out, "{gap}{}:", Printable(&directory.path))?;
         }
         match rows_of(&fs, directory, args, &mut code) {
-            Ok(rows) => out.write_all(text(rows, args).as_bytes())?,
+            Ok(rows) => out.write_all(&text(&directory.path, rows, args))?,
             Err(error) => code = report_path_error(&directory.path, &error),
         }
     }
@@ -113,11 +115,11 @@ fn row(
     let effort = if fs.source.read_cost().is_far() { Effort::Bytes(CHEAP_BYTES) } else { Effort::All };
     let find = || fs.listed_attributes(&node()?, effort);
     let attributes = is_needed.then(find).transpose()?;
-    Ok(Row { name: Printable(name).to_string(), attributes })
+    Ok(Row { name: name.to_owned(), attributes })
 }
 
 /// Formats rows as lines. They keep their order unless an option sorts them.
-fn text(mut rows: Vec<Row>, args: &LsArgs) -> String {
+fn text(directory: &str, mut rows: Vec<Row>, args: &LsArgs) -> Vec<u8> {
     if args.by_size {
         rows.sort_by_key(|row| Reverse(row.attributes.map(|attributes| attributes.size)));
     } else if args.by_time {
@@ -126,10 +128,28 @@ fn text(mut rows: Vec<Row>, args: &LsArgs) -> String {
     if args.reverse {
         rows.reverse();
     }
-    rows.iter().map(|row| line(row, args)).collect()
+    let format =
+        |row| if args.report.json { json_line(directory, row) } else { line(row, args).into_bytes() };
+    rows.iter().flat_map(format).collect()
+}
+
+fn json_line(directory: &str, Row { name, attributes }: &Row) -> Vec<u8> {
+    let path = format!("{}/{name}", directory.trim_end_matches('/'));
+    let mut object = json!({"path": path.trim_start_matches('/')});
+    if let Some(Attributes { is_dir, mode, size, mtime, .. }) = *attributes {
+        object["is_directory"] = json!(is_dir);
+        object["mode"] = json!(permissions(mode));
+        object["bytes"] = json!(size);
+        object["modified"] =
+            json!(jiff::Timestamp::try_from(mtime).ok().map(jiff::Timestamp::as_millisecond));
+    }
+    let mut line = Vec::new();
+    push_json_line(&object, &mut line);
+    line
 }
 
 fn line(Row { name, attributes }: &Row, args: &LsArgs) -> String {
+    let name = Printable(name);
     let Some(Attributes { is_dir, mode, size, mtime, .. }) = attributes.filter(|_| args.long) else {
         return format!("{name}\n");
     };

@@ -92,6 +92,7 @@ pub mod progress;
 mod readers;
 pub mod recover;
 pub mod reindex;
+mod report;
 mod restore;
 pub mod salvage;
 mod splits;

@@ -2,10 +2,13 @@
 
 use std::process::ExitCode;
 
+use serde_json::json;
+
 use super::args::RecoverArgs;
 use super::messages::counted;
 use super::own;
 use super::own::Configs;
+use super::report::{ReportArgs, print_json_of};
 use super::status::FOUND_WRONG;
 use crate::config::Config;
 use crate::log::append::owned::plan_recovery;
@@ -36,7 +39,7 @@ fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
     }
     for directory in directories {
         for partition in plan_recovery(&directory, limits, &|name| configs.interval_of(name))? {
-            print_plan(&partition.name, &partition.plan, "would be ");
+            print_plan(args.report, &partition.name, &partition.plan, "would be ");
             all_done &= own::is_recoverable(&partition.name, &partition.plan, args.quarantine.as_deref());
         }
     }
@@ -53,7 +56,7 @@ fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
     for directory in own::lock(&args.source, config)? {
         own::recover(&directory, &configs, args.quarantine.as_deref(), |name, plan| {
             let is_done = own::is_recoverable(name, plan, args.quarantine.as_deref());
-            print_plan(name, plan, if is_done { "" } else { "would be " });
+            print_plan(args.report, name, plan, if is_done { "" } else { "would be " });
             all_done &= is_done;
         })?;
         directory.close()?;
@@ -63,9 +66,23 @@ fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
 
 /// Prints a line for a partition that needs recovery, and one for each cut. `would_be` is empty if it was
 /// done.
-fn print_plan(name: &TopicPartition, plan: &Result<Plan, RecoveryError>, would_be: &str) {
+fn print_plan(report: ReportArgs, name: &TopicPartition, plan: &Result<Plan, RecoveryError>, would_be: &str) {
     match plan {
         Ok(plan) if plan.is_empty() => {}
+        Ok(plan) if report.json => {
+            let cuts = plan.cuts.iter().map(|cut| {
+                json!({"file": cut.path.to_string_lossy(), "position": cut.position.0, "bytes": cut.len, "cause": cut.cause})
+            });
+            let object = json!({
+                "executed": would_be.is_empty(),
+                "start_offset": plan.start,
+                "end_offset": plan.end,
+                "reindexed_segments": plan.segments(),
+                "cuts": Vec::from_iter(cuts),
+            });
+            print_json_of(name, object);
+        }
+        Err(error) if report.json => print_json_of(name, json!({"error": error.to_string()})),
         Ok(plan) => {
             println!(
                 "{name}: offsets {} to {}; indexes {would_be}made anew of {}",

@@ -3,10 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use serde_json::{Value, json};
+
 use super::args::ReindexArgs;
 use super::messages::counted;
 use super::named::Named;
 use super::own::Configs;
+use super::report::{ReportArgs, print_json_of};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use super::{named, own, progress};
 use crate::config::Config;
@@ -30,7 +33,11 @@ pub fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
     let args = &ReindexArgs { source, ..args.clone() };
-    let mut results = Results { would_be: if args.dry_run { "would be " } else { "" }, ..Results::default() };
+    let mut results = Results {
+        report: args.report,
+        would_be: if args.dry_run { "would be " } else { "" },
+        ..Results::default()
+    };
     if let Some(out) = &args.into {
         elsewhere(args, out, &config, &mut results)?;
     } else if args.dry_run {
@@ -45,6 +52,7 @@ pub fn run(args: &ReindexArgs) -> anyhow::Result<ExitCode> {
 /// Prints results, and counts them for the summary.
 #[derive(Default)]
 struct Results {
+    report: ReportArgs,
     would_be: &'static str,
     /// The exit status so far.
     status: u8,
@@ -154,7 +162,11 @@ impl Results {
             }
             Err(error) => {
                 self.status = self.status.max(FOUND_WRONG);
-                println!("{}: {error}", named::text(name));
+                if self.report.json {
+                    print_json_of(name, json!({"error": error.to_string()}));
+                } else {
+                    println!("{}: {error}", named::text(name));
+                }
             }
         }
     }
@@ -166,6 +178,9 @@ impl Results {
         self.right += made.right;
         if !made.damage.is_empty() {
             self.status = self.status.max(FOUND_WRONG);
+        }
+        if self.report.json {
+            return print_json_of(name, self.json(made));
         }
         if made.made.is_empty() && made.removed.is_empty() && made.damage.is_empty() && made.full.is_empty() {
             return;
@@ -186,6 +201,25 @@ impl Results {
             let (position, len) = (damage.position, damage.len);
             println!("  damage: {} at {position}: {len} bytes ({})", path.display(), damage.fault);
         }
+    }
+
+    fn json(&self, made: &Reindexed) -> Value {
+        let damage = made.damage.iter().map(|(path, damage)| {
+            json!({
+                "file": path.to_string_lossy(),
+                "position": damage.position.0,
+                "bytes": damage.len,
+                "cause": damage.fault.to_string(),
+            })
+        });
+        json!({
+            "executed": self.would_be.is_empty(),
+            "segments": made.segments,
+            "rebuilt": Vec::from_iter(made.made.iter().map(|file| file.path.to_string_lossy())),
+            "removed": Vec::from_iter(made.removed.iter().map(|path| path.to_string_lossy())),
+            "full": Vec::from_iter(made.full.iter().map(|path| path.to_string_lossy())),
+            "damage": Vec::from_iter(damage),
+        })
     }
 
     fn summary(&self) {

@@ -5,12 +5,14 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context as _, bail, ensure};
+use serde_json::{Value, json};
 
 use super::args::RestoreArgs;
 use super::columns::{self, cell};
 use super::job::{Interruption, load_sides, print_faults};
 use super::ls::human;
 use super::messages::{counted, result_bytes};
+use super::report::print_json;
 use super::status::FOUND_WRONG;
 use super::{local_time, own};
 use crate::config::Config;
@@ -37,17 +39,21 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     // A directory is refused, so none is locked.
     let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
     let source = open_uncached(&source_spec, &source_config)?;
-    if let Some(run) = source.source.backup() {
+    if let Some(run) = source.source.backup().filter(|_| !args.report.json) {
         println!("{} was taken at {}", run.address(), cell(iso(run.stamp.time_ms.0)));
     }
     let outcome = interruption.observe(|observer| {
         let restore = Restore::new(source, &destination, &request, observer)?;
         let plan = restore.plan()?;
-        print_plan(&plan);
-        print_offsets(&plan, &request);
-        print_transactions(&plan);
-        for step in plan.outside.iter().filter(|_| !args.execute) {
-            println!("afterwards: {step}");
+        if args.report.json {
+            print_json(&json!({"plan": json_of(&plan)}));
+        } else {
+            print_plan(&plan);
+            print_offsets(&plan, &request);
+            print_transactions(&plan);
+            for step in plan.outside.iter().filter(|_| !args.execute) {
+                println!("afterwards: {step}");
+            }
         }
         if !plan.obstacles.is_empty() {
             print_faults("refused", &plan.obstacles);
@@ -62,7 +68,11 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     interruption.obey();
     let Outcome { records, groups, faults, steps } = outcome?;
     print_faults("not restored", &faults);
-    if args.execute {
+    if args.execute && args.report.json {
+        print_json(
+            &json!({"result": {"records": records, "groups": groups, "faults": faults, "next_steps": steps}}),
+        );
+    } else if args.execute {
         eprintln!(
             "restored {} and {} in {:.1} s",
             counted(records, "record"),
@@ -108,6 +118,39 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
         cuts_disks: args.cut,
         is_interim: args.interim,
         only: args.only.as_ref().map(|stage| if stage == "topics" { Stage::Topics } else { Stage::Groups }),
+    })
+}
+
+fn json_of(plan: &Plan) -> Value {
+    let of_topic =
+        |topic @ TopicPlan { source, name, description, target, extent, filling, .. }: &TopicPlan| {
+            json!({
+                "topic": name,
+                "source_topic": source.topic,
+                "exists": target.present_partitions.is_some(),
+                "partitions": description.partitions,
+                "replicas": target.replicas,
+                "offsets": topic.offsets(),
+                "configs": target.configs,
+                "configs_during_load": target.loading,
+                "overdue_records": extent.overdue,
+                "older_records_left_out": extent.older_left_out,
+                "cut_records": extent.cut_records,
+                "offsets_change": extent.is_moved,
+                "fillers": filling.count,
+                "exact_from": filling.exact_from,
+                "new_schemas": Vec::from_iter(topic.conflicts.iter().map(|conflict| conflict.id.to_string())),
+            })
+        };
+    json!({
+        "topics": Vec::from_iter(plan.topics.iter().map(of_topic)),
+        "groups": plan.groups(),
+        "acls": Vec::from_iter(plan.acls.iter().map(ToString::to_string)),
+        "transactions": plan.verdict,
+        "unchecked": plan.unchecked,
+        "obstacles": plan.obstacles,
+        "faults": Vec::from_iter(plan.faults.iter().chain(&plan.unread)),
+        "next_steps": plan.outside,
     })
 }
 

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use serde_json::json;
 
 use super::args::TruncateArgs;
 use super::messages::counted;
 use super::own::Configs;
+use super::report::print_json_of;
 use super::{named, own};
 use crate::config::Config;
 use crate::fs::appending::topics::cluster_of;
@@ -53,7 +55,12 @@ fn dry_run(args: &TruncateArgs, name: &TopicPartition, config: &Config) -> anyho
     for directory in own::check_lock_and_recovery(&args.source, config)? {
         if let Some(path) = find(&directory, name)? {
             let known = recovery_input_in(&directory, name, interval, config.options.of_source().limits);
-            print!("{}", text(&Truncation::new(&path, name, Offset(args.to), &known)?, "would be "));
+            let truncation = Truncation::new(&path, name, Offset(args.to), &known)?;
+            if args.report.json {
+                print_json(&truncation, args);
+            } else {
+                print!("{}", text(&truncation, "would be "));
+            }
             return Ok(());
         }
     }
@@ -72,10 +79,14 @@ fn cut(
         // The question comes first, since preparing the cut already repairs the end of the log.
         let is_confirmed = !args.yes && ask(args, name, directory, &path, interval)?;
         let truncation = directory.truncation(name, &path, Offset(args.to), interval)?;
-        if !is_confirmed {
+        if !is_confirmed && !args.report.json {
             print!("{}", text(&truncation, ""));
         }
-        return Ok(directory.truncate(&truncation, args.keep.as_deref())?);
+        directory.truncate(&truncation, args.keep.as_deref())?;
+        if args.report.json {
+            print_json(&truncation, args);
+        }
+        return Ok(());
     }
     Err(no_partition(name))
 }
@@ -137,6 +148,21 @@ fn warning(directory: &OwnedDirectory, keep: Option<&Path>) -> String {
         );
     }
     text
+}
+
+fn print_json(Truncation { name, before, after, gone, open, .. }: &Truncation, args: &TruncateArgs) {
+    let open = open.iter().map(|(since, producer)| json!({"producer_id": producer.0, "first_offset": since}));
+    let object = json!({
+        "executed": !args.dry_run,
+        "start_offset": after.start,
+        "end_offset": after.end,
+        "former_end_offset": before.end,
+        "removed_records": gone.records,
+        "removed_bytes": gone.bytes,
+        "removed_markers": gone.markers.commits + gone.markers.aborts,
+        "open_transactions": Vec::from_iter(open),
+    });
+    print_json_of(name, object);
 }
 
 /// Describes what is cut.

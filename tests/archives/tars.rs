@@ -67,9 +67,11 @@ fn several_data_directories_and_loose_segments_are_found() {
         t ls b.tar 'orders/*/log' 'payments/*/log' 'evidence/*/log'; t cat b.tar .topicfs/problems";
     let listed = ends_with(0, None, data.path(), layout);
     let nested = "cp data/orders-2/*.log all; cp data/orders-1/*.log all/one/kafka; mv all/two all/one/kafka; tar -cSf b.tar all
-        t cat b.tar '*/[0-9]*/log' 2> said | sort | cksum; sed '/several copies/d' said; t cat data orders/0/log orders/1/log 'orders/*/log' payments/0/log | sort | cksum";
+        t cat b.tar '*/[0-9]*/log' 2> said | sort | cksum; t cat data orders/0/log orders/1/log 'orders/*/log' payments/0/log | sort | cksum";
     let sums = ends_with(0, None, data.path(), nested);
     assert!(sums.lines().count() == 2 && sums.lines().next() == sums.lines().last(), "{sums}");
+    let said = std::fs::read_to_string(data.path().join("said")).unwrap();
+    assert!(said.lines().count() == 1 && said.contains("it matches several copies of a partition"), "{said}");
     assert_eq!(listed, "orders/0/log\norders/0.source-2/log\npayments/0/log\nevidence/0/log\n");
 }
 

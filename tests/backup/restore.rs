@@ -203,7 +203,10 @@ fn retention_and_a_point_in_time(kafka: &mut Kafka, boot: &str, session: &Sessio
         plain_batch([ShownRecord::new(offset, if offset % 3 == 0 { -1 } else { 9 }, "v")])
     });
     std::fs::write(session.path("e/late-0/00000000000000000000.log"), Vec::from_iter(batches)).unwrap();
-    session.run("topicfs restore e $K --execute");
+    session.run(
+        "topicfs restore e $K --execute --json > report
+        jq -se '[.[0].plan.topics[].offsets, .[1].result.records] == [7, 7]' report",
+    );
     session.says(2, "topicfs restore e $K --resume -o retention.ms=1000", "would delete 7 of 7 records");
     let restore = "topicfs restore --execute b $K -o retention.ms=-1";
     session.says(2, &format!("{restore},retention.bytes=10"), "retention.bytes=10 would delete");

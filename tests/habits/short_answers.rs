@@ -20,10 +20,29 @@ fn digits_find_the_keys_of_javas_serializers() {
         ("42", "long\nint\ntext\n"),
         ("-7", "negative\n"),
         ("042", ""),
-        ("1633837924", ""),
+        ("1633837924", "letters\n"),
         ("4294967338", ""),
     ] {
         assert_eq!(quiet(&home, &format!("topicfs cat --key {key} data t")), expected);
+    }
+}
+
+#[test]
+fn each_command_finds_a_number_whatever_its_bytes_are() {
+    let mut random = fastrand::Rng::with_seed(1);
+    for (kind, len) in [("int", 4), ("long", 8)] {
+        for range in [0..=1, b'0'..=b'9', b'!'..=b'~', 0..=127] {
+            let number = (0..len).fold(0, |number, _| number << 8 | i64::from(random.u8(range.clone())));
+            let home = made_by(&format!(
+                r"mkdir data; printf '%s\n' {number}:hit -1:other | topicfs append --create -K: -o key={kind} data t/0
+                topicfs copy --create --key {number} data t copy"
+            ));
+            let script = format!(
+                "topicfs cat --key {number} data t; topicfs grep -c --key {number} . data t
+                topicfs cat copy t; topicfs cat data t/0/by-key/{number}"
+            );
+            assert_eq!(quiet(&home, &script), "hit\nt/0:1\nhit\nhit", "{kind} {number}");
+        }
     }
 }
 

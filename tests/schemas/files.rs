@@ -141,9 +141,10 @@ fn a_terminal_is_told_once_which_name_decodes() {
         hints("data sensors/0/tail-2 sensors/1/tail-2"),
         ["the values are Avro; sensors/0@decoded/tail-2 shows them as JSON"]
     );
-    // The first message is about the zero bytes in the table.
+    let of_table = hints("data shipments/all@committed/head-1.tsv");
+    assert!(of_table[0].contains("zero byte"), "{of_table:?}");
     assert_eq!(
-        hints("data shipments/all@committed/head-1.tsv")[1..],
+        of_table[1..],
         ["the values are Protobuf; shipments/all@committed@decoded/head-1.tsv shows them as JSON"]
     );
     assert_eq!(

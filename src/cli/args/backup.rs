@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::examples::{BACKUP_EXAMPLES, RESTORE_EXAMPLES};
 use super::shared::OptionArgs;
+use crate::cli::report::ReportArgs;
 use crate::config::parse_duration;
 
 /// `topicfs backup`
@@ -67,6 +68,9 @@ pub struct RestoreArgs {
     pub(crate) source: String,
     /// A live cluster
     pub(crate) destination: String,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The arguments `TOPIC` and `--exclude`.
     #[command(flatten)]
     pub(crate) selection: SelectionArgs,

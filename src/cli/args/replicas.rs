@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::shared::{OptionArgs, ReportFormat};
+use crate::cli::report::ReportArgs;
 
 /// `topicfs diff`
 #[derive(Debug, Args)]
@@ -71,6 +72,9 @@ pub struct TruncateArgs {
     /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub yes: bool,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
     #[command(flatten)]
     pub options: OptionArgs,
@@ -109,6 +113,9 @@ pub struct ReindexArgs {
     /// Write to this new or empty directory, and do not change the source
     #[arg(long, value_name = "DIR", conflicts_with = "dry_run")]
     pub into: Option<PathBuf>,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The arguments `-o` and `--config`. Only index.interval.bytes and segment.index.bytes have an effect.
     #[command(flatten)]
     pub options: OptionArgs,

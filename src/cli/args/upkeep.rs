@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::OptionArgs;
+use crate::cli::report::ReportArgs;
 
 /// `topicfs clean`
 #[derive(Debug, Clone, Args)]
@@ -22,6 +23,9 @@ pub struct CleanArgs {
     /// Trust the cluster's metadata in the source, although other nodes may have changed it since
     #[arg(long)]
     pub trust_metadata: bool,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The arguments `-o` and `--config`, which also set the policy.
     #[command(flatten)]
     pub options: OptionArgs,

@@ -5,6 +5,7 @@ use clap::Args;
 use super::choice::ChoiceArgs;
 use super::examples::{APPEND_EXAMPLES, COPY_EXAMPLES};
 use super::shared::OptionArgs;
+use crate::cli::report::ReportArgs;
 
 /// `topicfs append`
 #[derive(Debug, Clone, Args)]
@@ -61,6 +62,9 @@ pub struct CopyArgs {
     /// The topic in DESTINATION, if it has another name
     #[arg(value_name = "TOPIC")]
     pub(crate) new_topic: Option<String>,
+    /// The flag `--json`.
+    #[command(flatten)]
+    pub report: ReportArgs,
     /// The flags that choose records.
     #[command(flatten)]
     pub(crate) choice: ChoiceArgs,

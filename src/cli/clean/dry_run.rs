@@ -4,12 +4,14 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
+use serde_json::json;
 
 use super::{due, explained, selected_partitions};
 use crate::cli::args::upkeep::CleanArgs;
 use crate::cli::named::Named;
 use crate::cli::own::{self, Configs};
 use crate::cli::progress;
+use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
 use crate::log::append::lock::DirectoryLock;
@@ -54,6 +56,13 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
         Crew::of(THREADS).each(&all, explain, |(name, (text, is_done))| {
             all_done &= is_done;
             bar.inc(1);
+            if args.report.json {
+                let explanation = Vec::from_iter(text.lines().map(str::trim));
+                bar.suspend(|| {
+                    print_json_of(&name, json!({"would_succeed": is_done, "explanation": explanation}))
+                });
+                return Ok(());
+            }
             // Print several lines. Only the partition's name comes from outside and must be escaped.
             bar.suspend(|| print!("{}: {text}\n", Printable(&name)));
             Ok(())

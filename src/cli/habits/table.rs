@@ -80,7 +80,6 @@ pub(super) const HABITS: &[Habit] = &[
     (RECORDS, "--value-encoding", ANY, Flags("-o value=$0")),
     (ALL, "-o --output --format -f", "json|json-raw|yaml", Flags("--json")),
     (ALL, "-J", NO_VALUE, Flags("--json")),
-    ("ls", "--json", NO_VALUE, Advice("`topicfs topics --json SOURCE` lists topics as JSON")),
 
     (READ, "-e --exit -q -u", NO_VALUE, Flags("")),
     (READ, "-b --from-beginning", NO_VALUE, Beginning),

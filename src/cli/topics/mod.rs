@@ -19,12 +19,12 @@ use serde::Serialize;
 use super::args::{TopicOrder, TopicsArgs};
 use super::messages::{counted, result_bytes};
 use super::mount::open_named;
+use super::report::print_json;
 use super::status::{self, FOUND_WRONG, Reading};
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::suggest::near;
 use crate::log::pattern::Pattern;
-use crate::view::reports::coordinators::files::push_json_line;
 use facts::{PartitionFacts, TopicFacts};
 use histogram::Bar;
 
@@ -48,8 +48,12 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
     let pattern = Pattern::parse(text)?;
     let fs = open_named(&args.source, &args.options)?;
     let tree = fs.source.tree();
-    let names: Vec<_> =
-        tree.topics.keys().map(String::as_str).filter(|name| pattern.matches_topic(name)).collect();
+    let is_matched = |topic: &&str| {
+        let mut labels = tree.numbered(topic).map(|partition| partition.name.partition.to_string());
+        pattern.matches_topic(topic)
+            && (pattern.label().is_none() || labels.any(|label| pattern.matches_label(&label)))
+    };
+    let names: Vec<_> = tree.topics.keys().map(String::as_str).filter(is_matched).collect();
     let mut topics = facts::of_topics(&fs, &tree, &names);
     if args.sort == TopicOrder::Size {
         topics.sort_by_key(|topic| Reverse((topic.bytes, topic.records)));
@@ -59,6 +63,7 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
         [] if args.topic.is_none() => {
             eprintln!("topicfs: the source has no topic, or none that this user may see");
         }
+        [] if pattern.label().is_some() => faults.push(format!("{text}: the source has no such partition")),
         [] => {
             let near = near(text, tree.topics.keys().map(String::as_str))
                 .map(|near| format!("; did you mean {near}?"));
@@ -68,6 +73,11 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
             .extend(describe(&fs, topic, args).err().map(|error| format!("{text}: no histogram: {error}"))),
         _ if args.json => topics.iter().for_each(print_json),
         _ => result_bytes(tables::topics(&topics)),
+    }
+    if pattern.label().is_some() && !topics.is_empty() {
+        eprintln!(
+            "topicfs: {text}: these are whole topics; `topicfs cat SOURCE TOPIC/PARTITION/info` describes one partition"
+        );
     }
     note_missing_rights(&fs, &topics);
     faults.iter().for_each(|fault| eprintln!("topicfs: {fault}"));
@@ -114,12 +124,6 @@ fn describe(fs: &Fs, topic: &TopicFacts, args: &TopicsArgs) -> anyhow::Result<()
         result_bytes(format!("\n{}", tables::histogram(&bars, &fs.of_topic(&topic.topic).options.timezone)));
     }
     Ok(())
-}
-
-fn print_json(object: &impl Serialize) {
-    let mut line = Vec::new();
-    push_json_line(object, &mut line);
-    result_bytes(line);
 }
 
 /// Names the first partitions that can't be read, and counts the others.

@@ -245,12 +245,11 @@ impl Chooser<'_> {
             .unwrap_or(false)
     }
 
-    /// As in `by-key`, digits also name a `long` or an `int`. Four letters are no `int`.
+    /// As in `by-key`, digits also name a `long` or an `int`, even if its bytes are also a text.
     #[inline]
     fn stores_number(&self, record: &Record<'_>, name: &[u8]) -> bool {
         let Some((number, key)) = self.condition.key_number.zip(record.key) else { return false };
         number.to_be_bytes().ends_with(key)
-            && !key.iter().all(u8::is_ascii_graphic)
             && self.renderer.stored_keys(name).iter().any(|stored| stored == key)
     }
 
