@@ -20,6 +20,9 @@ pub(super) fn print(
     print: &PrintArgs,
     mut types: Types,
 ) -> anyhow::Result<bool> {
+    for (topic, ids) in &types.latest_ids {
+        fs.of_topic(topic).schemas.adopt_latest_ids(ids);
+    }
     let lanes = Lanes::of(fs, request.files);
     if request.files.iter().any(|file| file.node.is_decoded()) {
         // This search also judges records that the stream leaves out, so it counts its failures apart.

@@ -94,6 +94,11 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         "the schema of new and bare values, like key_schema",
         Kind::Texts(schemas::OF_VALUES),
     ),
+    key(
+        "reader_schema",
+        "latest: show old records in the newest version of their schema",
+        Kind::Texts(schemas::OF_READER),
+    ),
     key("avro_json", "tagged: as kafka-avro-console-consumer prints it", choice!(AvroJson, avro_json)),
     key(
         "readable",
@@ -467,6 +472,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "schemas_topic",
             "key_schema",
             "value_schema",
+            "reader_schema",
             "avro_json",
             "readable",
         ],

@@ -57,6 +57,16 @@ pub(super) const OF_VALUES: Texts<TopicChoices> = Texts {
     },
 };
 
+pub(super) const OF_READER: Texts<TopicChoices> = Texts {
+    syntax: "=NAME",
+    is_list: false,
+    show: |choices| choices.reader_schema.iter().cloned().collect(),
+    set: |choices, name| {
+        choices.reader_schema = Some(name.unwrap_or_default().to_owned());
+        Ok(())
+    },
+};
+
 fn check_url(url: &str) -> Result<(), &'static str> {
     match url.trim().split_once("://") {
         _ if url.contains(['@', '?']) => Err(

@@ -10,11 +10,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::decode::field_use::Checked;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::notes::{Note, Notes};
 use crate::decode::places::{Miss, Places, Question};
+use crate::decode::reader_option::ReaderSchema;
 use crate::decode::rule::{Rule, Target, subject};
-use crate::decode::schema::Schema;
+use crate::decode::schema::{Language, Schema};
 use crate::decode::style::Style;
 use crate::units::PartitionId;
 
@@ -32,6 +34,8 @@ pub(crate) struct TopicSchemas {
     /// For the key and the value: the schema of payloads that name none.
     rules: [Option<Rule>; 2],
     pub(crate) style: Style,
+    pub(super) reader: ReaderSchema,
+    pub(super) checked_versions: Mutex<Checked>,
     /// Whether a schema of keys, and one of values, has an `Any`.
     has_any: [AtomicBool; 2],
     /// Whether the option `readable` changes the JSON of some schema.
@@ -94,6 +98,11 @@ impl TopicSchemas {
             if name.is_empty() { of_topic() } else { Some(Rule::parse(topic, part, name)) }
         });
         Self { places, topic: topic.to_owned(), rules, style, ..Self::default() }
+    }
+
+    /// Sets the option `reader_schema`, which may be empty.
+    pub(crate) fn with_reader(self, option: &str) -> Self {
+        Self { reader: ReaderSchema::parse(&self.topic, option), ..self }
     }
 
     /// Says whether all readers of this topic may read the registry's topic. If not, its schemas must not be shown.
@@ -179,19 +188,34 @@ impl TopicSchemas {
 
     fn find_all(&self, ids: &[SchemaId]) -> Vec<Result<Arc<Schema>, Miss>> {
         if ids.len() == 1 || self.places.registry.is_none() || !Miss::may_wait() {
-            return ids.iter().map(|id| self.find(*id)).collect();
+            return ids.iter().map(|id| self.find_shown(*id)).collect();
         }
         std::thread::scope(|scope| {
             let start = |id: &SchemaId| {
                 let id = *id;
-                (id, std::thread::Builder::new().spawn_scoped(scope, move || self.find(id)))
+                (id, std::thread::Builder::new().spawn_scoped(scope, move || self.find_shown(id)))
             };
             let threads: Vec<_> = ids.iter().map(start).collect();
             let join = |(id, thread): (_, std::io::Result<std::thread::ScopedJoinHandle<'_, _>>)| {
-                thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(|| self.find(id))
+                thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(|| self.find_shown(id))
             };
             threads.into_iter().map(join).collect()
         })
+    }
+
+    /// Like [`Self::find`], with the option `reader_schema`.
+    fn find_shown(&self, id: SchemaId) -> Result<Arc<Schema>, Miss> {
+        let writer = self.find(id)?;
+        if self.resolves(id.part) && id.kind != IdKind::TypeName {
+            self.resolved(id, &writer)
+        } else {
+            Ok(writer)
+        }
+    }
+
+    /// The subject tells the context of the id.
+    pub(super) fn find_of_subject(&self, id: SchemaId, subject: &str) -> Result<Arc<Schema>, Miss> {
+        self.ask(id, |question| self.places.find(Question { subject, ..question }))
     }
 
     /// Asks the places. If only a folder has schemas, the topic's own file stands in for all ids that have none.
@@ -239,7 +263,14 @@ impl TopicSchemas {
     }
 
     /// Returns the usable versions of the topic's subject, or the schemas that its rule names. The oldest comes first.
+    /// With the option `reader_schema`, only that one counts.
     pub(super) fn versions(&self, part: Part) -> Result<Vec<Arc<Schema>>, Miss> {
+        if self.resolves(part) {
+            let reader = self.reader_of_topic(part)?;
+            if reader.as_ref().is_none_or(|reader| reader.language != Language::Json) {
+                return Ok(Vec::from_iter(reader));
+            }
+        }
         let subject = match self.rule(part) {
             Some(Rule { target: Target::Subject(subject), .. }) => subject.clone(),
             Some(rule) => return self.find_rule(part, rule).map(|schema| vec![schema]),

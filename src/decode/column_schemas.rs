@@ -1,4 +1,4 @@
-//! Collects the schemas of a column, merges their types, and writes the JSON of its values.
+//! Collects the schemas of a column, and merges their types.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -6,22 +6,17 @@ use std::sync::{Arc, OnceLock};
 
 use prost_reflect::MessageDescriptor;
 
-use crate::decode::answers::Need;
-use crate::decode::columns::ColumnType;
+use crate::decode::columns::{ColumnType, TYPE_MEMBER};
 use crate::decode::decoder::{SchemaDecoder, Way};
 use crate::decode::fault::Misfit;
+use crate::decode::field_use::FieldUse;
 use crate::decode::ids::{Part, SchemaId};
-use crate::decode::json::push_text;
 use crate::decode::numbers::Numbers;
 use crate::decode::plain::PlainType;
 use crate::decode::reading::{Reading, frames};
-use crate::decode::schema::Schema;
-use crate::decode::stage::RecordDecoder as _;
+use crate::decode::schema::{Language, Schema};
 use crate::decode::style::{AvroJson, Style};
 use crate::format::record::Record;
-
-/// Names the type of each value, if a column has several.
-pub(crate) const TYPE_MEMBER: &str = "@type";
 
 /// The schemas of the keys or of the values in a table.
 #[derive(Debug, Clone, Default)]
@@ -69,6 +64,8 @@ impl ColumnSchemas {
         }
         decoder.prepare_for(record, part)?;
         match decoder.read(record, part, &|_, _| {}, &|_| {}, &mut Vec::new()) {
+            // The stream reports this record.
+            Some(Ok(Reading::Schema { unresolved: Some(_), .. })) => {}
             Some(Ok(Reading::Schema { id, schema, message, .. })) => {
                 self.add(Root { id: Some(id), schema, message });
             }
@@ -83,7 +80,7 @@ impl ColumnSchemas {
     }
 
     pub(crate) fn is_among(&self, others: &Self) -> bool {
-        let is_same = |one: &Root, other: &Root| one.schema.fingerprint == other.schema.fingerprint;
+        let is_same = |one: &Root, other: &Root| one.schema.shown().fingerprint == other.schema.fingerprint;
         self.roots.iter().all(|root| others.roots.iter().any(|other| is_same(root, other)))
     }
 
@@ -111,16 +108,39 @@ impl ColumnSchemas {
 
     /// Returns the type that takes the values of all schemas.
     pub(crate) fn merged(&self) -> Result<ColumnType, Misfit> {
+        self.merged_with_unions().map(ColumnType::storable)
+    }
+
+    /// Finds a record of these schemas whose values a union of `all` would hide.
+    pub(crate) fn hidden_by_union(&self, all: &Self) -> Option<Misfit> {
+        let merged = all.merged_with_unions().ok()?;
+        self.roots.iter().find_map(|root| {
+            root.schema.column_type(root.message.as_ref()).ok()?.record_beside_union(&merged)
+        })
+    }
+
+    /// Returns the full names of the records and messages.
+    pub(crate) fn names(&self) -> BTreeSet<String> {
+        self.roots.iter().filter_map(Root::name).collect()
+    }
+
+    /// Warns if the option `reader_schema` would change the records of these schemas.
+    pub(crate) fn check_versions(&self, subject: &Subject, table: &dyn FieldUse) {
+        for (id, root) in self.roots.iter().filter_map(|root| Some((root.id?, root))) {
+            subject.decoder.schemas.check_version(table, id, &root.schema, &root.name().unwrap_or_default());
+        }
+    }
+
+    fn merged_with_unions(&self) -> Result<ColumnType, Misfit> {
         // Threads find the schemas in any order, but the order of the fields must not depend on that.
         let mut roots = Vec::from_iter(&self.roots);
         roots.sort_by_key(|root| (root.id, root.message.as_ref().map(MessageDescriptor::full_name)));
-        let names = BTreeSet::from_iter(roots.iter().filter_map(|root| root.name()));
         let named = ColumnType::Struct(vec![(TYPE_MEMBER.to_owned(), ColumnType::Text)]);
-        let mut merged = if names.len() > 1 { named } else { ColumnType::Null };
+        let mut merged = if self.names().len() > 1 { named } else { ColumnType::Null };
         for Root { schema, message, .. } in roots {
             merged = merged.merged(schema.column_type(message.as_ref())?)?;
         }
-        Ok(merged.storable())
+        Ok(merged)
     }
 
     fn add(&mut self, new: Root) {
@@ -164,6 +184,20 @@ impl Subject {
         }
     }
 
+    /// Returns the names of all Protobuf messages in its versions.
+    pub(crate) fn messages(&self) -> BTreeSet<String> {
+        self.of_protobuf().flat_map(Schema::type_names).collect()
+    }
+
+    /// Like [`Self::messages`], without those that are fields of others.
+    pub(crate) fn outer_messages(&self) -> BTreeSet<String> {
+        self.of_protobuf().flat_map(Schema::outer_type_names).collect()
+    }
+
+    fn of_protobuf(&self) -> impl Iterator<Item = &Arc<Schema>> {
+        self.versions().iter().filter(|schema| schema.language == Language::Protobuf)
+    }
+
     fn versions(&self) -> &[Arc<Schema>] {
         let list = || self.decoder.schemas.versions(self.part).map_err(|miss| miss.to_string());
         self.versions.get_or_init(list).as_deref().unwrap_or_default()
@@ -172,10 +206,7 @@ impl Subject {
 
 impl Root {
     fn name(&self) -> Option<String> {
-        self.message
-            .as_ref()
-            .map(|message| message.full_name().to_owned())
-            .or_else(|| self.schema.record_name())
+        self.schema.type_name(self.message.as_ref())
     }
 }
 
@@ -190,20 +221,5 @@ impl SchemaDecoder {
         };
         let ways = self.ways.map(|way| if way == Way::IfPossible { Way::WithSchema } else { way });
         Self { style, ways, ..self.clone() }
-    }
-
-    /// Like `decode`, with [`TYPE_MEMBER`] in an object. Returns whether the record was decoded.
-    pub(crate) fn decode_with_type(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> bool {
-        let start = out.len();
-        let Some(decoded) = self.decode(record, part, out) else { return false };
-        let schema = decoded.schema.and_then(|name| self.schemas.found(name.id(part), Need::Required));
-        let name = schema.and_then(|schema| Root { id: None, schema, message: decoded.message }.name());
-        if let (Some(name), [b'{', rest @ ..]) = (name, &out[start..]) {
-            let mut member = format!("\"{TYPE_MEMBER}\":").into_bytes();
-            push_text(&name, &mut member);
-            member.extend((rest != b"}").then_some(b','));
-            out.splice(start + 1..start + 1, member);
-        }
-        true
     }
 }

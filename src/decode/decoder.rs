@@ -6,13 +6,14 @@ use std::io;
 use std::sync::Arc;
 
 use crate::decode::answers::{Answer, Need, TopicSchemas};
+use crate::decode::avro::container;
 use crate::decode::connect;
 use crate::decode::framing::SINGLE_OBJECT_MARK;
 use crate::decode::ids::{IdKind, Part, SchemaId, SchemaName};
 use crate::decode::notes::{Event, Volume};
 use crate::decode::numbers::Numbers;
 use crate::decode::places::Miss;
-use crate::decode::plain::PlainType;
+use crate::decode::plain::{PlainType, advice_for_number};
 use crate::decode::protobuf::Fields;
 use crate::decode::reading::{Failure, Reader, Reading, frames};
 use crate::decode::stage::{Decoded, RecordDecoder, Schemas};
@@ -54,36 +55,10 @@ pub(crate) fn may_have_convention(record: &Record<'_>) -> bool {
 
 impl RecordDecoder for SchemaDecoder {
     fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> Option<Decoded<'_>> {
-        let on_type = |id, name: &str| self.note_type(record.offset, id, name);
-        match self.read(record, part, &on_type, &|_| {}, out)? {
-            Ok(Reading::Word(word)) => Some(Decoded { schema: Some(SchemaName::Word(word)), message: None }),
-            Ok(Reading::Schema { id, schema, message, fields }) => {
-                let (own, name) = (part.name(), self.name(id));
-                if fields == Fields::OnlyKnown {
-                    let text = || {
-                        format!("a {own} has fields that the schema {name} lacks; its JSON leaves them out")
-                    };
-                    self.note(record.offset, Event::UnknownFields(id), text);
-                }
-                if fields == Fields::AmbiguousValue {
-                    self.note(record.offset, Event::AmbiguousValue(id), || {
-                        format!(
-                            "a {own} has a google.protobuf.Value that is unset or not finite; encoding its JSON gives a null or a string"
-                        )
-                    });
-                }
-                if let Some(doubt) = &schema.doubt {
-                    self.note(record.offset, Event::Doubt(id), || {
-                        format!("{own}s with the schema {name}: {doubt}")
-                    });
-                }
-                Some(Decoded { schema: Some(name), message })
-            }
-            Err(failure) => {
-                self.note_failure(record, part, failure);
-                None
-            }
-        }
+        Some(match self.read_and_note(record, part, out)? {
+            Reading::Word(word) => Decoded { schema: Some(SchemaName::Word(word)), message: None },
+            Reading::Schema { id, message, .. } => Decoded { schema: Some(self.name(id)), message },
+        })
     }
 
     fn schemas(&self) -> Option<&dyn Schemas> {
@@ -182,6 +157,20 @@ impl SchemaDecoder {
         Self { style, ..self.clone() }
     }
 
+    /// Like [`Self::read`], and notes all that the user should know.
+    pub(super) fn read_and_note(
+        &self,
+        record: &Record<'_>,
+        part: Part,
+        out: &mut Vec<u8>,
+    ) -> Option<Reading> {
+        let on_type = |id, name: &str| self.note_type(record.offset, id, name);
+        let reading = self.read(record, part, &on_type, &|_| {}, out)?;
+        let reading = reading.map_err(|failure| self.note_failure(record, part, failure)).ok()?;
+        self.note_reading(record, part, &reading);
+        Some(reading)
+    }
+
     /// Returns `None` for null.
     pub(super) fn read(
         &self,
@@ -208,6 +197,42 @@ impl SchemaDecoder {
     fn name(&self, id: SchemaId) -> SchemaName<'_> {
         let rule = self.schemas.rule(id.part).filter(|_| id.kind == IdKind::Rule);
         rule.map_or(SchemaName::Id(id), |rule| SchemaName::Word(&rule.name))
+    }
+
+    fn note_reading(&self, record: &Record<'_>, part: Part, reading: &Reading) {
+        let own = part.name();
+        let Reading::Schema { id, ref schema, fields, ref unresolved, .. } = *reading else {
+            if matches!(reading, Reading::Word(container::NAME)) && self.schemas.resolves(part) {
+                let text = || format!("a {own} is an Avro container, to which reader_schema doesn't apply");
+                self.note(record.offset, Event::Unresolved(SchemaId::rule(part)), text);
+            }
+            return;
+        };
+        let name = self.name(id);
+        if let Some(misfit) = unresolved {
+            self.note(record.offset, Event::Unresolved(id), || {
+                format!(
+                    "a {own} keeps its schema {name}, since reader_schema can't be applied: {}; \
+                     -o reader_schema=writer reads each record as it was written",
+                    misfit.below(own)
+                )
+            });
+        }
+        if fields == Fields::OnlyKnown {
+            let text =
+                || format!("a {own} has fields that the schema {name} lacks; its JSON leaves them out");
+            self.note(record.offset, Event::UnknownFields(id), text);
+        }
+        if fields == Fields::AmbiguousValue {
+            self.note(record.offset, Event::AmbiguousValue(id), || {
+                        format!(
+                            "a {own} has a google.protobuf.Value that is unset or not finite; encoding its JSON gives a null or a string"
+                        )
+                    });
+        }
+        if let Some(doubt) = &schema.doubt {
+            self.note(record.offset, Event::Doubt(id), || format!("{own}s with the schema {name}: {doubt}"));
+        }
     }
 
     fn note_type(&self, offset: Offset, id: SchemaId, name: &str) {
@@ -242,6 +267,13 @@ impl SchemaDecoder {
         let is_doubtful = !id.is_probable()
             || id.kind == IdKind::Registry && part.of(record).map(<[u8]>::len) == Some(size_of::<i64>());
         let name = self.name(id);
+        let advice = || {
+            record
+                .key
+                .filter(|_| part == Part::Key)
+                .and_then(|bytes| advice_for_number(part, bytes))
+                .unwrap_or_default()
+        };
         match (self.schemas.answer(id, self.need(part)), failure) {
             // Without the schema's name, all schemas of an outage share one note.
             (Some(Answer::Outage(cause)), _) => self.note(offset, Event::Outage(id), || {
@@ -249,10 +281,10 @@ impl SchemaDecoder {
             }),
             _ if is_doubtful && self.need(part) == Need::Optional => {}
             (_, Failure::Misfit(_, fault)) => self.note(offset, Event::Fault(id, fault), || {
-                format!("a {own} is shown as stored, since it doesn't fit the schema {name}: {fault}")
+                format!("a {own} is shown as stored, since it doesn't fit the schema {name}: {fault}{}", advice())
             }),
             (Some(Answer::Missing(cause)), _) => self.note(offset, Event::NoSchema(id), || {
-                format!("{own}s with the schema {name} are shown as stored: {cause}")
+                format!("{own}s with the schema {name} are shown as stored: {cause}{}", advice())
             }),
             (Some(Answer::Skipped), _) => self.note(offset, Event::NoSchema(id.skipped()), || {
                 format!("many {own}s begin like ids that have no schema, so new ids of that kind are not looked up")

@@ -255,8 +255,22 @@ impl Encoder {
             Ok(compared) => Ok(compared),
             // The source may have known a type that this place doesn't know, or the other way round.
             Err(_) if self.has_other_types(reader, bytes, line, described.json) => Ok(Compared::Undecodable),
+            Err(_) if self.is_resolved(reader, bytes, line, described.json) => Ok(Compared::Same),
             Err(misfit) => Err(refused(format!("{own}_json{} differs", misfit.path))),
         }
+    }
+
+    /// Whether the JSON shows the bytes as the option `reader_schema` does.
+    fn is_resolved(&self, reader: Reader<'_>, bytes: &[u8], line: Line<'_>, json: &str) -> bool {
+        let find = &|id: SchemaId| {
+            let writer = (reader.find)(id)?;
+            if id.kind == IdKind::TypeName {
+                return Some(writer);
+            }
+            let key = (id, Some(format!("reader of {}", writer.fingerprint)));
+            self.remember(key, |schemas| schemas.resolved(id, &writer)).ok()
+        };
+        first_difference(Reader { find, ..reader }, bytes, line, json) == Ok(Compared::Same)
     }
 
     /// Whether the bytes have an `Any` that only one of them and the JSON has decoded.

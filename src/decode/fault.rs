@@ -55,6 +55,13 @@ pub(crate) struct Misfit {
     pub(super) is_ambiguous: bool,
 }
 
+impl From<Fault> for Misfit {
+    #[cold]
+    fn from(fault: Fault) -> Self {
+        Self::new(fault)
+    }
+}
+
 impl Misfit {
     pub(crate) fn new(cause: impl fmt::Display) -> Self {
         Self { path: String::new(), cause: cause.to_string(), is_ambiguous: false }

@@ -204,11 +204,6 @@ impl<'a> SchemaName<'a> {
         number.map_or(Self::Word(text), |number| Self::Id(SchemaId { part, kind, number }))
     }
 
-    /// Returns the id under which a decoder has the schema. A word stands for the topic's rule, if it has one.
-    pub(super) const fn id(self, part: Part) -> SchemaId {
-        if let Self::Id(id) = self { id } else { SchemaId::rule(part) }
-    }
-
     /// Appends the member's value.
     pub(crate) fn push_json(self, out: &mut Vec<u8>) {
         match self {

@@ -8,7 +8,10 @@
 //! | `stage` | the traits of a decoder |
 //! | `internal` | the decoder of Kafka's internal topics |
 //! | `reading` | finds the type or schema that the bytes of a key or value fit |
-//! | `decoder` | the decoder of all other topics |
+//! | `decoder`, `field_decoder` | the decoder of all other topics; its form for filters and tables |
+//! | `reader_option`, `reader_schema`, `compiled` | the option; chooses the reader's schema; decodes with the writer's and the reader's |
+//! | `changes`, `field_use`, `old_versions` | the fields in which versions differ; those that are read; the warning if both meet |
+//! | `key_versions` | keys with several ids |
 //! | `encoder`, `typed` | the reverse, for append files: by the schema that a line names; by the topic's options |
 //! | `usage`, `warnings` | how a topic's newest records are encoded; the warnings of a writer |
 //! | `spelling`, `meanings` | a key in all versions of its schema; an id in two registries |
@@ -29,13 +32,17 @@
 
 mod answers;
 mod avro;
+mod changes;
 mod column_schemas;
 mod columns;
+mod compiled;
 mod connect;
 mod decimal;
 mod decoder;
 mod encoder;
 mod fault;
+mod field_decoder;
+mod field_use;
 mod framing;
 pub(crate) mod headers;
 mod ids;
@@ -44,14 +51,18 @@ pub mod jackson;
 pub mod java;
 pub(crate) mod json;
 pub(crate) mod json_string;
+mod key_versions;
 mod logical;
 mod meanings;
 mod migration;
 mod notes;
 mod numbers;
+mod old_versions;
 pub(crate) mod places;
 mod plain;
 mod protobuf;
+mod reader_option;
+mod reader_schema;
 mod reading;
 mod rule;
 mod schema;
@@ -75,18 +86,23 @@ pub use stage::{Decoded, RecordDecoder, Schemas};
 pub use style::AvroJson;
 
 pub(crate) use answers::{KeyTexts, TopicSchemas};
-pub(crate) use column_schemas::{ColumnSchemas, Subject, TYPE_MEMBER};
-pub(crate) use columns::{ColumnType, Fit};
+pub(crate) use changes::FieldPath;
+pub(crate) use column_schemas::{ColumnSchemas, Subject};
+pub(crate) use columns::{ColumnType, Fit, TYPE_MEMBER, cells};
 pub(crate) use decoder::{SchemaDecoder, Way, may_have_convention};
 pub(crate) use encoder::{Compared, Described, Encoder, Line};
 pub(crate) use fault::Misfit;
+pub(crate) use field_decoder::FieldDecoder;
+pub(crate) use field_use::{FieldUse, Purpose};
 pub(crate) use framing::{
     Encoded, is_gzip, may_be_compressed, may_be_framed, may_have_framed_key, may_have_id, may_have_prefix,
 };
+pub(crate) use key_versions::KeyVersions;
 pub(crate) use meanings::Meanings;
 pub(crate) use migration::{Conflict, NewIds, UsedIds};
 pub(crate) use notes::{Effect, Note};
-pub(crate) use plain::PlainType;
+pub(crate) use plain::{PlainType, advice_for_number};
+pub(crate) use reader_option::{AS_WRITTEN, LatestIds};
 pub(crate) use style::{Provenance, Style};
 pub(crate) use time::Digits;
 pub(crate) use typed::{Input, Notation, Outcome};

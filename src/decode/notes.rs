@@ -25,6 +25,7 @@ pub(super) enum Event {
     AmbiguousValue(SchemaId),
     UnknownType(SchemaId),
     Window(SchemaId),
+    Unresolved(SchemaId),
     /// The schema is used, but may be the wrong one.
     Doubt(SchemaId),
 }
@@ -39,6 +40,7 @@ impl Event {
         | Self::AmbiguousValue(id)
         | Self::UnknownType(id)
         | Self::Window(id)
+        | Self::Unresolved(id)
         | Self::Doubt(id)) = self;
         id
     }
@@ -48,6 +50,7 @@ impl Event {
             Self::Window(_) | Self::AmbiguousValue(_) => Effect::Hint,
             Self::UnknownType(_) | Self::Doubt(_) => Effect::Doubt,
             Self::NoSchema(_) | Self::Fault(..) | Self::UnknownFields(_) => Effect::Undecoded,
+            Self::Unresolved(_) => Effect::Unresolved,
             Self::Outage(_) | Self::FailedRead(_) => Effect::Outage,
         }
     }
@@ -63,6 +66,8 @@ pub(crate) enum Effect {
     Doubt,
     /// The records may have no schema at all.
     Undecoded,
+    /// The records are shown in their own schema, although the option `reader_schema` names another.
+    Unresolved,
     /// The place of the schemas has not answered.
     Outage,
 }

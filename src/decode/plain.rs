@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::decode::avro::container::read_payload;
 use crate::decode::fault::{Fault, Misfit};
+use crate::decode::ids::Part;
 use crate::decode::jackson::java_float;
 use crate::decode::json::{
     as_json, parse_uuid, push_float, push_integer, push_minified, push_text, uuid_text,
@@ -138,4 +139,14 @@ fn exactly<const LEN: usize>(bytes: &[u8]) -> Result<[u8; LEN], Fault> {
 
 fn double(text: &str) -> Option<Vec<u8>> {
     text.parse().ok().map(|number| f64::to_be_bytes(number).into())
+}
+
+/// Returns the end of a message about bytes that may come from Java's `LongSerializer` or `IntegerSerializer`.
+pub(crate) fn advice_for_number(part: Part, bytes: &[u8]) -> Option<String> {
+    let plain = match bytes.len() {
+        4 => PlainType::Int,
+        8 => PlainType::Long,
+        _ => return None,
+    };
+    Some(format!("; if it is a binary number, the option {}={} reads it", part.name(), plain.name()))
 }

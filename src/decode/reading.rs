@@ -7,8 +7,9 @@ use std::sync::Arc;
 use prost_reflect::MessageDescriptor;
 
 use crate::decode::avro::container;
+use crate::decode::compiled::Findings;
 use crate::decode::connect;
-use crate::decode::fault::Fault;
+use crate::decode::fault::{Fault, Misfit};
 use crate::decode::framing::Frame;
 use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::plain::PlainType;
@@ -42,6 +43,8 @@ pub(super) enum Reading {
         schema: Arc<Schema>,
         message: Option<MessageDescriptor>,
         fields: Fields,
+        /// See [`Findings::unresolved`].
+        unresolved: Option<Box<Misfit>>,
     },
 }
 
@@ -139,15 +142,15 @@ impl<'a> Reader<'a> {
         let start = out.len();
         let decoded =
             schema.decode(frame, self.context(&find_type), out).inspect_err(|_| out.truncate(start));
-        let (message, fields) = decoded.map_err(|fault| Failure::Misfit(id, fault))?.unzip();
-        Ok(Reading::Schema { id, schema, message, fields: fields.unwrap_or(Fields::All) })
+        let Findings { message, fields, unresolved } = decoded.map_err(|fault| Failure::Misfit(id, fault))?;
+        Ok(Reading::Schema { id, schema, message, fields, unresolved })
     }
 
     const fn context<'b>(self, find_type: FindType<'b>) -> Context<'b>
     where
         'a: 'b,
     {
-        Context { style: self.style, on_bytes: self.on_bytes, find_type }
+        Context { style: self.style, on_bytes: self.on_bytes, on_unknown: self.on_bytes, find_type }
     }
 }
 

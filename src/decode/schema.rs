@@ -11,15 +11,14 @@ use parking_lot::{Mutex, RwLock};
 use prost_reflect::MessageDescriptor;
 use serde::{Deserialize, Serialize};
 
-use crate::decode::avro;
-use crate::decode::avro::container::read_payload;
+use crate::decode::avro::{self, Resolution};
 use crate::decode::columns::ColumnType;
+use crate::decode::compiled::{Compiled, Findings, is_without_length};
 use crate::decode::fault::{Fault, Misfit};
 use crate::decode::framing::{Frame, Layout};
 use crate::decode::ids::Part;
-use crate::decode::json::{as_json, push_minified};
 use crate::decode::protobuf::types::Types;
-use crate::decode::protobuf::{self, Fields, Messages};
+use crate::decode::protobuf::{self, Messages};
 use crate::decode::shapes::{ROOT, Shape, Shapes};
 use crate::decode::style::{Context, Style, Writing, Written};
 use crate::decode::varint;
@@ -86,6 +85,9 @@ pub(super) struct Definition {
     pub(super) references: Vec<(String, String)>,
     /// The full name of a record or message, if a rule chooses one.
     pub(super) chosen: Option<String>,
+    /// The schema in which values are shown, if it is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reader: Option<Box<Self>>,
     /// The reasons why this may be the wrong schema.
     #[serde(skip)]
     pub(super) doubts: Vec<String>,
@@ -109,18 +111,27 @@ impl Definition {
     }
 
     fn compile(&self) -> Result<Compiled, String> {
-        match self.language {
-            Language::Avro => self.parse_avro().map(Compiled::Avro).map_err(|error| error.to_string()),
-            Language::Protobuf => Messages::compile(&self.text, &self.references, self.chosen.as_deref())
-                .map(Compiled::Protobuf),
-            Language::Json => Ok(Compiled::Json),
-        }
+        let avro = |one: &Self| one.parse_avro().map_err(|error| error.to_string());
+        let messages = |one: &Self| Messages::compile(&one.text, &one.references, one.chosen.as_deref());
+        let reader = self.reader.as_deref();
+        Ok(match self.language {
+            Language::Avro => {
+                let writer = avro(self)?;
+                let resolution = reader.map(avro).transpose()?.map(|reader| Resolution::new(&writer, reader));
+                Compiled::Avro(writer, resolution)
+            }
+            Language::Protobuf => {
+                Compiled::Protobuf(messages(self)?, reader.map(messages).transpose()?.map(Box::new))
+            }
+            Language::Json => Compiled::Json,
+        })
     }
 
     /// Estimates the memory of the compiled form.
     fn weight(&self) -> usize {
         let len = self.text.len() + self.references.iter().map(|(_, text)| text.len()).sum::<usize>();
-        if self.language == Language::Protobuf { 16 * 1024 + 48 * len } else { 512 + 4 * len }
+        let own = if self.language == Language::Protobuf { 16 * 1024 + 48 * len } else { 512 + 4 * len };
+        own + self.reader.as_deref().map_or(0, Self::weight)
     }
 }
 
@@ -135,33 +146,64 @@ pub(super) struct Schema {
     pub(super) has_any: bool,
     /// Whether the option `readable` changes the JSON of some value.
     pub(super) has_connect_types: bool,
+    /// The schema in which values are shown, or the reason why the option `reader_schema` has found none.
+    reader: Option<Result<Arc<Self>, String>>,
     /// The [`Definition`] as JSON, compressed.
     packed: Box<[u8]>,
     compiled: RwLock<Option<Arc<Compiled>>>,
 }
 
-#[derive(Debug)]
-enum Compiled {
-    Avro(avro::Schema),
-    Protobuf(Messages),
-    /// Values are only checked to be JSON, as Confluent's deserializer does by default.
-    Json,
-}
-
 impl Schema {
     /// Compiles a schema. The error says where it is invalid.
     pub(super) fn new(definition: &Definition) -> Result<Arc<Self>, String> {
+        Self::compile(definition, None)
+    }
+
+    /// Returns a schema that takes the same bytes, and shows them as `reader` does.
+    pub(super) fn read_as(
+        &self,
+        reader: Result<Arc<Self>, String>,
+        doubt: Option<String>,
+    ) -> Result<Arc<Self>, String> {
+        let reader = reader.and_then(|reader| match reader.language == self.language {
+            true => Ok(reader),
+            false => Err(format!("the reader's schema is {}", reader.language.name())),
+        });
+        let mut definition = self.definition().ok_or_else(|| Fault::Schema.to_string())?;
+        definition.reader = reader.iter().find_map(|reader| reader.definition()).map(Box::new);
+        definition.doubts.extend(
+            self.doubt.clone().into_iter().chain(doubt).reduce(|one, other| format!("{one}; {other}")),
+        );
+        Self::compile(&definition, Some(reader))
+    }
+
+    /// Whether the schema in which values should be shown exists, and has their type.
+    pub(super) fn may_resolve(self: &Arc<Self>) -> bool {
+        !matches!(self.reader, Some(Err(_))) && self.compiled().is_ok_and(|compiled| compiled.may_resolve())
+    }
+
+    /// Returns the schema in which values are shown.
+    pub(super) fn shown(self: &Arc<Self>) -> &Arc<Self> {
+        if let Some(Ok(reader)) = &self.reader { reader } else { self }
+    }
+
+    fn compile(
+        definition: &Definition,
+        reader: Option<Result<Arc<Self>, String>>,
+    ) -> Result<Arc<Self>, String> {
         let compiled = definition.compile().map_err(|cause| format!("the schema is not valid: {cause}"))?;
         let json = serde_json::to_vec(definition).map_err(|error| error.to_string())?;
         let (has_any, has_connect_types) = match &compiled {
-            Compiled::Avro(schema) => (false, schema.has_connect_types()),
-            Compiled::Protobuf(messages) => (messages.types.has_any(), messages.types.has_decimal()),
+            Compiled::Avro(schema, _) => (false, schema.has_connect_types()),
+            Compiled::Protobuf(messages, _) => (messages.types.has_any(), messages.types.has_decimal()),
             Compiled::Json => (false, false),
         };
         let schema = Arc::new(Self {
             doubt: definition.doubts.first().cloned(),
-            has_any,
-            has_connect_types,
+            has_any: has_any || reader.iter().flatten().any(|reader| reader.has_any),
+            has_connect_types: has_connect_types
+                || reader.iter().flatten().any(|reader| reader.has_connect_types),
+            reader,
             language: definition.language,
             fingerprint: u128::from_be_bytes(Md5::digest(&json).into()) as u64,
             packed: zstd::bulk::compress(&json, 1).map_err(|error| error.to_string())?.as_slice().into(),
@@ -188,7 +230,7 @@ impl Schema {
 
     /// Returns the types of a Protobuf schema.
     pub(super) fn types(self: &Arc<Self>) -> Option<Arc<Types>> {
-        if let Compiled::Protobuf(messages) = &*self.compiled().ok()? {
+        if let Compiled::Protobuf(messages, _) = &*self.compiled().ok()? {
             Some(messages.types.clone())
         } else {
             None
@@ -200,32 +242,50 @@ impl Schema {
         self: &Arc<Self>,
         message: Option<&MessageDescriptor>,
     ) -> Result<ColumnType, Misfit> {
-        match (&*self.compiled().map_err(Misfit::new)?, message) {
-            (Compiled::Avro(schema), _) => schema.column_type(),
-            (Compiled::Protobuf(messages), Some(message)) => messages.types.column_type(message),
+        match (&*self.shown().compiled().map_err(Misfit::new)?, message) {
+            (Compiled::Avro(schema, _), _) => schema.column_type(),
+            (Compiled::Protobuf(messages, _), Some(message)) => messages.types.column_type(message),
             _ => Ok(ColumnType::Json),
         }
     }
 
-    /// Returns the full name of an Avro record.
-    pub(super) fn record_name(self: &Arc<Self>) -> Option<String> {
-        let Compiled::Avro(schema) = &*self.compiled().ok()? else { return None };
-        schema.record_name().map(str::to_owned)
+    /// Returns the full name of the message, or of the Avro record in which values are shown.
+    pub(super) fn type_name(self: &Arc<Self>, message: Option<&MessageDescriptor>) -> Option<String> {
+        match &*self.shown().compiled().ok()? {
+            Compiled::Avro(schema, _) => schema.record_name().map(str::to_owned),
+            _ => message.map(|message| message.full_name().to_owned()),
+        }
+    }
+
+    /// Returns the full names of all types that a record can have.
+    pub(super) fn type_names(self: &Arc<Self>) -> Vec<String> {
+        match self.compiled().as_deref() {
+            Ok(Compiled::Protobuf(messages, _)) => messages.names(),
+            _ => Vec::from_iter(self.type_name(None)),
+        }
+    }
+
+    /// Like [`Self::type_names`], without the messages that are fields of others.
+    pub(super) fn outer_type_names(self: &Arc<Self>) -> Vec<String> {
+        match self.compiled().as_deref() {
+            Ok(Compiled::Protobuf(messages, _)) => messages.outer_names(),
+            _ => self.type_names(),
+        }
     }
 
     /// Returns the Protobuf message that a frame names, if that takes no decoding.
     pub(super) fn message_in(self: &Arc<Self>, mut frame: Frame<'_>) -> Option<MessageDescriptor> {
-        let Compiled::Protobuf(messages) = &*self.compiled().ok()? else { return None };
+        let Compiled::Protobuf(messages, _) = &*self.compiled().ok()? else { return None };
         messages.take_type(frame.layout, &mut frame.body).filter(|_| frame.layout != Layout::GlueZlib)
     }
 
     /// Returns the Protobuf messages with these names, or the first one for no name. Another language has one root without a message.
     pub(super) fn messages_named(self: &Arc<Self>, names: &BTreeSet<&str>) -> Vec<Option<MessageDescriptor>> {
         match self.compiled().as_deref() {
-            Ok(Compiled::Protobuf(messages)) if names.is_empty() => {
+            Ok(Compiled::Protobuf(messages, _)) if names.is_empty() => {
                 Vec::from_iter(messages.first().map(Some))
             }
-            Ok(Compiled::Protobuf(messages)) => {
+            Ok(Compiled::Protobuf(messages, _)) => {
                 names.iter().filter_map(|name| messages.named(name)).map(Some).collect()
             }
             _ => vec![None],
@@ -235,7 +295,7 @@ impl Schema {
     /// Returns the texts that records of this schema show if they are encoded from `json`: one for each type that it fits.
     pub(super) fn spellings(self: &Arc<Self>, json: &str, style: Style) -> Vec<String> {
         let messages = match self.compiled().as_deref() {
-            Ok(Compiled::Protobuf(messages)) => messages.names().into_iter().map(Some).collect(),
+            Ok(Compiled::Protobuf(messages, _)) => messages.names().into_iter().map(Some).collect(),
             _ => vec![None],
         };
         let spell = |message: Option<String>| {
@@ -254,7 +314,7 @@ impl Schema {
         messages.into_iter().filter_map(spell).collect()
     }
 
-    fn compiled(self: &Arc<Self>) -> Result<Arc<Compiled>, Fault> {
+    pub(super) fn compiled(self: &Arc<Self>) -> Result<Arc<Compiled>, Fault> {
         if let Some(compiled) = &*self.compiled.read() {
             return Ok(compiled.clone());
         }
@@ -275,29 +335,18 @@ impl Schema {
         self.compiled.write().insert(compiled).clone()
     }
 
-    /// Appends the JSON of a body, and returns the type of a Protobuf message. After an error, `out` may have a part of it.
+    /// Appends the JSON of a body. After an error, `out` may have a part of it.
     pub(super) fn decode(
         self: &Arc<Self>,
-        Frame { layout, mut body, .. }: Frame<'_>,
+        frame: Frame<'_>,
         context: Context<'_>,
         out: &mut Vec<u8>,
-    ) -> Result<Option<(MessageDescriptor, Fields)>, Fault> {
-        let unpacked;
-        if layout == Layout::GlueZlib {
-            unpacked = read_payload(flate2::read::ZlibDecoder::new(body))?;
-            body = &unpacked;
+    ) -> Result<Findings, Fault> {
+        let mut findings = self.compiled()?.decode(frame, context, out)?;
+        if let Some(Err(cause)) = &self.reader {
+            findings.unresolved = Some(Misfit::new(cause).into());
         }
-        match &*self.compiled()? {
-            Compiled::Avro(schema) if is_without_length(schema, layout) => {
-                let mut payload = Vec::new();
-                varint::push_bytes(body, &mut payload);
-                schema.decode(&payload, context, out)?;
-            }
-            Compiled::Avro(schema) => schema.decode(body, context, out)?,
-            Compiled::Protobuf(messages) => return messages.decode(layout, body, context, out).map(Some),
-            Compiled::Json => push_minified(as_json(body).ok_or(Fault::NotJson)?, out),
-        }
-        Ok(None)
+        Ok(findings)
     }
 
     /// The reverse of [`Self::decode`]. `message` names the type of a Protobuf message.
@@ -309,7 +358,7 @@ impl Schema {
         writing: Writing<'_>,
     ) -> Result<Written, Misfit> {
         match &*self.compiled().map_err(Misfit::new)? {
-            Compiled::Avro(schema) => {
+            Compiled::Avro(schema, _) => {
                 let mut written = schema.encode(json, writing)?;
                 if is_without_length(schema, layout) {
                     written.payload =
@@ -317,12 +366,8 @@ impl Schema {
                 }
                 Ok(written)
             }
-            Compiled::Protobuf(messages) => messages.encode(layout, message, json, writing),
+            Compiled::Protobuf(messages, _) => messages.encode(layout, message, json, writing),
             Compiled::Json => Ok(Written { payload: json.into(), ..Written::default() }),
         }
     }
-}
-
-fn is_without_length(schema: &avro::Schema, layout: Layout<'_>) -> bool {
-    schema.is_bytes() && matches!(layout, Layout::Prefix | Layout::ConfluentHeader(_))
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::decode::answers::{KeyTexts, TopicSchemas};
 use crate::decode::ids::Part;
 use crate::decode::json::{as_json, push_minified};
+use crate::decode::schema::Schema;
 use crate::decode::tree::Json;
 
 impl TopicSchemas {
@@ -29,7 +30,12 @@ impl TopicSchemas {
             push_minified(json, &mut minified);
             texts.insert(minified.into());
             let spell = |json: &str| {
-                schemas.iter().flat_map(|schema| schema.spellings(json, self.style)).collect::<Vec<_>>()
+                let readers = schemas.iter().filter(|_| self.resolves(Part::Key)).map(Schema::shown);
+                schemas
+                    .iter()
+                    .chain(readers)
+                    .flat_map(|schema| schema.spellings(json, self.style))
+                    .collect::<Vec<_>>()
             };
             texts.extend(in_all_versions(json, spell).into_iter().map(|text| text.into_bytes().into()));
         }

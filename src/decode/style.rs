@@ -46,8 +46,10 @@ pub(crate) struct Style {
 #[derive(Clone, Copy)]
 pub(super) struct Context<'a> {
     pub(super) style: Style,
-    /// Gets the bytes that the JSON shows in another form or leaves out, so that a search can find text in them.
+    /// Gets the bytes that the JSON shows in another form, so that a search can find text in them.
     pub(super) on_bytes: &'a dyn Fn(&[u8]),
+    /// Gets the bytes of the fields that a Protobuf schema lacks.
+    pub(super) on_unknown: &'a dyn Fn(&[u8]),
     pub(super) find_type: FindType<'a>,
 }
 
@@ -56,7 +58,7 @@ pub(super) type FindType<'a> = &'a dyn Fn(&str) -> Option<Arc<Types>>;
 
 impl From<Style> for Context<'_> {
     fn from(style: Style) -> Self {
-        Self { style, on_bytes: &|_| {}, find_type: &|_| None }
+        Self { style, on_bytes: &|_| {}, on_unknown: &|_| {}, find_type: &|_| None }
     }
 }
 

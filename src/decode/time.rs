@@ -13,6 +13,8 @@ pub(super) const DAY_S: i64 = 86_400;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Digits {
+    /// Only columns have this unit.
+    Seconds = 0,
     Millis = 3,
     Micros = 6,
     Nanos = 9,
@@ -21,6 +23,7 @@ pub(crate) enum Digits {
 impl Digits {
     pub(super) const fn per_second(self) -> i64 {
         match self {
+            Self::Seconds => 1,
             Self::Millis => 1_000,
             Self::Micros => 1_000_000,
             Self::Nanos => 1_000_000_000,

@@ -41,7 +41,9 @@ impl<'a> Json<'a> {
             [b'{', ..] => {
                 let members = serde_json::Deserializer::from_str(text).deserialize_map(Members);
                 let members = members.map_err(Misfit::new)?.into_iter();
-                Self::Object(members.map(|(name, raw)| Ok((name, inner(raw)?))).collect::<Result<_, _>>()?)
+                Self::Object(
+                    members.map(|(name, raw)| Ok((name, inner(raw)?))).collect::<Result<_, Misfit>>()?,
+                )
             }
             _ => Self::Number(text),
         })

@@ -28,6 +28,11 @@ impl Trial {
         Schema::new(&Definition { language, text: text.to_owned(), ..Definition::default() }).ok().map(Self)
     }
 
+    /// Returns a schema that reads the same bytes as the option `reader_schema` does with `reader`.
+    pub fn read_as(&self, reader: &Self) -> Option<Self> {
+        self.0.read_as(Ok(reader.0.clone()), None).ok().map(Self)
+    }
+
     /// Decodes a payload, or an Avro container.
     pub fn decode(&self, bytes: &[u8], form: AvroJson) -> Option<String> {
         let mut json = Vec::new();

@@ -31,6 +31,16 @@ pub(super) fn take_index(rest: &mut &[u8]) -> Result<usize, Fault> {
     usize::try_from(take_signed(rest)?).map_err(|_| Fault::Range)
 }
 
+/// Takes the number of items in the next block of Avro's array or map. A negative count is followed by the size of its block.
+#[inline]
+pub(super) fn take_count(rest: &mut &[u8]) -> Result<u64, Fault> {
+    let count = take_signed(rest)?;
+    if count < 0 {
+        take_index(rest)?;
+    }
+    Ok(count.unsigned_abs())
+}
+
 #[inline]
 pub(super) fn take<'a>(rest: &mut &'a [u8], len: usize) -> Result<&'a [u8], Fault> {
     rest.split_off(..len).ok_or(Fault::Cut)

@@ -154,7 +154,8 @@ impl OfTopic {
         let listed = options.formats_listed.iter();
         let formats_listed = listed.filter_map(|name| formats.of_extension(name)).collect();
         let style = Style { avro_json: options.avro_json, is_readable: options.readable, ..Style::default() };
-        let schemas = TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], style);
+        let schemas = TopicSchemas::new(places, topic, [&options.key_schema, &options.value_schema], style)
+            .with_reader(&options.reader_schema);
         Self {
             options,
             formats_listed,

@@ -17,5 +17,6 @@ mod restoring;
 mod round_trip;
 mod subjects;
 mod typed;
+mod versions;
 mod writing;
 mod wrong_schema;

@@ -94,6 +94,7 @@ fn records_of_apicurios_serializers_decode_from_a_directory_and_a_cluster() {
         );
     };
     check(&format!("-o schema_registry={url}/ccompat/v6 data"));
+    super::versions::a_real_registry_names_the_latest(&format!("{url}/ccompat/v6"));
 
     let Some(mut kafka) = Kafka::start() else { return };
     let broker = Broker::new(&mut kafka);

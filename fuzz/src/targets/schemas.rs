@@ -30,7 +30,13 @@ const PROTOBUF: &str = r#"syntax = "proto3"; import "google/protobuf/any.proto";
 /// Checks Avro in both forms. A value that begins like a container is decoded as one.
 pub fn avro(data: &[u8]) {
     static ALL: LazyLock<Option<Trial>> = LazyLock::new(|| Trial::avro(AVRO));
+    static RESOLVED: LazyLock<Option<Trial>> =
+        LazyLock::new(|| ALL.as_ref().and_then(|all| all.read_as(all)));
     with_schema(data, &ALL, Trial::avro, |schema, value| {
+        if data.starts_with(b"\0") {
+            let resolved = RESOLVED.as_ref().and_then(|resolved| resolved.decode(value, AvroJson::Tagged));
+            assert_eq!(resolved, schema.decode(value, AvroJson::Tagged), "a schema resolves to itself");
+        }
         let [_, tagged] = [AvroJson::Plain, AvroJson::Tagged].map(|form| round_trip(schema, value, form));
         // The tags make the JSON of the built-in schema unambiguous.
         if let Some((json, again)) =

@@ -59,7 +59,7 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
             if args.report.json {
                 let explanation = Vec::from_iter(text.lines().map(str::trim));
                 bar.suspend(|| {
-                    print_json_of(&name, json!({"would_succeed": is_done, "explanation": explanation}))
+                    print_json_of(&name, json!({"would_succeed": is_done, "explanation": explanation}));
                 });
                 return Ok(());
             }

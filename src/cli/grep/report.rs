@@ -168,7 +168,7 @@ impl Report {
                 Effect::Hint => {}
                 Effect::Doubt => self.say("warnings".to_owned(), format!("{topic}: {}", Printable(&cause))),
                 Effect::Undecoded if self.ignores_missing_schemas => {}
-                Effect::Undecoded | Effect::Outage => {
+                Effect::Undecoded | Effect::Unresolved | Effect::Outage => {
                     self.may_have_binary_data |= effect == Effect::Undecoded;
                     self.miss(
                         lane,

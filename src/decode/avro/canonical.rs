@@ -47,7 +47,7 @@ impl Schema {
                 }
                 close("]}", out);
             }
-            Type::Enum { name, symbols } if is_first => {
+            Type::Enum { name, symbols, .. } if is_first => {
                 write!(out, r#"{{"name":"{name}","type":"enum","symbols":["#).ok()?;
                 symbols.iter().try_for_each(|symbol| write!(out, r#""{symbol}","#)).ok()?;
                 close("]}", out);

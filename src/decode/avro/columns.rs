@@ -1,6 +1,6 @@
 //! The column type of an Avro schema.
 
-use crate::decode::avro::schema::{Schema, Type, TypeIndex};
+use crate::decode::avro::schema::{Schema, Type, TypeIndex, short};
 use crate::decode::columns::{ColumnType, Nesting};
 use crate::decode::fault::Misfit;
 use crate::decode::logical::Logical;
@@ -17,9 +17,6 @@ impl Schema {
 
     /// Returns the field that a branch has in the struct of its union. `None` if the union has no other branch but null.
     pub(super) fn field_of_branch(&self, branches: &[TypeIndex], branch: TypeIndex) -> Option<&str> {
-        fn short(name: &str) -> &str {
-            name.rsplit('.').next().unwrap_or(name)
-        }
         let names = || self.with_values(branches).map(|rival| self.get(rival).name());
         let name = names().nth(1).map(|_| self.get(branch).name())?;
         let is_unique = names().filter(|other| short(other) == short(name)).count() == 1;
@@ -46,12 +43,12 @@ impl Schema {
                 Type::Map(values) => {
                     ColumnType::Map(ColumnType::Text.into(), self.column_of(*values, nesting)?.into())
                 }
-                Type::Record { fields, .. } => {
-                    self.struct_of(fields.iter().map(|field| (&*field.name, field.of)), nesting)?
-                }
+                Type::Record { fields, .. } => ColumnType::Struct(
+                    self.columns_of(fields.iter().map(|field| (&*field.name, field.of)), nesting)?,
+                ),
                 Type::Union(branches) => {
                     let named = |branch| Some((self.field_of_branch(branches, branch)?, branch));
-                    self.struct_of(self.with_values(branches).filter_map(named), nesting)?
+                    ColumnType::Union(self.columns_of(self.with_values(branches).filter_map(named), nesting)?)
                 }
             })
         };
@@ -65,17 +62,16 @@ impl Schema {
         }
     }
 
-    fn struct_of<'a>(
+    fn columns_of<'a>(
         &self,
         fields: impl Iterator<Item = (&'a str, TypeIndex)>,
         nesting: &mut Nesting,
-    ) -> Result<ColumnType, Misfit> {
-        let typed = fields.map(|(name, of)| Ok((name.to_owned(), self.column_of(of, nesting)?)));
-        typed.collect::<Result<_, _>>().map(ColumnType::Struct)
+    ) -> Result<Vec<(String, ColumnType)>, Misfit> {
+        fields.map(|(name, of)| Ok((name.to_owned(), self.column_of(of, nesting)?))).collect()
     }
 }
 
-fn column_of_logical(logical: Logical) -> ColumnType {
+pub(super) fn column_of_logical(logical: Logical) -> ColumnType {
     match logical {
         Logical::Decimal { precision, scale } => ColumnType::decimal(precision, scale),
         Logical::BigDecimal | Logical::Uuid | Logical::Duration => ColumnType::Text,

@@ -5,14 +5,19 @@
 //! | `schema` | parses schemas into a table of types |
 //! | `read`, `write` | bytes to JSON, and back |
 //! | `canonical` | the fingerprint and the shapes of a schema |
-//! | `columns` | the type of a schema in a table |
+//! | `resolution`, `convert` | the steps from a writer's schema to a reader's; their result for one value |
+//! | `columns`, `cells` | the type of a schema in a table; a value for such a column |
 //! | `container` | a file with its own schema, as the value of a record |
 
 mod canonical;
+mod cells;
 mod columns;
 pub(super) mod container;
+mod convert;
 mod read;
+mod resolution;
 mod schema;
 mod write;
 
+pub(super) use resolution::Resolution;
 pub(super) use schema::{Schema, SchemaError};

@@ -120,7 +120,7 @@ impl Reader<'_, '_> {
         Some(())
     }
 
-    /// Reads the items of an array or map. A negative count is followed by the size of its block.
+    /// Reads the items of an array or map.
     fn blocks(
         &mut self,
         [opening, closing]: [u8; 2],
@@ -129,15 +129,12 @@ impl Reader<'_, '_> {
     ) -> Result<(), Fault> {
         self.out.push(opening);
         loop {
-            let count = varint::take_signed(&mut self.rest)?;
+            let count = varint::take_count(&mut self.rest)?;
             if count == 0 {
                 close(closing, self.out);
                 return Ok(());
             }
-            if count < 0 {
-                varint::take_index(&mut self.rest)?;
-            }
-            for _ in 0..count.unsigned_abs() {
+            for _ in 0..count {
                 self.check_limits(depth)?;
                 item(self)?;
                 self.out.push(b',');

@@ -13,9 +13,11 @@ use crate::decode::logical::{Annotation, Logical, VARIABLE_SCALE_DECIMAL};
 pub(in crate::decode) struct Schema {
     pub(super) types: Vec<Type>,
     pub(super) root: TypeIndex,
+    /// The former names of each named type that has any.
+    pub(super) aliases: BTreeMap<TypeIndex, Box<[Box<str>]>>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TypeIndex(pub(super) usize);
 
 #[derive(Debug)]
@@ -36,6 +38,8 @@ pub(super) enum Type {
     Enum {
         name: Box<str>,
         symbols: Box<[Box<str>]>,
+        /// The symbol that a reader takes for one that it lacks.
+        default: Option<Box<str>>,
     },
     Record {
         name: Box<str>,
@@ -57,6 +61,7 @@ pub(super) struct Field {
     pub(super) of: TypeIndex,
     /// As JSON text.
     pub(super) default: Option<Box<str>>,
+    pub(super) aliases: Box<[Box<str>]>,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,7 +85,7 @@ impl Schema {
         let root = root.map_or(whole, |name| parser.named(name, ""));
         match parser.names.into_iter().find(|(_, named)| !named.is_defined) {
             Some((name, _)) => Err(SchemaError::Undefined(name)),
-            None => Ok(Self { types: parser.types, root }),
+            None => Ok(Self { types: parser.types, root, aliases: parser.aliases }),
         }
     }
 
@@ -96,7 +101,7 @@ impl Schema {
                     Type::Record { name: name.as_str().into(), fields: Box::default(), is_decimal: false };
             }
         }
-        Self { types: parser.types, root }
+        Self { types: parser.types, root, aliases: parser.aliases }
     }
 
     /// Whether the option `readable` changes the JSON of some value.
@@ -156,6 +161,7 @@ impl Type {
 struct Parser {
     types: Vec<Type>,
     names: BTreeMap<String, Named>,
+    aliases: BTreeMap<TypeIndex, Box<[Box<str>]>>,
 }
 
 /// A name can be used before it is defined, so references may come in any order.
@@ -221,7 +227,8 @@ impl Parser {
             "enum" => {
                 let symbols: Option<_> =
                     list("symbols")?.map(|symbol| symbol.as_str().map(Box::from)).collect();
-                Type::Enum { name, symbols: symbols.ok_or_else(|| invalid("symbols", json))? }
+                let default = json["default"].as_str().map(Box::from);
+                Type::Enum { name, symbols: symbols.ok_or_else(|| invalid("symbols", json))?, default }
             }
             _ => {
                 let namespace = full.rsplit_once('.').map_or("", |(namespace, _)| namespace);
@@ -235,6 +242,7 @@ impl Parser {
             }
         };
         self.types[index.0] = defined;
+        self.aliases.extend(json.get("aliases").map(|_| (index, aliases_of(json))));
         Ok(index)
     }
 
@@ -245,7 +253,7 @@ impl Parser {
         push_text(name, &mut member);
         member.push(b':');
         let default = json.get("default").map(|default| default.to_string().into());
-        Ok(Field { name: name.into(), member: member.into(), of, default })
+        Ok(Field { name: name.into(), member: member.into(), of, default, aliases: aliases_of(json) })
     }
 
     /// A name without a dot is in the enclosing namespace, or else in none.
@@ -270,6 +278,15 @@ fn full_name(name: &str, namespace: &str) -> String {
         return name.trim_start_matches('.').to_owned();
     }
     format!("{namespace}.{name}")
+}
+
+/// Returns a name without its namespace.
+pub(super) fn short(name: &str) -> &str {
+    name.rsplit('.').next().unwrap_or(name)
+}
+
+fn aliases_of(json: &Value) -> Box<[Box<str>]> {
+    json["aliases"].as_array().into_iter().flatten().filter_map(Value::as_str).map(Box::from).collect()
 }
 
 fn invalid(expected: &str, json: &Value) -> SchemaError {

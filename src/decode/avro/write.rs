@@ -21,23 +21,35 @@ const FREE_STEPS: usize = 100_000;
 impl Schema {
     pub(in crate::decode) fn encode(&self, json: &str, writing: Writing<'_>) -> Result<Written, Misfit> {
         let Writing { style, provenance, .. } = writing;
-        let steps_left = FREE_STEPS.saturating_add(json.len().saturating_mul(STEPS_PER_BYTE));
         let mut payload = Vec::new();
-        let mut writer = Writer {
-            schema: self,
-            style,
-            provenance: Some(provenance),
-            fit: Fit::Exact,
-            choice: None,
-            steps_left,
-            out: &mut payload,
-        };
+        let mut writer = Writer { style, provenance: Some(provenance), ..self.writer(json, &mut payload) };
         let written = writer.value(self.root, &Json::parse(json)?, 0);
         if writer.steps_left == 0 {
             return Err(Misfit::ambiguous("its unions are too ambiguous; use avro_json=tagged"));
         }
         let choice = writer.choice;
         written.map(|()| Written { of_type: Vec::new(), payload, choice })
+    }
+
+    /// Returns the bytes that stand for a field which a record lacks.
+    pub(super) fn encode_default(&self, field: &Field) -> Result<Vec<u8>, Misfit> {
+        let mut bytes = Vec::new();
+        let json = field.default.as_deref().unwrap_or_default();
+        self.writer(json, &mut bytes).record(std::slice::from_ref(field), &[], 0)?;
+        Ok(bytes)
+    }
+
+    fn writer<'a>(&'a self, json: &str, out: &'a mut Vec<u8>) -> Writer<'a> {
+        let steps_left = FREE_STEPS.saturating_add(json.len().saturating_mul(STEPS_PER_BYTE));
+        Writer {
+            schema: self,
+            style: Style::default(),
+            provenance: None,
+            fit: Fit::Exact,
+            choice: None,
+            steps_left,
+            out,
+        }
     }
 }
 
@@ -263,7 +275,9 @@ impl Writer<'_> {
         if let Some(index) = misfits.iter().position(|misfit| misfit.is_ambiguous) {
             return Err(misfits.swap_remove(index));
         }
-        fitting.sort_by_key(|one| one.fit);
+        if self.provenance.is_some() {
+            fitting.sort_by_key(|one| one.fit);
+        }
         let Some((best, others)) = fitting.split_first_mut() else {
             let deepest = misfits.into_iter().rev().max_by_key(|misfit| misfit.path.len());
             let names: Vec<_> = branches.iter().map(|of| self.describe(schema.get(*of))).collect();

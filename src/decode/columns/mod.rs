@@ -7,10 +7,12 @@
 //! |---|---|
 //! | `types` | the type of a column, and the merging of versions |
 //! | `scalars` | the text of a value as the bytes of its column |
+//! | `cells` | a shorter way than JSON, for Avro's usual types |
 
+pub(crate) mod cells;
 mod scalars;
 mod types;
 
 pub(crate) use scalars::Fit;
-pub(crate) use types::ColumnType;
 pub(super) use types::Nesting;
+pub(crate) use types::{ColumnType, TYPE_MEMBER};

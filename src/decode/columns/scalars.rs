@@ -67,9 +67,32 @@ impl ColumnType {
             Self::Timestamp(digits) => return self.push_time(text, digits, timestamp, out),
             Self::LocalTimestamp(digits) => return self.push_time(text, digits, local_timestamp, out),
             Self::Duration(digits) => return self.push_time(text, digits, duration, out),
-            Self::Null | Self::Boolean | Self::List(_) | Self::Map(..) | Self::Struct(_) => return None,
+            Self::Null | Self::Boolean | Self::List(_) | Self::Map(..) | Self::Struct(_) | Self::Union(_) => {
+                return None;
+            }
         }
         Some(Fit::Exact)
+    }
+
+    /// Returns the end of a message that names a type for a time which this one has refused.
+    pub(crate) fn advice_for(&self, text: &str) -> &'static str {
+        let fits = |other: Self| other.push_scalar(text, &mut Vec::new()).is_some();
+        match *self {
+            Self::LocalTimestamp(_) | Self::Date
+                if fits(Self::Timestamp(Digits::Micros)) && text.contains(':') =>
+            {
+                r#"; it has a zone, so it needs the type timestamp, which is pa.timestamp("us", "UTC") in Python"#
+            }
+            Self::Timestamp(_) | Self::Date
+                if fits(Self::LocalTimestamp(Digits::Micros)) && text.contains(':') =>
+            {
+                r#"; it has no zone, so it needs the type local_timestamp, which is pa.timestamp("us") in Python and timestamp_ntz in Spark"#
+            }
+            Self::Timestamp(_) | Self::LocalTimestamp(_) if fits(Self::Date) => {
+                "; it needs the type date, which is pa.date32() in Python"
+            }
+            _ => "",
+        }
     }
 
     /// Whether a bare number gives a likely date in the unit of this type. `None` if the value doesn't tell.
@@ -97,7 +120,8 @@ impl ColumnType {
             let (whole, rest) = text.split_once('.')?;
             let zone = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
             let kept = rest.strip_suffix(zone)?.get(..digits as usize)?;
-            Some((parse(&format!("{whole}.{kept}{zone}"), digits)?, Fit::Rounded))
+            let point = if kept.is_empty() { "" } else { "." };
+            Some((parse(&format!("{whole}{point}{kept}{zone}"), digits)?, Fit::Rounded))
         };
         let (count, fit) = parse(text, digits).map(|count| (count, Fit::Exact)).or_else(rounded)?;
         out.extend_from_slice(&count.to_le_bytes()[..self.width()?]);

@@ -5,8 +5,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decode::changes::FieldPath;
 use crate::decode::fault::Misfit;
 use crate::decode::time::Digits;
+
+/// Names the type of each value, if a column has several.
+pub(crate) const TYPE_MEMBER: &str = "@type";
 
 /// DuckDB, Polars and Spark take no decimal with more digits. Arrow itself takes twice as many.
 const USUAL_DIGITS: u8 = 38;
@@ -52,6 +56,9 @@ pub(crate) enum ColumnType {
     List(Box<Self>),
     Map(Box<Self>, Box<Self>),
     Struct(Vec<(String, Self)>),
+    /// A field for each branch. It becomes a struct when all versions are merged.
+    #[serde(skip)]
+    Union(Vec<(String, Self)>),
 }
 
 /// The way from the root of a schema to one of its types.
@@ -79,13 +86,22 @@ impl ColumnType {
         Some(match self {
             Self::Int8 | Self::Uint8 => 1,
             Self::Int16 | Self::Uint16 => 2,
-            Self::Int32 | Self::Uint32 | Self::Float32 | Self::Date | Self::Time(Digits::Millis) => 4,
+            Self::Int32
+            | Self::Uint32
+            | Self::Float32
+            | Self::Date
+            | Self::Time(Digits::Seconds | Digits::Millis) => 4,
             Self::Int64 | Self::Uint64 | Self::Float64 => 8,
             Self::Time(_) | Self::Timestamp(_) | Self::LocalTimestamp(_) | Self::Duration(_) => 8,
             Self::Decimal { precision: ..=USUAL_DIGITS, .. } => 16,
             Self::Decimal { .. } => 32,
             _ => return None,
         })
+    }
+
+    /// Whether this is a struct that begins with [`TYPE_MEMBER`].
+    pub(crate) fn names_types(&self) -> bool {
+        matches!(self, Self::Struct(fields) if matches!(fields.first(), Some((name, Self::Text)) if name == TYPE_MEMBER))
     }
 
     /// Checks a type that the user has written.
@@ -116,12 +132,42 @@ impl ColumnType {
                 Self::Map(own_keys.merged(*other_keys)?.into(), own.merged(*other)?.into())
             }
             (Self::Struct(own), Self::Struct(other)) => Self::Struct(merged_fields(own, other)?),
+            (Self::Struct(own) | Self::Union(own), Self::Struct(other) | Self::Union(other)) => {
+                Self::Union(merged_fields(own, other)?)
+            }
             (own, other) if own == other => own,
             (own, other) => own
                 .widened_to(&other)
                 .or_else(|| other.widened_to(&own))
                 .ok_or_else(|| Misfit::new(format!("one version has {own}, and another {other}")))?,
         })
+    }
+
+    /// Finds a record that is a union in `merged`. Its values then lie beside the fields of the branches, and not in one of them.
+    pub(in crate::decode) fn record_beside_union(&self, merged: &Self) -> Option<Misfit> {
+        match (self, merged) {
+            (Self::Struct(_), Self::Union(_)) => {
+                Some(Misfit::new("one version has a record, and another a union"))
+            }
+            (Self::List(own), Self::List(all)) | (Self::Map(_, own), Self::Map(_, all)) => {
+                own.record_beside_union(all)
+            }
+            (Self::Struct(own), Self::Struct(all)) | (Self::Union(own), Self::Union(all)) => {
+                let all: HashMap<_, _> = all.iter().map(|(name, of)| (name, of)).collect();
+                own.iter()
+                    .find_map(|(name, of)| Some(of.record_beside_union(all.get(name)?)?.in_member(name)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the paths of the fields that this type takes from a value.
+    pub(crate) fn paths(&self) -> Vec<FieldPath> {
+        let Self::Struct(fields) = self else { return vec![FieldPath::new()] };
+        let paths = fields
+            .iter()
+            .flat_map(|(name, of)| of.paths().into_iter().map(|rest| [vec![name.clone()], rest].concat()));
+        paths.collect()
     }
 
     /// Replaces the types that most engines can't store.
@@ -131,7 +177,7 @@ impl ColumnType {
             Self::List(items) => Self::List(items.storable().into()),
             Self::Map(keys, values) => Self::Map(keys, values.storable().into()),
             Self::Struct(fields) if fields.is_empty() => Self::Json,
-            Self::Struct(fields) => {
+            Self::Struct(fields) | Self::Union(fields) => {
                 Self::Struct(fields.into_iter().map(|(name, of)| (name, of.storable())).collect())
             }
             scalar => scalar,
@@ -183,6 +229,7 @@ impl fmt::Display for ColumnType {
             Self::List(_) => f.write_str("list"),
             Self::Map(..) => f.write_str("map"),
             Self::Struct(_) => f.write_str("struct"),
+            Self::Union(_) => f.write_str("a union"),
             Self::Decimal { precision, scale } => write!(f, "decimal({precision}, {scale})"),
             scalar => f.write_str(&format!("{scalar:?}").to_lowercase()),
         }

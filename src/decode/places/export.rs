@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::ApicurioId;
 use crate::decode::ids::{IdKind, SchemaId};
 use crate::decode::json::parse_uuid;
+use crate::decode::places::Question;
 use crate::decode::places::content::numbers_of;
 use crate::decode::places::miss::Miss;
 use crate::decode::places::version::{Version, choose, split_context};
@@ -143,6 +144,15 @@ impl Export {
         self.versions.iter().filter(move |version| {
             version.subject.as_deref().map(split_context) == Some(split_context(subject))
         })
+    }
+
+    /// Returns the id of the newest version of the question's subject that is not deleted.
+    pub(super) fn latest(&self, question: Question<'_>) -> Result<SchemaId, Miss> {
+        let versions = self.of_subject(question.subject).filter(|version| version.deleted != Some(true));
+        let newest = versions.max_by_key(|version| version.version).ok_or_else(unknown)?;
+        let kind = IdKind::Registry;
+        let number = if kind.is_global(self.id_in_prefix) { newest.global_id } else { newest.id };
+        Ok(SchemaId { kind, number: number.ok_or_else(unknown)?.into(), ..question.id })
     }
 
     pub(super) fn definitions_of(&self, subject: &str) -> Vec<Definition> {

@@ -185,6 +185,7 @@ impl Folder {
         let main = texts.iter().position(defines).or(texts.len().checked_sub(1));
         let (_, text) = texts.remove(main.ok_or_else(|| self.unusable(file, "it is empty"))?);
         let mut definition = Definition {
+            reader: None,
             language,
             text,
             references: texts,

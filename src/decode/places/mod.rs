@@ -141,12 +141,13 @@ impl Places {
 
     /// Returns the id of the newest version of the question's subject. The question's id says which kind is wanted.
     pub(super) fn latest(&self, question: Question<'_>) -> Result<SchemaId, Miss> {
+        let in_backup = || Some(self.saved.as_ref()?.load().and_then(|all| all.latest(question)));
         let in_registry = || Some(self.registry.as_ref()?.latest(question));
         // A copy of the topic may be old, so it doesn't stand in for a registry.
         let in_topic =
             || (self.registry.is_none() && self.topic.exists()).then(|| self.topic.latest(question));
         let nowhere = "there is no topic of schemas that you may read; -o schema_registry=URL says where the registry is";
-        first_answer(&[&in_registry, &in_topic], nowhere).map_err(|miss| match miss {
+        first_answer(&[&in_backup, &in_registry, &in_topic], nowhere).map_err(|miss| match miss {
             Miss::Unknown(cause) => Miss::Unknown(format!("the subject {}: {cause}", question.subject)),
             other => other,
         })

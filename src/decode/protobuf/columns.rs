@@ -59,6 +59,6 @@ const fn column_of_scalar(kind: Kind) -> ColumnType {
     }
 }
 
-fn name_of(field: &Field) -> Result<String, Misfit> {
+pub(super) fn name_of(field: &Field) -> Result<String, Misfit> {
     serde_json::from_slice(field.member.strip_suffix(b":").unwrap_or_default()).map_err(Misfit::new)
 }

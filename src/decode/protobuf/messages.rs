@@ -1,5 +1,6 @@
 //! The message types of a schema: finds the one that a record names, and decodes and encodes it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -79,6 +80,43 @@ impl Messages {
             }
         }
         Ok((descriptor, fields))
+    }
+
+    /// Like [`Self::decode`], with the message of the same name in `reader`. A path of indexes counts in the writer's file.
+    pub(in crate::decode) fn decode_as(
+        &self,
+        reader: &Self,
+        layout: Layout<'_>,
+        body: &[u8],
+        context: Context<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(MessageDescriptor, Fields), Misfit> {
+        let mut payload = Some(body).filter(|body| body.len() <= MAX_PAYLOAD_BYTES).ok_or(Fault::TooLarge)?;
+        let written = self.take_type(layout, &mut payload).ok_or(Fault::NoMessage)?;
+        let name = written.full_name();
+        let index = reader
+            .types
+            .index_of(name)
+            .ok_or_else(|| Misfit::new(format!("the reader has no message {name}")))?;
+        let mut fields =
+            print::push(&reader.types, index, payload, Context { on_unknown: &|_| {}, ..context }, out)?;
+        // A field that the reader has removed is no loss. One that the writer lacks too shows a wrong schema.
+        if fields == Fields::OnlyKnown {
+            let end = out.len();
+            (_, fields) = self.decode(layout, body, Context { on_bytes: &|_| {}, ..context }, out)?;
+            out.truncate(end);
+        }
+        Ok((written, fields))
+    }
+
+    /// Returns the names of the messages that no other one has as a field. Most records have one of these.
+    pub(in crate::decode) fn outer_names(&self) -> Vec<String> {
+        let mut inner = BTreeSet::new();
+        for message in self.sorted.iter().filter(|_| self.chosen.is_none()) {
+            let others = message.fields().filter_map(|field| field.kind().as_message().cloned());
+            inner.extend(others.filter(|other| other != message).map(|other| other.full_name().to_owned()));
+        }
+        self.names().into_iter().filter(|name| !inner.contains(name)).collect()
     }
 
     /// Takes the type from the beginning of `body`, or from the header.

@@ -8,9 +8,11 @@
 //! | `types`, `wire` | the types of a schema as a table; the fields of a message |
 //! | `print`, `scalar`, `well_known` | a message as JSON; its numbers and strings; Google's types |
 //! | `describe`, `columns` | the shapes of a file; the type of a message in a table |
+//! | `changes` | the differences between two versions of a message |
 //! | `raw` | a message without a schema |
 
 mod built_in;
+mod changes;
 mod columns;
 mod compile;
 mod describe;

@@ -178,7 +178,7 @@ impl<'a> Printer<'a, '_> {
             }
             self.fields = Fields::OnlyKnown;
             if let Wire::Delimited(bytes) | Wire::Group(bytes) = self.index.value(at) {
-                (self.context.on_bytes)(bytes);
+                (self.context.on_unknown)(bytes);
             }
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::decode::AS_WRITTEN;
 use crate::decode::places::{Folder, Places, RegistryPlace, SavedPlace, SchemasTopic};
 use crate::fs::options::Options;
 use crate::log::LogError;
@@ -50,13 +51,22 @@ impl Options {
             .map_err(|cause| refused("-o schemas".into(), cause))?;
         let places = Places { folder: folder.map(Ok), ..Places::default() };
         let choices = self.topics.iter().map(|rule| &rule.choices).chain([&self.topic]);
-        let rules =
-            choices.flat_map(|choices| [("key", &choices.key_schema), ("value", &choices.value_schema)]);
+        let rules = choices.flat_map(|choices| {
+            [
+                ("key", &choices.key_schema),
+                ("value", &choices.value_schema),
+                ("reader", &choices.reader_schema),
+            ]
+        });
         let rules: BTreeSet<_> = rules
             .filter_map(|(part, name)| Some((part, name.as_ref().filter(|name| !name.is_empty())?)))
+            .filter(|(part, name)| *part != "reader" || *name != AS_WRITTEN)
             .collect();
         rules.into_iter().try_for_each(|(part, name)| {
-            places.check_rule(name).map_err(|cause| refused(format!("{part}_schema={name}"), cause))
+            places.check_rule(name).map_err(|cause| {
+                let advice = if part == "reader" { "; the usual value is latest" } else { "" };
+                refused(format!("{part}_schema={name}"), cause + advice)
+            })
         })
     }
 }

@@ -120,6 +120,8 @@ topic_options! {
     key_schema: String = String::new(),
     /// The schema of values that name none, like `key_schema`.
     value_schema: String = String::new(),
+    /// The schema in which records are shown: `latest`, `writer`, or for values any name that `value_schema` takes. Empty for none.
+    reader_schema: String = String::new(),
     /// The form of the JSON for Avro.
     avro_json: AvroJson = AvroJson::default(),
     /// Whether the conventions of Connect, Debezium, Streams and Spring are decoded.

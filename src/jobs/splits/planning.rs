@@ -1,6 +1,6 @@
 //! Plans all selected partitions, and reports the gaps that no split would meet.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
 
@@ -67,8 +67,13 @@ pub(crate) fn plan(
         }
     }
     let source = source_identity(fs);
+    let topics = BTreeSet::from_iter(plans.iter().map(|plan| &plan.snapshot.partition.name.topic));
+    let of_topic = |topic: &String| Ok((topic.clone(), fs.of_topic(topic).schemas.latest_ids()?));
+    let latest_ids: HashMap<_, _> =
+        topics.into_iter().map(of_topic).collect::<Result<_, String>>().map_err(anyhow::Error::msg)?;
     let whole_of = |plan: &Plan| {
         let mut whole = Split::of(fs, source.clone(), plan);
+        whole.latest_ids.clone_from(&latest_ids[&plan.snapshot.partition.name.topic]);
         whole.is_indexed = indexed.contains(&plan.snapshot.partition.name);
         whole
     };

@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
+use crate::decode::LatestIds;
 use crate::fs::mounted::Fs;
 use crate::jobs::continuity::{source_identity, topic_id};
 use crate::jobs::observer::path_of;
@@ -51,6 +52,9 @@ pub(crate) struct Split {
     pub(super) files: Option<Excerpt>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) schemas: Option<SchemaFiles>,
+    /// The versions that `reader_schema` has meant for the plan. All splits are read with them.
+    #[serde(default, skip_serializing_if = "LatestIds::is_empty")]
+    pub(super) latest_ids: LatestIds,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) topic_id: Option<String>,
     /// The leader epoch of the partition's last planned batch. A reader asks the broker where it ends, to notice a truncation.
@@ -83,6 +87,7 @@ impl Split {
             is_compacted: false,
             files: None,
             schemas: None,
+            latest_ids: LatestIds::new(),
             topic_id: None,
             leader_epoch: None,
         }
@@ -125,6 +130,7 @@ impl Split {
                 Arc::new(TransactionOutcomes::all_ended().with_aborted(self.aborted.iter().copied()));
             fs.views_of(&self.topic)?.iter().for_each(|view| view.assume_transactions(outcomes.clone()));
         }
+        fs.of_topic(&self.topic).schemas.adopt_latest_ids(&self.latest_ids);
         Ok(fs)
     }
 

@@ -1,6 +1,7 @@
 //! Finds the types of decoded keys and values, before the first record is written.
 //!
 //! The versions of a topic's subject give the types. Without a subject, only the records name their schemas, so all are read.
+//! Only the records tell which messages of a Protobuf schema they have, too.
 
 use std::collections::BTreeMap;
 
@@ -48,17 +49,14 @@ pub(crate) fn find(fs: &Fs, request: &Request<'_>, lanes: &Lanes, mut given: Typ
     ensure!(failures.is_empty(), "{}", failures.join("; "));
     let search = Search { lanes, parts, condition: request.condition, subjects: &subjects_of(lanes) };
     let found = search.run(fs, plans_of(fs, request, lanes)?)?;
-    for part in parts {
-        let merged = found.merged(*part).map_err(|misfit| {
-            anyhow!("{misfit}; choose records of versions that agree, or a type, as docs/tables.md says")
-        })?;
-        for (subjects, used) in found.0.values() {
-            subjects[*part as usize].warn_of_failure(&used[*part as usize]);
+    parts.iter().try_for_each(|part| found.set_type(*part, &mut given))?;
+    for (topic, (subjects, used)) in &found.0 {
+        for (subject, used) in subjects.iter().zip(used) {
+            subject.warn_of_failure(used);
+            used.check_versions(subject, &given);
         }
-        given.complete.extend(merged.is_some().then(|| part.name().to_owned()));
-        let plain = || found.0.values().find_map(|(subjects, _)| subjects[*part as usize].plain_column());
-        let column = if *part == Part::Key { &mut given.key } else { &mut given.value };
-        *column = Some(merged.or_else(plain).unwrap_or(ColumnType::Text));
+        let ids = fs.of_topic(topic).schemas.latest_ids().map_err(anyhow::Error::msg)?;
+        given.latest_ids.extend((!ids.is_empty()).then(|| ((*topic).to_owned(), ids)));
     }
     // Without a schema, a column would be text.
     for view in lanes.iter().map(|lane| &lane.records.view) {
@@ -97,7 +95,11 @@ impl<'a> Search<'a> {
             fs.source.has_far_files() || plans.iter().any(|plan| plan.snapshot.partition.makes_segments());
         if is_far || offsets > CHEAP_OFFSETS {
             let probed = self.read(fs, &Condition::default(), self.probes(&plans))?;
-            if self.parts.iter().all(|part| probed.is_enough(*part)) {
+            if self
+                .parts
+                .iter()
+                .all(|part| probed.is_enough(*part) && probed.has_all_messages(*part, offsets))
+            {
                 return Ok(probed);
             }
         }
@@ -199,18 +201,51 @@ impl Found<'_> {
         let has_versions = |(subjects, used): &(&[Subject; 2], [ColumnSchemas; 2])| {
             used[part as usize].is_among(&used[part as usize].versions(&subjects[part as usize]))
         };
-        self.0.values().all(has_versions) && self.with_versions(part).merged().is_ok()
+        let all = self.with_versions(part);
+        self.0.values().all(has_versions) && all.merged().is_ok() && all.hidden_by_union(&all).is_none()
     }
 
-    /// Returns `None` if there is no schema. Versions that conflict don't matter if no record uses them.
-    fn merged(&self, part: Part) -> Result<Option<ColumnType>, String> {
+    /// Whether the records that were not probed can have no other Protobuf message.
+    ///
+    /// A large topic is not read twice for a message that is a field of another. The stream warns if a record has one.
+    fn has_all_messages(&self, part: Part, offsets: u64) -> bool {
+        self.0.values().all(|(subjects, used)| {
+            let subject = &subjects[part as usize];
+            let has_outer = || subject.outer_messages().is_subset(&used[part as usize].names());
+            subject.messages().len() <= 1 || offsets > CHEAP_OFFSETS && has_outer()
+        })
+    }
+
+    /// Versions that conflict don't matter if no record uses them.
+    fn set_type(&self, part: Part, types: &mut Types) -> anyhow::Result<()> {
+        let own = part.name();
+        let column = if part == Part::Key { &mut types.key } else { &mut types.value };
         let all = self.with_versions(part);
         if all.is_empty() {
-            return Ok(None);
+            let plain = self.0.values().find_map(|(subjects, _)| subjects[part as usize].plain_column());
+            *column = Some(plain.unwrap_or(ColumnType::Text));
+            return Ok(());
         }
         let used = self.used(part);
-        let merged = all.merged().or_else(|misfit| if used.is_empty() { Err(misfit) } else { used.merged() });
-        merged.map(Some).map_err(|misfit| misfit.below(part.name()))
+        let schemas = if used.is_empty() || all.merged().is_ok() { &all } else { &used };
+        *column = Some(schemas.merged().map_err(|misfit| {
+            anyhow!(
+                "{}; -o reader_schema=latest reads compatible versions as one. Or choose records of versions that agree, or the type text \
+                 for their JSON, as docs/tables.md says",
+                misfit.below(own)
+            )
+        })?);
+        if let Some(misfit) = used.hidden_by_union(schemas) {
+            tracing::warn!(
+                "{}, so some rows have their fields beside the branches; -o reader_schema=latest puts them into their branch",
+                misfit.below(own)
+            );
+        }
+        types.complete.push(own.to_owned());
+        if let Ok([name]) = <[String; 1]>::try_from(Vec::from_iter(schemas.names())) {
+            types.only_types.insert(own.to_owned(), name);
+        }
+        Ok(())
     }
 
     fn used(&self, part: Part) -> ColumnSchemas {

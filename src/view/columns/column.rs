@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::decode::{ColumnType, Fit, Misfit};
+use crate::decode::{ColumnType, Fit, Misfit, cells};
 
 /// A column and those that are nested in it.
 pub(super) struct Column {
@@ -86,7 +86,7 @@ impl Column {
             Layout::Bytes | Layout::Items => {
                 self.ends.extend_from_within(self.ends.len() - size_of::<i32>()..);
             }
-            Layout::Fields => self.children.iter_mut().for_each(Self::push_null),
+            Layout::Fields => self.children.iter_mut().for_each(Self::push_hidden),
         }
         if self.nulls == 0 {
             (0..self.len).for_each(|index| push_bit(&mut self.validity, index, 1));
@@ -94,6 +94,53 @@ impl Column {
         push_bit(&mut self.validity, self.len, 0);
         self.len += 1;
         self.nulls += 1;
+    }
+
+    /// Fills the field of a struct that is null. A wide integer gets a zero, as in pyarrow: beside a null, pandas would round all others.
+    fn push_hidden(&mut self) {
+        if !matches!(self.of, ColumnType::Int64 | ColumnType::Uint64) {
+            return self.push_null();
+        }
+        self.data.extend(0_i64.to_le_bytes());
+        self.count_value();
+    }
+
+    /// Takes one value from [`cells`]. `None` if it is too large, or has a field twice.
+    pub(super) fn push_cells(&mut self, rest: &mut &[u8]) -> Option<()> {
+        if *rest.split_off_first()? == cells::NULL {
+            self.push_null();
+            return Some(());
+        }
+        match self.layout {
+            Layout::Bits => push_bit(&mut self.data, self.len, *rest.split_off_first()?),
+            Layout::Fixed(width) => self.data.extend_from_slice(rest.split_off(..width)?),
+            Layout::Bytes => {
+                let len = u32::from_le_bytes(take_array(rest)?);
+                self.data.extend_from_slice(rest.split_off(..len as usize)?);
+            }
+            Layout::Items => self.push_item_cells(rest)?,
+            Layout::Fields => {
+                while *rest.split_off_first()? != cells::END {
+                    let index = usize::from(u16::from_le_bytes(take_array(rest)?));
+                    self.children.get_mut(index).filter(|field| field.len == self.len)?.push_cells(rest)?;
+                }
+                self.children.iter_mut().filter(|field| field.len == self.len).for_each(Self::push_null);
+            }
+        }
+        self.end_value().ok()
+    }
+
+    fn push_item_cells(&mut self, rest: &mut &[u8]) -> Option<()> {
+        let items = &mut self.children[0];
+        while *rest.first()? != cells::END {
+            if matches!(self.of, ColumnType::Map(..)) {
+                items.children.iter_mut().try_for_each(|half| half.push_cells(rest))?;
+                items.count_value();
+            } else {
+                items.push_cells(rest)?;
+            }
+        }
+        rest.split_off_first().map(drop)
     }
 
     /// Takes the bytes as the column stores them.
@@ -117,7 +164,9 @@ impl Column {
             }
             _ => self.of.push_scalar(text, &mut self.data),
         };
-        let fit = fit.ok_or_else(|| Misfit::new(format!("expected {}, not {text:.60}", self.of)))?;
+        let fit = fit.ok_or_else(|| {
+            Misfit::new(format!("expected {}, not {text:.60}{}", self.of, self.of.advice_for(text)))
+        })?;
         self.end_value().map(|()| fit)
     }
 
@@ -133,11 +182,16 @@ impl Column {
             let end = i32::try_from(end).map_err(|_| Misfit::new("it is larger than 2 GiB"))?;
             self.ends.extend(end.to_le_bytes());
         }
+        self.count_value();
+        Ok(())
+    }
+
+    #[inline]
+    fn count_value(&mut self) {
         if self.nulls > 0 {
             push_bit(&mut self.validity, self.len, 1);
         }
         self.len += 1;
-        Ok(())
     }
 
     /// Calls `visit` with this column, and then with all that are nested in it.
@@ -182,4 +236,8 @@ fn push_bit(bits: &mut Vec<u8>, index: usize, bit: u8) {
         Some(byte) => *byte |= bit << (index % 8),
         None => bits.push(bit),
     }
+}
+
+fn take_array<const LEN: usize>(rest: &mut &[u8]) -> Option<[u8; LEN]> {
+    rest.split_off(..LEN)?.try_into().ok()
 }

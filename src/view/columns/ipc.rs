@@ -15,8 +15,8 @@ use crate::decode::{ColumnType, Digits};
 
 /// The end of a stream.
 pub(super) const END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
-/// The start of a message that never comes. Readers take a stream that just stops for a whole one, but they refuse this.
-pub(super) const BROKEN_END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 8, 0, 0, 0];
+/// Half of a message's header. Readers take a stream that just stops for a whole one, and JavaScript's also if it stops after a length.
+pub(super) const BROKEN_END: [u8; 16] = [0xff, 0xff, 0xff, 0xff, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 const VERSION_5: i16 = 4;
 const ALIGNMENT: usize = 8;
@@ -157,7 +157,7 @@ const fn type_id(of: &ColumnType) -> TypeId {
         Duration(_) => TypeId::Duration,
         List(_) => TypeId::List,
         Map(..) => TypeId::Map,
-        Struct(_) => TypeId::Struct,
+        Struct(_) | Union(_) => TypeId::Struct,
     }
 }
 
@@ -191,13 +191,14 @@ fn details(of: &ColumnType, builder: &mut FlatBufferBuilder<'_>) -> Table {
             builder.push_slot_always(slot(0), unit(digits));
             zone.into_iter().for_each(|zone| builder.push_slot_always(slot(1), zone));
         }
-        Null | Boolean | Text | Json | Binary | List(_) | Map(..) | Struct(_) => {}
+        Null | Boolean | Text | Json | Binary | List(_) | Map(..) | Struct(_) | Union(_) => {}
     }
     builder.end_table(table)
 }
 
 const fn unit(digits: Digits) -> i16 {
     match digits {
+        Digits::Seconds => 0,
         Digits::Millis => 1,
         Digits::Micros => 2,
         Digits::Nanos => 3,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::column::{Column, Presence};
-use crate::decode::{ColumnType, Fit, Misfit};
+use crate::decode::{ColumnType, Fit, Misfit, Part};
 
 /// The state of filling one value. Its errors are kept here, since those of `serde` can't collect a path.
 pub(super) struct Filling {
@@ -23,6 +23,7 @@ pub(super) struct Filling {
 pub(super) enum Doubt {
     Rounded,
     UnlikelyTime,
+    BinaryNumber(Part),
 }
 
 /// The column that takes the next value.

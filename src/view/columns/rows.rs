@@ -4,12 +4,16 @@
 //! head | topic | key | value | headers, as the record has them
 //! ```
 
+use std::collections::BTreeMap;
 use std::io;
 
 use serde::{Deserialize, Serialize};
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
-use crate::decode::{ColumnType, Part, RecordDecoder as _, SchemaDecoder, TYPE_MEMBER, may_have_convention};
+use crate::decode::json::push_text;
+use crate::decode::{
+    ColumnType, FieldDecoder, FieldPath, FieldUse, LatestIds, Part, Purpose, TYPE_MEMBER, may_have_convention,
+};
 use crate::format::record::{Headers, Record, TimestampType};
 use crate::log::files::memory;
 use crate::view::formats::renderer::Renderer;
@@ -22,13 +26,19 @@ pub(crate) struct Types {
     pub(crate) value: Option<ColumnType>,
     /// The columns whose types are merged from schemas. A record with a further field is an error in these.
     pub(crate) complete: Vec<String>,
+    /// The name of the record or message, for each column that was made for only one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) only_types: BTreeMap<String, String>,
+    /// The versions that `reader_schema` has meant when the types were found, by topic.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) latest_ids: BTreeMap<String, LatestIds>,
 }
 
 /// Makes the rows of one batch.
 pub(crate) struct RowWriter<'a> {
     types: &'a Types,
     renderer: &'a Renderer,
-    decoder: Option<SchemaDecoder>,
+    decoder: Option<FieldDecoder<'a>>,
     timestamp_type: TimestampType,
 }
 
@@ -60,6 +70,7 @@ pub(super) enum Form {
     Null,
     Stored,
     Json,
+    Cells,
 }
 
 impl Types {
@@ -91,13 +102,32 @@ impl Types {
     }
 }
 
+impl FieldUse for Types {
+    fn purpose(&self) -> Purpose {
+        Purpose::Table
+    }
+
+    fn paths(&self, part: Part) -> Vec<FieldPath> {
+        self.of(part)
+            .filter(|_| !self.is_complete(part))
+            .map_or_else(|| vec![FieldPath::new()], ColumnType::paths)
+    }
+
+    fn only_type(&self, part: Part) -> Option<&str> {
+        self.only_types.get(part.name()).map(String::as_str)
+    }
+}
+
 impl<'a> RowWriter<'a> {
     pub(crate) fn new(types: &'a Types, renderer: &'a Renderer, timestamp_type: TimestampType) -> Self {
         let is_typed = Part::BOTH.into_iter().any(|part| types.is_decoded(part));
         Self {
             types,
             renderer,
-            decoder: is_typed.then(|| renderer.column_decoder()).flatten(),
+            decoder: is_typed
+                .then(|| renderer.column_decoder())
+                .flatten()
+                .map(|decoder| FieldDecoder::new(decoder, types)),
             timestamp_type,
         }
     }
@@ -138,8 +168,10 @@ impl<'a> RowWriter<'a> {
         let form = if !self.types.is_decoded(part) {
             out.extend_from_slice(bytes);
             Form::Stored
-        } else if !self.renderer.is_encoded(part) && self.decode(record, part, out)? {
-            Form::Json
+        } else if !self.renderer.is_encoded(part)
+            && let Some(form) = self.decode(record, part, out)?
+        {
+            form
         } else {
             part.choose([self.renderer.encodings.key, self.renderer.encodings.value]).push(bytes, out);
             Form::Stored
@@ -147,22 +179,31 @@ impl<'a> RowWriter<'a> {
         Ok((form, out.len() - start))
     }
 
-    fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> io::Result<bool> {
-        if !self.renderer.may_decode(record) && !may_have_convention(record) {
-            return Ok(false);
+    /// Only a type from schemas takes cells, since the user's own needs the checks that JSON gets.
+    fn decode(&self, record: &Record<'_>, part: Part, out: &mut Vec<u8>) -> io::Result<Option<Form>> {
+        // Most topics with schemas have plain keys.
+        let alone = part.choose([Record { value: None, ..*record }, Record { key: None, ..*record }]);
+        if !self.renderer.may_decode(&alone) && !may_have_convention(&alone) {
+            return Ok(None);
         }
-        let Some(decoder) = &self.decoder else {
-            return Ok(self.renderer.decode(record, part, out).is_some());
+        let Some((decoder, column)) = self.decoder.as_ref().zip(self.types.of(part)) else {
+            return Ok(self.renderer.decode(record, part, out).map(|_| Form::Json));
         };
-        decoder.prepare_for(record, part)?;
-        Ok(match self.types.of(part) {
-            Some(ColumnType::Struct(fields))
-                if fields.first().is_some_and(|(name, _)| name == TYPE_MEMBER) =>
-            {
-                decoder.decode_with_type(record, part, out)
-            }
-            _ => decoder.decode(record, part, out).is_some(),
-        })
+        if self.types.is_complete(part) && decoder.push_cells(record, part, column, out) {
+            return Ok(Some(Form::Cells));
+        }
+        let start = out.len();
+        let Some(name) = decoder.push_json(record, part, out)? else { return Ok(None) };
+        if column.names_types()
+            && !name.is_empty()
+            && let [b'{', rest @ ..] = &out[start..]
+        {
+            let mut member = format!("\"{TYPE_MEMBER}\":").into_bytes();
+            push_text(&name, &mut member);
+            member.extend((rest != b"}").then_some(b','));
+            out.splice(start + 1..start + 1, member);
+        }
+        Ok(Some(Form::Json))
     }
 }
 
@@ -174,7 +215,7 @@ impl<'a> Row<'a> {
         let topic = rows.split_off(..usize::from(head.topic_len))?;
         let [key, value, headers] = head.lens.map(|len| rows.split_off(..len).unwrap_or_default());
         let [key_form, value_form] =
-            head.forms.map(|form| [Form::Null, Form::Stored, Form::Json][usize::from(form)]);
+            head.forms.map(|form| [Form::Null, Form::Stored, Form::Json, Form::Cells][usize::from(form)]);
         let headers = Headers::from_parts(head.header_count, headers);
         Some(Self { head, topic, parts: [(key_form, key), (value_form, value)], headers })
     }

@@ -6,7 +6,7 @@ use super::column::Column;
 use super::ipc;
 use super::json::{Doubt, Filling};
 use super::rows::{Form, Row, Types};
-use crate::decode::{ColumnType, Digits, Misfit, Part};
+use crate::decode::{ColumnType, Digits, Misfit, Part, advice_for_number};
 use crate::format::record::Headers;
 use crate::units::Timestamp;
 
@@ -108,7 +108,13 @@ impl<W: Write> ArrowStream<W> {
     fn add_row(&mut self, row: &Row<'_>) -> Result<(), String> {
         for part in Part::BOTH {
             let doubt = self.add_part(row, part).map_err(|misfit| {
-                format!("{}; docs/tables.md says how to choose another type", misfit.below(part.name()))
+                let (form, bytes) = part.choose(row.parts);
+                let advice =
+                    advice_for_number(part, bytes).filter(|_| form == Form::Stored).unwrap_or_default();
+                format!(
+                    "{}{advice}; docs/tables.md says how to choose another type",
+                    misfit.below(part.name())
+                )
             })?;
             if let Some((kind, cause)) = doubt.filter(|(kind, _)| !self.reported.contains(kind)) {
                 self.reported.push(kind);
@@ -124,10 +130,21 @@ impl<W: Write> ArrowStream<W> {
         if form == Form::Null || form == Form::Stored && column.of == ColumnType::Binary {
             return column.push_bytes(Some(bytes).filter(|_| form != Form::Null)).map(|()| None);
         }
+        if form == Form::Cells {
+            let pushed = column.push_cells(&mut &*bytes);
+            return pushed
+                .map(|()| None)
+                .ok_or_else(|| Misfit::new("it has a field twice, or is larger than 2 GiB"));
+        }
         let text = std::str::from_utf8(bytes)
             .map_err(|_| Misfit::new("it fits no schema, and is no text in UTF-8"))?;
         if form == Form::Stored && matches!(column.of, ColumnType::Text | ColumnType::Json) {
-            return column.push_bytes(Some(bytes)).map(|()| None);
+            let doubt = Doubt::BinaryNumber(part);
+            let is_suspect = bytes.first() == Some(&0) && !self.reported.contains(&doubt);
+            let advice = is_suspect.then(|| advice_for_number(part, bytes)).flatten();
+            column.push_bytes(Some(bytes))?;
+            return Ok(advice
+                .map(|advice| (doubt, Misfit::new(format!("its text begins with a zero byte{advice}")))));
         }
         Filling::new(part.choose(self.is_complete)).push(column, text)
     }

@@ -149,7 +149,7 @@ impl Condition {
     ) -> Option<String> {
         renderer.notes_on(parts).into_iter().find_map(|note| {
             let advice = match (note.effect, missing_schemas) {
-                (Effect::Outage, _) => "",
+                (Effect::Unresolved | Effect::Outage, _) => "",
                 (Effect::Undecoded, MissingSchemas::Fault) => {
                     "; if this is binary data without a schema, add --ignore-missing-schemas"
                 }

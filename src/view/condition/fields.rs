@@ -11,6 +11,7 @@ use jaq_core::path::{Opt, Part};
 
 use super::syntax::Term;
 use super::times;
+use crate::decode::FieldPath;
 
 /// The parts of a value that a filter may read.
 #[derive(Debug)]
@@ -60,6 +61,19 @@ pub(super) fn read_by(filter: &Term<'_>) -> (Needed, Expectations) {
 
 impl Needed {
     const NOTHING: Self = Self::Members(BTreeMap::new());
+
+    /// Returns the paths of the innermost members that are needed.
+    pub(super) fn paths(&self) -> Vec<FieldPath> {
+        match self {
+            Self::Members(members) if !members.is_empty() => members
+                .iter()
+                .flat_map(|(name, inner)| {
+                    inner.paths().into_iter().map(|rest| [vec![name.clone()], rest].concat())
+                })
+                .collect(),
+            _ => vec![FieldPath::new()],
+        }
+    }
 
     pub(super) fn member(&self, name: &str) -> Option<&Self> {
         match self {

@@ -8,7 +8,7 @@ use super::fields::Needed;
 use super::parsing;
 use super::program::Program;
 use crate::decode::headers::number_in;
-use crate::decode::{Part, RecordDecoder as _, SchemaDecoder, may_have_convention};
+use crate::decode::{FieldDecoder, FieldPath, FieldUse, Part, Purpose, may_have_convention};
 use crate::format::record::{Header, Record};
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::renderer::Renderer;
@@ -43,7 +43,7 @@ enum Member {
 pub(super) struct Input<'a> {
     members: Vec<(Val, Member, &'a Needed)>,
     renderer: &'a Renderer,
-    decoder: Option<SchemaDecoder>,
+    decoder: Option<FieldDecoder<'a>>,
 }
 
 /// Whether a filter may read the key, or the value.
@@ -60,6 +60,18 @@ fn members_for(program: &Program) -> impl Iterator<Item = (&'static str, Member,
     })
 }
 
+impl FieldUse for Program {
+    fn purpose(&self) -> Purpose {
+        Purpose::Filter
+    }
+
+    fn paths(&self, part: Part) -> Vec<FieldPath> {
+        let own = members_for(self)
+            .filter(|(_, member, _)| [Member::Content(part), Member::Json(part)].contains(member));
+        own.flat_map(|(_, _, needed)| needed.paths()).collect()
+    }
+}
+
 impl<'a> Input<'a> {
     pub(super) fn new(program: &'a Program, renderer: &'a Renderer) -> Self {
         let members =
@@ -67,7 +79,9 @@ impl<'a> Input<'a> {
         Self {
             members: members.collect(),
             renderer,
-            decoder: renderer.schema_decoder().map(SchemaDecoder::for_filter),
+            decoder: renderer
+                .schema_decoder()
+                .map(|decoder| FieldDecoder::new(decoder.for_filter(), program)),
         }
     }
 
@@ -136,14 +150,13 @@ impl<'a> Input<'a> {
             return Ok(None);
         }
         json.clear();
-        let decoded = match &self.decoder {
+        let is_decoded = match &self.decoder {
             Some(decoder) => {
-                decoder.prepare_for(record, part).map_err(|error| error.to_string())?;
-                decoder.decode(record, part, json)
+                decoder.push_json(record, part, json).map_err(|error| error.to_string())?.is_some()
             }
-            None => self.renderer.decode(record, part, json),
+            None => self.renderer.decode(record, part, json).is_some(),
         };
-        Ok(decoded.map(|_| &json[..]))
+        Ok(is_decoded.then_some(&json[..]))
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
 
+use crate::decode::{KeyVersions, Way};
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::index_error;
@@ -129,6 +130,7 @@ impl Table {
             }
         });
         collected.map_err(|error| index_error(&first.partition, error))?;
+        report_key_versions(first, &findings)?;
         self.report(&findings, &spread)?;
         Ok(offsets)
     }
@@ -157,6 +159,21 @@ impl Table {
             format!("{cause}, so the table at that time may lack keys or have other values in {partitions}"),
         )
     }
+}
+
+/// A new id changes a key's hash too, so the partitions count together.
+fn report_key_versions(view: &PartitionView, findings: &[Findings]) -> Result<(), ViewError> {
+    let mut versions = KeyVersions::default();
+    findings.iter().for_each(|found| versions.extend(&found.key_versions));
+    let decoder =
+        view.renderer.schema_decoder().filter(|_| !matches!(view.renderer.encodings.key.way(), Way::As(_)));
+    let Some([one, other]) = decoder.and_then(|decoder| versions.rivals(&decoder.schemas)) else {
+        return Ok(());
+    };
+    let text = format!(
+        "the topic's keys name the schemas {one} and {other}; as in Kafka, keys with different bytes differ, so the table may have a key twice, or a deleted one. If the keys are numbers, add -o key=long"
+    );
+    obey(view, Cause::Unexplained, text)
 }
 
 /// A mount also lists the gap in `problems`.

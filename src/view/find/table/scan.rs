@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::decode::KeyVersions;
 use crate::format::batch::{Decoder, Header};
 use crate::log::keys::index_error;
 use crate::log::keys::latest::{Update, Updates};
@@ -28,6 +29,7 @@ pub(super) struct Scan<'a> {
 /// The facts about one partition that the user should know.
 pub(super) struct Findings {
     pub(super) keyless: u64,
+    pub(super) key_versions: KeyVersions,
     /// The reason why records of the table's time may be gone.
     pub(super) doubt: Option<String>,
 }
@@ -43,6 +45,7 @@ struct History {
     early_end: i64,
     first_late: Option<i64>,
     keyless: u64,
+    key_versions: KeyVersions,
 }
 
 impl Scan<'_> {
@@ -82,6 +85,7 @@ impl Scan<'_> {
         Ok(Findings {
             keyless: history.keyless,
             doubt: self.time.and_then(|_| history.doubt(view, offsets.start)),
+            key_versions: history.key_versions,
         })
     }
 
@@ -101,6 +105,7 @@ impl Scan<'_> {
                 continue;
             }
             history.early_end = history.next;
+            history.key_versions.add(&record);
             match record.key {
                 Some(key) => found.push(Update::new(self.seed, lane, record.offset, key, record.value)),
                 None => history.keyless += 1,
