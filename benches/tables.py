@@ -3,13 +3,14 @@
 
   benches/tables.py DIR [ROUNDS [JOB...]]
 
-The jobs are arrow, avro, spark, split, planning and committed. The first run creates two topics of 1 GB, and their backup in a MinIO. The programs take turns.
+The jobs are arrow, avro, types, spark, split, planning and committed. The first run creates two topics of 1 GB, and their backup in a MinIO. The programs take turns.
 Run it with a Python that has tests/common/requirements.txt, and with `topicfs`, `minio` and `rclone` in PATH. The ports are those of far.py and archives.py.
 """
 
 import datetime
 import decimal
 import io
+import itertools
 import json
 import os
 import random
@@ -39,6 +40,7 @@ from pyspark.sql import DataFrame, SparkSession
 RECORDS = 5_000_000
 JSON_TOPIC = "lz4-24"
 AVRO_TOPIC = "avro"
+EVOLVED_TOPIC = "evolved"
 TRANSACTIONS_TOPIC = "transactions"
 # The version, the checksum and the number of producers.
 EMPTY_SNAPSHOT = bytes.fromhex("0001 48674bc7 00000000")
@@ -95,20 +97,38 @@ def random_order(numbers: random.Random) -> dict[str, object]:
 
 def create_topics() -> None:
     broker("java", HERE / "MakeCopy.java", BOOT, str(RECORDS), JSON_TOPIC)
-    client, number = registry()
-    key = json.dumps({"keytype": "SCHEMA", "subject": f"{AVRO_TOPIC}-value", "version": 1, "magic": 1})
-    version = json.dumps({"subject": f"{AVRO_TOPIC}-value", "version": 1, "id": number, "schema": ORDER})
-    command("append", "--create", "--partitions=1", "--key", key, SOURCE, "_schemas", stdin=version.encode())
-    command("append", "--create", "--partitions=24", SOURCE, AVRO_TOPIC)
-    serializer = AvroSerializer(client, ORDER)
+    create_avro_topic(AVRO_TOPIC, [ORDER])
+    command("backup", SOURCE, BACKUP, JSON_TOPIC)
+
+
+def three_versions() -> list[str]:
+    """The second version renames a field. The third adds one with a default, and widens another."""
+    second = ORDER.replace('"name": "note"', '"name": "remark", "aliases": ["note"]')
+    third = json.loads(second.replace('"int"', '"long"'))
+    third["fields"].append({"name": "currency", "type": "string", "default": "EUR"})
+    return [ORDER, second, json.dumps(third)]
+
+
+def create_avro_topic(topic: str, schemas: list[str]) -> None:
+    """The records take the versions in turns."""
+    client, _ = registry()
+    subject = f"{topic}-value"
+    for version, schema in enumerate(schemas, 1):
+        number = client.register_schema(subject, Schema(schema, "AVRO"))
+        key = json.dumps({"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1})
+        entry = json.dumps({"subject": subject, "version": version, "id": number, "schema": schema})
+        command("append", "--create", "--partitions=1", "--key", key, SOURCE, "_schemas", stdin=entry.encode())
+    command("append", "--create", "--partitions=24", SOURCE, topic)
+    serializers = itertools.cycle(AvroSerializer(client, schema) for schema in schemas)
     numbers = random.Random(1)
-    values = [serializer(random_order(numbers), CONTEXT) for _ in range(50_000)]
+    orders = (random_order(numbers) for _ in range(50_000))
+    context = SerializationContext(topic, MessageField.VALUE)
+    values = [next(serializers)(order | {"remark": order["note"]}, context) for order in orders]
     producer = confluent_kafka.Producer({"bootstrap.servers": BOOT, "compression.type": "lz4", "enable.idempotence": True})
     for _ in range(RECORDS // len(values)):
         for index, value in enumerate(values):
-            producer.produce(AVRO_TOPIC, value, f"order-{index}")
+            producer.produce(topic, value, f"order-{index}")
         producer.flush()
-    command("backup", SOURCE, BACKUP, JSON_TOPIC)
 
 
 def consumed(topic: str, decode: Callable[[bytes | None], object] | None) -> pa.Table:
@@ -149,8 +169,8 @@ def compare(name: str, rounds: int, theirs: Callable[[], object], ours: Callable
     print(f"{name:9} theirs {theirs_s:6.2f} s  topicfs {ours_s:6.2f} s  {theirs_s / ours_s:4.1f} x as fast", flush=True)
 
 
-def read(topic: str, *, decode: bool) -> pa.Table:
-    return topicfs.read(SOURCE, topic, decode=decode, options={"cache": "off"}).read_all()
+def read(topic: str, *, decode: bool, **options: str) -> pa.Table:
+    return topicfs.read(SOURCE, topic, decode=decode, options={"cache": "off"} | options).read_all()
 
 
 def arrow(_directory: Path, rounds: int) -> None:
@@ -160,6 +180,22 @@ def arrow(_directory: Path, rounds: int) -> None:
 def avro(_directory: Path, rounds: int) -> None:
     deserializer = AvroDeserializer(registry()[0])
     compare("avro", rounds, lambda: consumed(AVRO_TOPIC, lambda value: deserializer(value, CONTEXT)).num_rows, lambda: read(AVRO_TOPIC, decode=True).num_rows)
+
+
+def types(_directory: Path, rounds: int) -> None:
+    """Compares the bytes of Avro, its types, and its types from three versions."""
+    if EVOLVED_TOPIC not in command("ls", SOURCE).decode().split():
+        create_avro_topic(EVOLVED_TOPIC, three_versions())
+    jobs = [(AVRO_TOPIC, False, ""), (AVRO_TOPIC, True, ""), (EVOLVED_TOPIC, True, "latest")]
+    seconds: list[list[float]] = [[] for _ in jobs]
+    for _ in range(rounds):
+        for own, (topic, decode, reader_schema) in zip(seconds, jobs, strict=True):
+            begun = time.monotonic()
+            if read(topic, decode=decode, reader_schema=reader_schema).num_rows != RECORDS:
+                sys.exit(f"{topic}: records are missing")
+            own.append(time.monotonic() - begun)
+    bytes_s, types_s, versions_s = map(statistics.median, seconds)
+    print(f"bytes {bytes_s:.2f} s  types {types_s:.2f} s ({types_s / bytes_s:.2f} x)  three versions {versions_s:.2f} s ({versions_s / types_s:.2f} x that)")
 
 
 def spark(directory: Path, rounds: int) -> None:
@@ -258,7 +294,7 @@ def main(path: str, rounds: str = "3", *jobs: str) -> None:
     with running_broker(directory) as is_new, server(directory):
         if is_new:
             create_topics()
-        for comparison in (arrow, avro, spark):
+        for comparison in (arrow, avro, types, spark):
             if not jobs or comparison.__name__ in jobs:
                 comparison(directory, int(rounds))
         proxy = CountingDelay(FAR, NEAR, 0.04)

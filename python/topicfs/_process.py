@@ -6,11 +6,15 @@ import io
 import os
 import shutil
 import subprocess
+import tempfile
 import warnings
 import weakref
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from pathlib import Path
 from typing import IO
+
+from topicfs._client import ClientFile
 
 
 class TopicfsError(Exception):
@@ -25,7 +29,11 @@ class Process:
     """A running command. It is ended when nothing refers to it any more."""
 
     def __init__(
-        self, command: str, words: Sequence[str], long_flags: Mapping[str, str]
+        self,
+        command: str,
+        words: Sequence[str],
+        long_flags: Mapping[str, str],
+        client: ClientFile | None = None,
     ) -> None:
         """The values of `long_flags` are passed in files, since an argument has at most 128 KiB."""
         owned = ExitStack()
@@ -37,12 +45,18 @@ class Process:
             for flag, text in long_flags.items()
         }
         flags = [f"{flag}=@/dev/fd/{number}" for flag, number in files.items()]
+        if client:
+            # A relative path in the settings is first looked for beside this file, so the directory has nothing else.
+            path = Path(owned.enter_context(tempfile.TemporaryDirectory()), "client.conf")
+            path.write_text(client.text)
+            flags.append(f"--command-config={path}")
         self._process = subprocess.Popen(
             [_program(), command, *flags, *words],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=self._messages,
             pass_fds=list(files.values()),
+            env=os.environ | client.variables if client else None,
         )
         owned.enter_context(self._process)
         owned.callback(self._process.kill)
@@ -59,6 +73,10 @@ class Process:
         """Waits for the end of a command whose output was read."""
         if self._process.wait() != 0:
             raise self.failure()
+        self.end_with_warnings()
+
+    def end_with_warnings(self) -> None:
+        """Ends the command, and passes on all that it has said."""
         for line in self._take_messages().splitlines():
             warnings.warn(line, TopicfsWarning, stacklevel=2)
 

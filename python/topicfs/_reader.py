@@ -4,9 +4,11 @@ import contextlib
 import io
 import weakref
 from collections.abc import Callable, Iterator
+from typing import Any
 
 import pyarrow as pa
 
+from topicfs._exit import note_read
 from topicfs._process import Process, TopicfsError
 
 _END_MARK = bytes(4)
@@ -41,6 +43,10 @@ class Reader(pa.ipc.RecordBatchStreamReader):
         self._claim()
         with self._output.ending_on_error():
             return self._stream.read_all()
+
+    def read_pandas(self, **options: Any) -> Any:
+        """Keeps integers exact. Beside a null, pandas would otherwise make floats of them."""
+        return self.read_all().to_pandas(**{"integer_object_nulls": True} | options)
 
     def close(self) -> None:
         self._output.end("this reader is closed")
@@ -83,6 +89,7 @@ class _Output(io.IOBase):
         return True
 
     def read(self, size: int) -> pa.Buffer:
+        note_read(self._process)
         self.check()
         if self.on_first_read and (notify := self.on_first_read()):
             self.on_first_read = None

@@ -3,17 +3,20 @@
 Filters are not pushed down, since Spark reuses a narrowed plan for later queries. Options choose the ranges instead.
 """
 
+import inspect
 import json
 import os
 import re
+import warnings
 from collections.abc import Iterator, MutableMapping, Sequence
+from typing import Any
 
 import pyarrow as pa
 from pyspark.sql.datasource import DataSource, DataSourceReader, InputPartition
 from pyspark.sql.pandas.types import from_arrow_schema, to_arrow_schema
 from pyspark.sql.types import StructType
 
-from topicfs._process import Process
+from topicfs._process import Process, TopicfsWarning
 from topicfs._read import flags
 from topicfs._reader import Reader
 from topicfs._types import to_json
@@ -35,6 +38,8 @@ _OPTIONS = [
     "options",
 ]
 _MAX_PARTITIONS = 100_000
+# Before Spark 4.2, timestamps are always in UTC.
+_UTC: dict[str, Any] = {"timezone": "UTC"} if "timezone" in inspect.signature(to_arrow_schema).parameters else {}
 
 
 class TopicfsSource(DataSource):
@@ -48,6 +53,10 @@ class TopicfsSource(DataSource):
             raise ValueError(f"topicfs has no option {unknown[0]}; it has {known}")
         if "source" not in options or "topic" not in options:
             raise ValueError("topicfs needs the options source and topic")
+        for name in ("start", "end"):
+            # Spark has turned a `timedelta` into this text.
+            if re.fullmatch(r"\d\d?:\d\d:\d\d", options.get(name, "")):
+                warnings.warn(f"{name}={options[name]} is a time of day; an hour ago is last-1h", TopicfsWarning, stacklevel=2)
         self._source = _absolute(options["source"])
         self._names = _names(options["topic"], options.get("partitions"))
         self._common = [f"-o{options['options']}"] if options.get("options") else []
@@ -63,14 +72,15 @@ class TopicfsSource(DataSource):
         if not self._is_set("decode"):
             return _STORED_COLUMNS
         words = ["--format=arrow", "--decoded", *self._range, *self._filter]
-        with Reader(Process("cat", [*words, *self._selection()], {})) as reader:
-            schema = reader.schema
+        process = Process("cat", [*words, *self._selection()], {})
+        schema = Reader(process).schema
+        process.end_with_warnings()
         self._types = (schema.metadata or {})[b"topicfs.types"].decode()
         columns = pa.schema(_field_for_spark(field) for field in schema)
         return from_arrow_schema(columns, prefer_timestamp_ntz=True)
 
     def reader(self, schema: StructType) -> DataSourceReader:
-        columns = to_arrow_schema(schema, timezone="UTC")
+        columns = to_arrow_schema(schema, **_UTC)
         # The schema is the user's own, or that of the stored bytes.
         types = self._types or json.dumps(
             {one.name: to_json(one.type) for one in columns if one.name in ("key", "value")}

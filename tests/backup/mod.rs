@@ -38,7 +38,7 @@ mod old_offsets;
 mod plans;
 mod proof;
 mod pruning;
-mod restore;
+pub mod restore;
 mod runs;
 mod sources;
 mod stores;
@@ -65,7 +65,7 @@ const FUNCTIONS: &str = r#"set -e -o pipefail
     holds() { topicfs cat -o "on_damage=error,cache_dir=$PWD/cache" "${@:3}" | diff - <(seq $1 $2); }"#;
 
 /// A directory in which bash scripts run, and their variables.
-struct Session {
+pub struct Session {
     directory: TempDir,
     variables: Vec<(&'static str, String)>,
     store: Option<Store>,
@@ -102,7 +102,7 @@ impl Session {
 
     /// Returns the output of a script that must succeed.
     #[track_caller]
-    fn run(&self, script: &str) -> String {
+    pub fn run(&self, script: &str) -> String {
         let (status, output, said) = self.command(script).outcome();
         assert_eq!(status, 0, "{script}: {output}{said}");
         output

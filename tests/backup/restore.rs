@@ -300,21 +300,21 @@ fn read_is_enough_for_the_records_and_each_missing_right_is_named() {
 }
 
 /// Starts a broker with an authorizer. In the session, `$K` is its super user, and `$R` a user without rights.
-pub(super) fn guarded_broker(kafka: &mut Kafka) -> (Broker, String, Session) {
+pub fn guarded_broker(kafka: &mut Kafka) -> (Broker, String, Session) {
     let [boot, login, controller] = free_ports().map(|port| format!("127.0.0.1:{port}"));
     let listeners = format!("PLAINTEXT://{boot},SASL_PLAINTEXT://{login}");
     let properties = format!(
         "{PROPERTIES}listeners={listeners},CONTROLLER://{controller}\nadvertised.listeners={listeners}\n\
          listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n\
          controller.quorum.voters=1@{controller}\nsasl.enabled.mechanisms=PLAIN\nsuper.users=User:ANONYMOUS\n\
-         listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_reader=r;\n\
+         listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_reader=hush;\n\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n"
     );
     let broker = Broker::with(kafka, &properties);
     broker.start(kafka);
     let session = Session::new().with("K", format!("kafka://{boot}")).with("R", "reader.properties");
     session.run(&format!(
-        r"printf '%s\n' bootstrap.servers={login} security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=reader sasl.password=r > $R"
+        r"printf '%s\n' bootstrap.servers={login} security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=reader sasl.password=hush > $R"
     ));
     (broker, boot, session)
 }

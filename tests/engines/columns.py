@@ -57,6 +57,10 @@ def with_avro(schemas, values, subject="t-value"):
         return {"value": {"base64": base64.b64encode((index + 1).to_bytes(5, "big") + out.getvalue()).decode()}}
 
     append(data, "t", [{"value": None} if pair is None else line(*pair) for pair in values])
+    return uploaded(data)
+
+
+def uploaded(data):
     if "RCLONE_CONFIG_STORE_TYPE" not in os.environ:
         return data
     prefix = os.path.basename(data)
@@ -109,7 +113,8 @@ def proto_row(message, of):
 
     def single(field, value, of):
         if field.enum_type:
-            return field.enum_type.values_by_number[value].name
+            named = field.enum_type.values_by_number.get(value)
+            return named.name if named else str(value)
         return proto_row(value, of) if field.message_type else value
 
     row = dict.fromkeys(field.name for field in of)
@@ -218,6 +223,28 @@ class Columns(unittest.TestCase):
         self.assertEqual(values(data, start=1).to_pylist(), [{"inner": {"count": "1"}}])
         self.assertEqual(values(data, where=".offset == 0").to_pylist(), [{"inner": {"count": 1}}])
         self.assertEqual(values(data, schema=pa.string())[1].as_py(), '{"inner":{"count":"1"}}')
+
+    def test_a_union_that_later_versions_widen_hides_no_record(self):
+        card, cash = record("Card", digits="int"), record("Cash", cents="int")
+        latest = {"reader_schema": "latest"}
+        for subject, options in [("t-value", latest), ("other", {"reader_schema": "subject:other"})]:
+            schemas = [record(by=["null", card]), record(by=["null", card, cash])]
+            data = with_avro(schemas, [(0, {"by": {"digits": 1}}), (1, {"by": {"digits": 1}})] * 2, subject)
+            self.assertWarnsRegex(topicfs.TopicfsWarning, "value.by: .* reader_schema=latest", values, data)
+            self.assertEqual(values(data, options=options).to_pylist(), [{"by": {"Card": {"digits": 1}, "Cash": None}}] * 4)
+        data = with_avro([record(id="int"), record(id=["int", "string"])], [(0, {"id": 1}), (1, {"id": "a"})])
+        self.assertRaisesRegex(topicfs.TopicfsError, "reader_schema=latest", values, data)
+        self.assertEqual(values(data, options=latest)[0].as_py(), {"id": {"int": 1, "string": None}})
+
+    def test_a_rare_message_of_the_subject_keeps_its_type(self):
+        for more in ["", "string why = 2;", "Created first = 2;"]:
+            data = tempfile.mkdtemp(dir=".")
+            text = f'syntax = "proto3"; message Created {{ int32 id = 1; }} message Cancelled {{ int32 id = 1; {more} }}'
+            register(data, [{"subject": "t-value", "version": 1, "id": 1, "schema": text, "schemaType": "PROTOBUF"}])
+            append(data, "t", [{"value": {"hex": f"0000000001{'0202' if offset == 300 else '00'}0801"}} for offset in range(600)])
+            source = uploaded(data)
+            self.assertEqual([row["@type"] for row in values(source)[299:301].to_pylist()], ["Created", "Cancelled"])
+            self.assertEqual(values(source, start=300, where=".offset > 300").type, pa.struct({"id": pa.int32()}))
 
     def test_a_value_that_its_column_has_no_room_for_is_named(self):
         data = with_avro([record(total=decimal_of(64, 0))], [(0, {"total": decimal.Decimal(number)}) for number in (1, 10**40)])

@@ -6,8 +6,10 @@ use std::process::Command;
 use serde_json::json;
 
 use super::brokers::TRANSACTIONS;
+use crate::backup::restore::guarded_broker;
 use crate::common::fixtures::{self, Reading};
 use crate::common::kafka::{self, Broker, Kafka};
+use crate::common::mounted::has;
 use crate::common::process::Run;
 use crate::common::script::sh;
 use crate::common::store::Store;
@@ -46,6 +48,60 @@ fn pyarrow_gets_the_records_of_kafkas_consumer_and_each_failure() {
 fn columns_have_the_types_and_values_that_other_libraries_read() {
     let Some(bin) = python::with_packages() else { return };
     with_package(sh(tempfile::tempdir().unwrap().path(), &script_of("columns")), &bin).succeed();
+}
+
+#[test]
+#[ignore = "needs Python packages"]
+fn evolved_schemas_give_the_values_of_a_consumer_with_the_newest() {
+    let Some(bin) = python::with_packages() else { return };
+    with_package(sh(tempfile::tempdir().unwrap().path(), &script_of("evolution")), &bin).succeed();
+}
+
+#[test]
+#[ignore = "needs Python packages"]
+fn the_newest_libraries_work() {
+    let Some(bin) = python::with_packages() else { return };
+    with_package(sh(sample::data().path(), &script_of("libraries")), &bin).succeed();
+}
+
+#[test]
+#[ignore = "needs a JVM and Python packages"]
+fn the_oldest_libraries_work() {
+    let Some(bin) = python::with_oldest_packages().filter(|_| has("java")) else { return };
+    let script =
+        format!("{} && {} -k engine -k reading -k reader", script_of("libraries"), script_of("reading"));
+    with_package(sh(sample::data().path(), &script), &bin).succeed();
+}
+
+#[test]
+#[ignore = "needs a JVM and Python packages"]
+fn a_dict_of_confluent_kafka_is_a_source() {
+    let Some((mut kafka, bin)) = Kafka::start().zip(python::with_packages()) else { return };
+    let (broker, boot, session) = guarded_broker(&mut kafka);
+    kafka.run(&["create", &boot, "open", "1", "retention.ms=-1"]);
+    kafka.run(&["produce", &boot, "open", "5"]);
+    kafka.run(&["acl", &boot, "ALLOW", "READ", "TOPIC", "open"]);
+    with_package(sh(tempfile::tempdir().unwrap().path(), &script_of("settings")), &bin)
+        .env("PROPERTIES", session.run("cat $R"))
+        .succeed();
+    broker.stop(&mut kafka);
+}
+
+#[test]
+#[ignore = "needs Arrow for JavaScript"]
+fn javascript_refuses_a_failed_stream() {
+    if !has("arrow2csv") {
+        return;
+    }
+    let script = r#"export NODE_PATH=$(dirname "$(command -v arrow2csv)")/..
+        for filter in true 'if .offset == 1 then error else true end' error; do
+            topicfs cat --format arrow --to 3 --where "$filter" data orders/0 > stream
+            for input in readFileSync createReadStream; do
+                node -e "(async () => (await require('apache-arrow').tableFromIPC(fs.$input('stream'))).numRows)()
+                    .then(console.log, () => console.log('refused'))"
+            done
+        done"#;
+    assert_eq!(sh(sample::data().path(), script).succeed(), "3\n".repeat(2) + &"refused\n".repeat(4));
 }
 
 /// In a bucket, the ends of a topic say whether its subject has the types.

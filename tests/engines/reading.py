@@ -20,6 +20,8 @@ import topicfs
 from pyarrow import dataset
 
 TIMESTAMP_TYPES = {"NoTimestampType": -1, "CreateTime": 0, "LogAppendTime": 1}
+# Polars 1 passes the message of any stream on in a panic.
+ENGINE_ERRORS = (Exception, polars.exceptions.PanicException)
 ENGINES = {
     "pyarrow": lambda reader: reader.read_all().num_rows,
     "loop": lambda reader: sum(batch.num_rows for batch in reader),
@@ -119,7 +121,7 @@ class Reading(unittest.TestCase):
         for name, count in ENGINES.items():
             with self.subTest(name):
                 self.assertEqual(count(topicfs.read("data", "sensors", decode=True)), 6048)
-                with self.assertRaisesRegex(Exception, r"topicfs: damaged/sensors-0/0+\.log, \d+ bytes at position"):
+                with self.assertRaisesRegex(ENGINE_ERRORS, r"topicfs: damaged/sensors-0/0+\.log, \d+ bytes at position"):
                     count(topicfs.read("damaged", "sensors"))
         with self.assertWarnsRegex(topicfs.TopicfsWarning, "sensors-0"):
             self.assertLess(topicfs.read("damaged", "sensors", options={"on_damage": "skip"}).read_all().num_rows, 6048)
@@ -147,7 +149,7 @@ class Reading(unittest.TestCase):
             reader = topicfs.read("data", "orders/follow")
             os.kill(*commands(), signal.SIGKILL)
             with self.subTest(name):
-                self.assertRaisesRegex(Exception, "by signal 9", count, reader)
+                self.assertRaisesRegex(ENGINE_ERRORS, "by signal 9", count, reader)
                 self.assertRaisesRegex(topicfs.TopicfsError, "by signal 9", reader.read_all)
 
     def test_a_second_reading_is_an_error(self):
@@ -155,14 +157,14 @@ class Reading(unittest.TestCase):
             with self.subTest(first=first, second=second):
                 reader = topicfs.read("data", "sensors")
                 self.assertEqual(ENGINES[first](reader), 6048)
-                self.assertRaisesRegex(Exception, "was read before|already been consumed", ENGINES[second], reader)
+                self.assertRaisesRegex(ENGINE_ERRORS, "was read before|already been consumed", ENGINES[second], reader)
 
     def test_only_pyarrow_goes_on_with_a_reader_that_is_begun(self):
         whole = topicfs.read("data", ["app-logs"] * 9).read_all().num_rows
         reader = topicfs.read("data", ["app-logs"] * 9)
         first = reader.read_next_batch().num_rows
         for name in ["scanner", "polars", "duckdb"]:
-            self.assertRaisesRegex(Exception, "was read before", ENGINES[name], reader)
+            self.assertRaisesRegex(ENGINE_ERRORS, "was read before", ENGINES[name], reader)
         self.assertTrue(first < whole == first + reader.read_all().num_rows)
 
     def test_pyarrow_does_not_go_on_where_another_engine_has_stopped(self):
