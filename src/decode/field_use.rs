@@ -31,6 +31,8 @@ pub(crate) enum Purpose {
 pub(super) struct Checked {
     pub(super) types: BTreeSet<(Purpose, SchemaId, String)>,
     pub(super) warned: BTreeSet<(Purpose, Part)>,
-    /// The first schema of each type that no subject has a newest version of.
-    pub(super) without_subject: BTreeMap<(Part, String), (SchemaId, Arc<Schema>)>,
+    /// Whether some schema can't be read as a newest version.
+    pub(super) has_unresolved: bool,
+    /// The first schema of each type.
+    pub(super) first: BTreeMap<(Part, String), (SchemaId, Arc<Schema>)>,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::decode::answers::TopicSchemas;
 use crate::decode::changes::Change;
 use crate::decode::field_use::{Checked, FieldUse, Purpose};
-use crate::decode::ids::{Part, SchemaId};
+use crate::decode::ids::{IdKind, Part, SchemaId};
 use crate::decode::schema::Schema;
 use crate::units::printable::Printable;
 
@@ -42,9 +42,12 @@ impl TopicSchemas {
                     format!("{field}, which differs between the schema {id} and the newest version; {advice}")
                 })
             }
-            Ok(_) => checked.compare_with_first(user, id, writer, type_name),
+            Ok(_) => {
+                checked.has_unresolved = true;
+                None
+            }
         };
-        if let Some(finding) = finding {
+        if let Some(finding) = finding.or_else(|| checked.compare_with_first(user, id, writer, type_name)) {
             checked.warned.insert((user.purpose(), id.part));
             self.warn(&format!("{finding}, and -o reader_schema=writer as they were written"));
         }
@@ -56,7 +59,7 @@ impl TopicSchemas {
 }
 
 impl Checked {
-    /// A mirrored topic or a folder of schemas has no subject, so either version may be the newer one.
+    /// Takes a registry's higher id for the newer version. A GUID doesn't tell, so both directions count.
     fn compare_with_first(
         &mut self,
         user: &dyn FieldUse,
@@ -64,11 +67,14 @@ impl Checked {
         writer: &Arc<Schema>,
         type_name: &str,
     ) -> Option<String> {
-        let entry = self.without_subject.entry((id.part, type_name.to_owned()));
+        let entry = self.first.entry((id.part, type_name.to_owned()));
         let (first_id, first) = &*entry.or_insert_with(|| (id, writer.clone()));
-        let mut pairs = [(first, writer), (writer, first)]
-            .into_iter()
-            .filter(|_| first.fingerprint != writer.fingerprint);
+        if !self.has_unresolved || first.fingerprint == writer.fingerprint {
+            return None;
+        }
+        let (lower, higher) = if *first_id < id { (first, writer) } else { (writer, first) };
+        let reverse = (id.kind != IdKind::Registry).then_some((higher, lower));
+        let mut pairs = std::iter::once((lower, higher)).chain(reverse);
         let field = pairs.find_map(|(old, new)| {
             changed_field(user, id.part, &old.read_as(Ok(new.clone()), None).ok()?, type_name)
         })?;

@@ -88,6 +88,18 @@ fn a_filter_warns_only_of_a_field_that_the_option_changes() {
 }
 
 #[test]
+fn a_filter_warns_also_if_the_newest_version_can_not_read_old_records() {
+    let data = Data::new();
+    data.register(&versions("t-value", &[OLD, &NEW.replace(r#","default":"EUR""#, "")]));
+    for records in [RECORDS, [RECORDS[1], RECORDS[0]]] {
+        data.values(&records);
+        let (_, _, said) = data.run("cat --count --where .value.quantity data t");
+        assert!(said.contains("`quantity`, which differs between the schemas"), "{said}");
+        assert_eq!(quiet(&data, "cat --count --where .value.id data t"), "2\n");
+    }
+}
+
+#[test]
 fn the_user_can_name_the_schema_where_no_subject_does() {
     let data = evolved("mirrored");
     data.write("schemas/new.avsc", NEW);

@@ -81,6 +81,7 @@ impl Converter<'_> {
             }
             Origin::Removed(of) => self.skip(*of, depth)?,
             Origin::Default { bytes, .. } => {
+                let bytes = bytes.as_ref().map_err(Misfit::clone)?;
                 self.spend(1 + bytes.len(), depth)?;
                 self.out.extend_from_slice(bytes);
             }

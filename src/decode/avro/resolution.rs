@@ -67,7 +67,7 @@ pub(super) struct Member {
 #[derive(Debug)]
 pub(super) enum Origin {
     Written { step: StepIndex, name: Box<str> },
-    Default { bytes: Vec<u8>, is_null: bool },
+    Default { bytes: Result<Vec<u8>, Misfit>, is_null: bool },
     Removed(TypeIndex),
 }
 
@@ -111,7 +111,12 @@ impl Resolution {
 
     /// Whether the roots of both schemas match.
     pub(in crate::decode) fn is_possible(&self) -> bool {
-        !matches!(self.steps[0], Step::Fail(_))
+        let lacks_default = |member: &Member| matches!(member.origin, Origin::Default { bytes: Err(_), .. });
+        match &self.steps[0] {
+            Step::Fail(_) => false,
+            Step::Record { members, .. } => !members.iter().any(lacks_default),
+            _ => true,
+        }
     }
 
     pub(in crate::decode) fn changes(&self) -> Changes {
@@ -144,7 +149,7 @@ impl Planner<'_> {
                 Step::Union { branches: vec![branch], has_written_index: false }
             }
             _ if self.match_of(from, to).is_none() => return Err(misfit()),
-            (Type::Record { fields: old, .. }, Type::Record { fields: new, .. }) => self.record(old, new)?,
+            (Type::Record { fields: old, .. }, Type::Record { fields: new, .. }) => self.record(old, new),
             (Type::Enum { symbols: old, .. }, Type::Enum { symbols: new, default, .. }) => {
                 enumeration(old, new, default.as_deref())
             }
@@ -188,16 +193,16 @@ impl Planner<'_> {
         }
     }
 
-    fn record(&mut self, written: &[Field], wanted: &[Field]) -> Result<Step, Misfit> {
+    fn record(&mut self, written: &[Field], wanted: &[Field]) -> Step {
         let places = places_of(written, wanted);
         let mut missing = BTreeMap::from_iter(wanted.iter().enumerate());
         places.iter().flatten().for_each(|place| _ = missing.remove(place));
         let default = |(place, field): (usize, &Field)| {
             let is_null = field.default.as_deref() == Some("null");
-            let origin = Origin::Default { bytes: self.reader.encode_default(field)?, is_null };
-            Ok(Member { name: field.name.clone(), place: Some(place), origin })
+            let origin = Origin::Default { bytes: self.reader.encode_default(field), is_null };
+            Member { name: field.name.clone(), place: Some(place), origin }
         };
-        let defaults: Vec<_> = missing.into_iter().map(default).collect::<Result<_, Misfit>>()?;
+        let defaults: Vec<_> = missing.into_iter().map(default).collect();
         let mut defaults = defaults.into_iter().peekable();
         let mut members = Vec::new();
         for (field, place) in written.iter().zip(places) {
@@ -213,7 +218,7 @@ impl Planner<'_> {
         }
         members.extend(defaults);
         let is_in_order = members.iter().filter_map(|member| member.place).is_sorted();
-        Ok(Step::Record { members, is_in_order })
+        Step::Record { members, is_in_order }
     }
 }
 
