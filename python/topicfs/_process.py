@@ -40,6 +40,8 @@ class Process:
         self.end = weakref.finalize(self, _close_in_parent, owned, os.getpid())
         # A pipe would block the command while nobody reads its messages.
         self._messages = owned.enter_context(_file_with(""))
+        # A reader that stops early gets the warnings too.
+        owned.callback(_warn_of, self._messages)
         files = {
             flag: owned.enter_context(_file_with(text)).fileno()
             for flag, text in long_flags.items()
@@ -73,27 +75,29 @@ class Process:
         """Waits for the end of a command whose output was read."""
         if self._process.wait() != 0:
             raise self.failure()
-        self.end_with_warnings()
-
-    def end_with_warnings(self) -> None:
-        """Ends the command, and passes on all that it has said."""
-        for line in self._take_messages().splitlines():
-            warnings.warn(line, TopicfsWarning, stacklevel=2)
+        self.end()
 
     def failure(self) -> TopicfsError:
         """Returns the error for a command whose output has ended too early."""
         status = self._process.wait()
-        messages = self._take_messages()
+        messages = _take_text(self._messages)
+        self.end()
         if status > 0 and messages:
             return TopicfsError(messages)
         ending = f"by signal {-status}" if status < 0 else f"with status {status}"
         return TopicfsError(f"{messages}\ntopicfs has ended {ending}".lstrip())
 
-    def _take_messages(self) -> str:
-        self._messages.seek(0)
-        messages = self._messages.read().decode(errors="replace").strip()
-        self.end()
-        return messages
+
+def _take_text(file: IO[bytes]) -> str:
+    file.seek(0)
+    text = file.read().decode(errors="replace").strip()
+    file.truncate(0)
+    return text
+
+
+def _warn_of(messages: IO[bytes]) -> None:
+    for line in _take_text(messages).splitlines():
+        warnings.warn(line, TopicfsWarning, stacklevel=1)
 
 
 def _close_in_parent(owned: ExitStack, parent: int) -> None:

@@ -72,9 +72,8 @@ class TopicfsSource(DataSource):
         if not self._is_set("decode"):
             return _STORED_COLUMNS
         words = ["--format=arrow", "--decoded", *self._range, *self._filter]
-        process = Process("cat", [*words, *self._selection()], {})
-        schema = Reader(process).schema
-        process.end_with_warnings()
+        with Reader(Process("cat", [*words, *self._selection()], {})) as reader:
+            schema = reader.schema
         self._types = (schema.metadata or {})[b"topicfs.types"].decode()
         columns = pa.schema(_field_for_spark(field) for field in schema)
         return from_arrow_schema(columns, prefer_timestamp_ntz=True)

@@ -46,7 +46,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         let restore = Restore::new(source, &destination, &request, observer)?;
         let plan = restore.plan()?;
         if args.report.json {
-            print_json(&json!({"plan": json_of(&plan)}));
+            print_json(&json!({"plan": json_of(&plan, &request)}));
         } else {
             print_plan(&plan);
             print_offsets(&plan, &request);
@@ -121,7 +121,7 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
     })
 }
 
-fn json_of(plan: &Plan) -> Value {
+fn json_of(plan: &Plan, request: &Request) -> Value {
     let of_topic =
         |topic @ TopicPlan { source, name, description, target, extent, filling, .. }: &TopicPlan| {
             json!({
@@ -136,7 +136,7 @@ fn json_of(plan: &Plan) -> Value {
                 "overdue_records": extent.overdue,
                 "older_records_left_out": extent.older_left_out,
                 "cut_records": extent.cut_records,
-                "offsets_change": extent.is_moved,
+                "offsets_change": if request.keeps_offsets { !filling.exact_from.is_empty() } else { extent.is_moved },
                 "fillers": filling.count,
                 "exact_from": filling.exact_from,
                 "new_schemas": Vec::from_iter(topic.conflicts.iter().map(|conflict| conflict.id.to_string())),

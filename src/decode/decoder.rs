@@ -225,10 +225,10 @@ impl SchemaDecoder {
         }
         if fields == Fields::AmbiguousValue {
             self.note(record.offset, Event::AmbiguousValue(id), || {
-                        format!(
-                            "a {own} has a google.protobuf.Value that is unset or not finite; encoding its JSON gives a null or a string"
-                        )
-                    });
+                format!(
+                    "a {own} has a google.protobuf.Value that is unset or not finite; encoding its JSON gives a null or a string"
+                )
+            });
         }
         if let Some(doubt) = &schema.doubt {
             self.note(record.offset, Event::Doubt(id), || format!("{own}s with the schema {name}: {doubt}"));

@@ -26,7 +26,7 @@ impl TopicSchemas {
         if let Some(only) = user.only_type(id.part).filter(|only| !type_name.is_empty() && *only != type_name)
         {
             self.warn(&format!(
-                "some {own}s are of the type {type_name}, and the table shows them as {only}; a struct that begins with the text @type tells them apart"
+                "some {own}s are of the type {type_name}, and the table shows them as {only}; to tell them apart, choose a struct whose first field is @type"
             ));
         }
         if self.has_chosen_reader(id.part) || checked.warned.contains(&(user.purpose(), id.part)) {

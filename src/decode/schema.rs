@@ -171,9 +171,10 @@ impl Schema {
         });
         let mut definition = self.definition().ok_or_else(|| Fault::Schema.to_string())?;
         definition.reader = reader.iter().find_map(|reader| reader.definition()).map(Box::new);
-        definition.doubts.extend(
-            self.doubt.clone().into_iter().chain(doubt).reduce(|one, other| format!("{one}; {other}")),
-        );
+        let of_reader =
+            reader.iter().find_map(|reader| Some(format!("reader_schema: {}", reader.doubt.as_ref()?)));
+        let doubts = [self.doubt.clone(), of_reader, doubt].into_iter().flatten();
+        definition.doubts.extend(doubts.reduce(|one, other| format!("{one}; {other}")));
         Self::compile(&definition, Some(reader))
     }
 

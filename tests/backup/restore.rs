@@ -207,6 +207,11 @@ fn retention_and_a_point_in_time(kafka: &mut Kafka, boot: &str, session: &Sessio
         "topicfs restore e $K --execute --json > report
         jq -se '[.[0].plan.topics[].offsets, .[1].result.records] == [7, 7]' report",
     );
+    let changes = session.run(
+        r"mkdir f; seq 5 | topicfs append --create f purged/0; printf '0\n1\npurged 0 3\n' > f/log-start-offset-checkpoint
+        for flag in '' --keep-offsets; do topicfs restore --json $flag f $K | jq '.plan.topics[].offsets_change'; done",
+    );
+    assert_eq!(changes, "true\nfalse\n");
     session.says(2, "topicfs restore e $K --resume -o retention.ms=1000", "would delete 7 of 7 records");
     let restore = "topicfs restore --execute b $K -o retention.ms=-1";
     session.says(2, &format!("{restore},retention.bytes=10"), "retention.bytes=10 would delete");

@@ -236,6 +236,11 @@ class Columns(unittest.TestCase):
         self.assertRaisesRegex(topicfs.TopicfsError, "reader_schema=latest", values, data)
         self.assertEqual(values(data, options=latest)[0].as_py(), {"id": {"int": 1, "string": None}})
 
+    def test_a_reader_that_stops_early_gets_the_warning(self):
+        data = with_avro([record(a="int"), record(a="double")], [(0, {"a": 1})])
+        with self.assertWarnsRegex(topicfs.TopicfsWarning, "reader_schema"), topicfs.read(data, "t", decode=True) as reader:
+            reader.read_next_batch()
+
     def test_a_rare_message_of_the_subject_keeps_its_type(self):
         for more in ["", "string why = 2;", "Created first = 2;"]:
             data = tempfile.mkdtemp(dir=".")

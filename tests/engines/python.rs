@@ -81,6 +81,9 @@ fn a_dict_of_confluent_kafka_is_a_source() {
     kafka.run(&["create", &boot, "open", "1", "retention.ms=-1"]);
     kafka.run(&["produce", &boot, "open", "5"]);
     kafka.run(&["acl", &boot, "ALLOW", "READ", "TOPIC", "open"]);
+    kafka.run(&["create", &boot, "aborted", "1", "retention.ms=-1"]);
+    kafka.run(&["transact", &boot, "aborted", "2"]);
+    kafka.run(&["acl", &boot, "ALLOW", "READ", "TOPIC", "aborted"]);
     with_package(sh(tempfile::tempdir().unwrap().path(), &script_of("settings")), &bin)
         .env("PROPERTIES", session.run("cat $R"))
         .succeed();

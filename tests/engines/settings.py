@@ -29,6 +29,11 @@ class Settings(unittest.TestCase):
         _, end = confluent_kafka.Consumer(SETTINGS).get_watermark_offsets(confluent_kafka.TopicPartition("open", 0), timeout=60)
         self.assertEqual((end, topicfs.read(SETTINGS, "open/0").read_all().num_rows), (5, 5))
 
+    def test_a_dict_hides_aborted_records_by_default(self):
+        # The first two transactions have two records and a marker each. The second one is aborted.
+        for more, offsets in [({}, [0, 1]), ({"isolation.level": "read_uncommitted"}, [0, 1, 3, 4])]:
+            self.assertEqual(topicfs.read(SETTINGS | more, "aborted", end=6).read_all()["offset"].to_pylist(), offsets)
+
     def test_no_command_line_and_no_message_has_the_password(self):
         with topicfs.read(SETTINGS, "open/follow"):
             (child,) = Path("/proc/thread-self/children").read_text().split()

@@ -100,6 +100,38 @@ fn a_filter_warns_also_if_the_newest_version_can_not_read_old_records() {
 }
 
 #[test]
+fn a_filter_warns_of_another_type_another_package_and_a_message_in_any() {
+    let warns = |data: &Data, filter: &str| {
+        let (_, _, said) = data.run(&format!("cat --count --where '{filter}' data t"));
+        assert!(said.contains("differs between the schema 1 and the newest"), "{filter}: {said}");
+    };
+    let of = |name: &str| record_schema("R", &[("f", json!(name))]);
+    warns(&with_one(&of("int"), &of("string"), "02"), ".value.f");
+    let envelope = r#"import "google/protobuf/any.proto"; message E { google.protobuf.Any a = 1; }"#;
+    for (old, new, digits, filter) in [
+        ("package a;", "package b;", "", ".value.f == 0"),
+        (envelope, envelope, "0a04 0a02 2f4d", ".value.a.f == 0"),
+    ] {
+        let data = Data::new();
+        data.register(&[(1, old, ""), (2, new, "int32 f = 1;")].map(|(id, start, fields)| {
+            let text = format!(r#"syntax = "proto3"; {start} message M {{ {fields} }}"#);
+            version("t-value", id, id, &text, &json!({"schemaType": "PROTOBUF"}))
+        }));
+        data.values(&[&format!("00 00000001 00 {digits}")]);
+        warns(&data, filter);
+    }
+}
+
+#[test]
+fn a_doubt_about_the_readers_schema_is_told() {
+    let data = evolved("t-value");
+    data.write("schemas/2.avsc", NEW);
+    data.write("schemas/other/2.avsc", OLD);
+    let (_, _, said) = data.run(&format!("cat {LATEST},schemas=schemas --decoded --to 1 data t"));
+    assert!(said.contains("reader_schema: ") && said.contains("other/2.avsc"), "{said}");
+}
+
+#[test]
 fn the_user_can_name_the_schema_where_no_subject_does() {
     let data = evolved("mirrored");
     data.write("schemas/new.avsc", NEW);
@@ -237,6 +269,9 @@ fn an_export_in_the_newest_schema_is_appended_with_its_bytes() {
     let stored = data.stored("t-0");
     assert_eq!(stored[..2], stored[2..]);
     assert_eq!(data.append("data t/0.jsonl", lines.replace("EUR", "CHF")).0, 2);
+    let edit = r#"jq -c 'del(.value) | .value_schema = "latest" | .value_json.currency = "CHF"'"#;
+    data.output(&format!("cat {LATEST} --json --to 1 data t | {edit} | topicfs append data t/0.jsonl"));
+    assert_eq!(data.query("--from 4", ".value_json.currency"), ["\"CHF\""]);
 }
 
 #[test]
@@ -277,6 +312,13 @@ fn a_table_warns_of_a_message_that_its_types_were_not_made_for() {
     quiet(&data, r#"cat --decoded --format arrow --to 1 data t | grep -ao '{"key":.*"Created"}}' > types"#);
     let (_, _, said) = data.run("cat --format arrow --types @types data t > stream");
     assert!(said.contains("of the type Cancelled, and the table shows them as Created"), "{said}");
+    for (of, column) in [("text", "CreatedCancelled"), ("json", r#""Created""Cancelled""#)] {
+        let types = json!({"value": {"struct": [["@type", of]]}});
+        assert_eq!(
+            quiet(&data, &format!("cat --format arrow --types '{types}' data t | grep -ac '{column}'")),
+            "1\n"
+        );
+    }
 }
 
 #[test]

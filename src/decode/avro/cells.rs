@@ -23,6 +23,9 @@ impl Schema {
         let mut cells = Cells { schema: self, rest: payload, max_end, out };
         cells.value(self.root, column)?;
         if let Some(name) = self.record_name().filter(|_| column.names_types()) {
+            if !matches!(column, ColumnType::Struct(fields) if fields[0].1 == ColumnType::Text) {
+                return None;
+            }
             // The name becomes the last field of the root.
             cells.out.pop();
             cells.begin_field(0)?;

@@ -274,9 +274,12 @@ impl Step {
     fn node(&self) -> Node {
         let mut node = Node::default();
         match self {
-            Self::Fail(_) => {}
             Self::Copy { change, .. } | Self::Enum { change, .. } => node.change = *change,
-            Self::IntegerToFloat | Self::IntegerToDouble | Self::FloatToDouble | Self::Rescale { .. } => {
+            Self::IntegerToFloat
+            | Self::IntegerToDouble
+            | Self::FloatToDouble
+            | Self::Rescale { .. }
+            | Self::Fail(_) => {
                 node.change = Change::Value;
             }
             Self::Array(step) | Self::Map(step) => node.links.push(Link::items(None, *step)),

@@ -101,7 +101,7 @@ impl ColumnType {
 
     /// Whether this is a struct that begins with [`TYPE_MEMBER`].
     pub(crate) fn names_types(&self) -> bool {
-        matches!(self, Self::Struct(fields) if matches!(fields.first(), Some((name, Self::Text)) if name == TYPE_MEMBER))
+        matches!(self, Self::Struct(fields) if fields.first().is_some_and(|(name, _)| name == TYPE_MEMBER))
     }
 
     /// Checks a type that the user has written.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::decode::changes::{Change, Changes, Link, Node};
 use crate::decode::protobuf::columns::name_of;
-use crate::decode::protobuf::types::{Field, Kind, MessageType, Shape, Types};
+use crate::decode::protobuf::types::{Field, Form, Kind, MessageType, Shape, Types};
 
 struct Comparison<'a> {
     writer: &'a Types,
@@ -17,8 +17,10 @@ struct Comparison<'a> {
 impl Types {
     /// Returns how `reader` shows a message otherwise than these types do.
     pub(in crate::decode) fn changes(&self, reader: &Self, message: &str) -> Changes {
-        let pairs = Vec::from_iter(self.index_of(message).zip(reader.index_of(message)));
-        let mut comparison = Comparison { writer: self, reader, pairs, nodes: BTreeMap::new() };
+        let Some(roots) = self.index_of(message).zip(reader.index_of(message)) else {
+            return Changes(vec![Node { change: Change::Value, ..Node::default() }]);
+        };
+        let mut comparison = Comparison { writer: self, reader, pairs: vec![roots], nodes: BTreeMap::new() };
         let mut nodes = Vec::new();
         while let Some((old, new)) = comparison.pairs.get(nodes.len()).copied() {
             nodes.push(comparison.node(&self.messages[old], &reader.messages[new]));
@@ -31,6 +33,14 @@ impl Comparison<'_> {
     fn node(&mut self, written: &MessageType, wanted: &MessageType) -> Node {
         let change = if written.form == wanted.form { Change::Nothing } else { Change::Value };
         let mut node = Node { change, ..Node::default() };
+        if written.form == Form::Any {
+            // It may hold any message of the schema.
+            for message in self.writer.pool.all_messages() {
+                let name = message.full_name();
+                let pair = self.writer.index_of(name).zip(self.reader.index_of(name));
+                node.links.extend(pair.map(|pair| Link::items(None, self.node_of(pair))));
+            }
+        }
         let mut old_fields = BTreeMap::from_iter(
             written.fields.iter().chain(&written.extensions).map(|field| (field.number, field)),
         );
@@ -68,16 +78,20 @@ impl Comparison<'_> {
             && (old.oneof.is_some() || new.oneof.is_none())
     }
 
+    fn node_of(&mut self, pair: (usize, usize)) -> usize {
+        *self.nodes.entry(pair).or_insert_with(|| {
+            self.pairs.push(pair);
+            self.pairs.len() - 1
+        })
+    }
+
     fn link(&mut self, old: &Field, new: &Field) -> Option<Link> {
         let (Kind::Message(from) | Kind::Group(from), Kind::Message(to) | Kind::Group(to)) =
             (old.kind, new.kind)
         else {
             return None;
         };
-        let node = *self.nodes.entry((from, to)).or_insert_with(|| {
-            self.pairs.push((from, to));
-            self.pairs.len() - 1
-        });
+        let node = self.node_of((from, to));
         let name = name_of(new).ok();
         Some(if matches!(new.shape, Shape::List | Shape::Map) {
             Link::items(name, node)
