@@ -26,6 +26,7 @@ mod gaps;
 mod habits;
 mod harness;
 mod inspect;
+mod manual;
 mod metadata;
 mod mount;
 mod questions;

@@ -1,0 +1,1 @@
+//! The manual and the help texts: their examples run, their links lead somewhere, and searches find the right page.
