@@ -3,12 +3,14 @@
 mod backup;
 mod cache;
 mod choice;
+mod dump;
 mod examples;
 mod grep;
 mod groups;
 mod head;
 pub(super) mod overview;
 mod replicas;
+mod sections;
 mod shared;
 mod splits;
 mod topics;
@@ -27,9 +29,11 @@ use crate::cli::report::ReportArgs;
 pub use backup::{BackupArgs, RestoreArgs};
 pub use cache::CacheArgs;
 pub(crate) use choice::{ChoiceArgs, PrintArgs, RangeArgs};
+pub use dump::{DecoderArgs, DumpArgs};
 use examples::{
-    CAT_EXAMPLES, CHECK_EXAMPLES, DUMP_ABOUT, DUMP_EXAMPLES, EXAMPLES, FSTAB_EXAMPLE, MANIFEST_EXAMPLES,
-    RECOVER_EXAMPLES, SALVAGE_EXAMPLES, TAIL_EXAMPLES, VERIFY_HELP, mount_examples,
+    CAT_EXAMPLES, CHECK_EXAMPLES, COMPLETIONS_EXAMPLES, CONFIG_EXAMPLES, DEMO_EXAMPLES, DUMP_ABOUT, EXAMPLES,
+    INDEX_EXAMPLES, LS_EXAMPLES, MAN_EXAMPLES, MANIFEST_EXAMPLES, RECOVER_EXAMPLES, SALVAGE_EXAMPLES,
+    TAIL_EXAMPLES, UMOUNT_EXAMPLES, VERIFY_EXAMPLES, mount_help, mount_helper_help,
 };
 pub use grep::GrepArgs;
 pub(crate) use grep::RecordPart;
@@ -37,6 +41,8 @@ pub use groups::GroupsArgs;
 pub(crate) use groups::ResetArgs;
 pub use head::HeadArgs;
 pub use replicas::{DiffArgs, ReindexArgs, TRUNCATE_ABOUT, TruncateArgs};
+use sections::{CONNECTING, OPENING, PATHS, PRINTING, SOURCE, STOPPED_SOURCE, Sources, below_flags};
+use shared::CONFIGURATION;
 pub use shared::{OptionArgs, ReportFormat};
 pub(crate) use splits::ProgramArgs;
 pub use splits::SplitsArgs;
@@ -64,7 +70,7 @@ pub struct TopicFs {
 pub enum Command {
     /// Show a live cluster, a data directory or an archive as files in a directory
     Mount(MountArgs),
-    /// End a mount, also one whose process has died
+    /// Unmount a directory, even if the process of its mount has died
     #[command(alias = "unmount")]
     Umount(UmountArgs),
     /// Mount sample data to try out commands
@@ -81,41 +87,41 @@ pub enum Command {
     Tail(TailArgs),
     /// Search the keys, values and headers of all topics
     Grep(Box<GrepArgs>),
-    /// Divide topics into pieces that `cat --split` reads side by side
+    /// Divide topics into splits that `cat --split` reads in parallel
     Splits(SplitsArgs),
-    /// Show how far consumer groups are behind, and move their offsets
+    /// Show the lag of consumer groups, and reset their offsets
     Groups(GroupsArgs),
-    /// Measure all partitions now, so that mounts know the sizes of large files at once
+    /// Read all partitions once, so that mounts show the exact sizes of large files
     Index(IndexArgs),
-    /// Print checksum, size, time and content of every file in a source
+    /// List every file in a source with its checksum, size, time and a summary
     Manifest(ManifestArgs),
-    /// Copy all readable batches from a damaged source into clean data directories
+    /// Copy all valid batches from a corrupt source into new data directories
     Salvage(SalvageArgs),
-    /// Append lines from standard input to a topic or a partition
+    /// Produce records: append lines from standard input to a topic or a partition
     Append(AppendArgs),
     /// Copy the records of a topic to a cluster or a directory
     Copy(CopyArgs),
-    /// Save a snapshot of topics, groups and schemas in a directory or a bucket
+    /// Back up topics, consumer groups and schemas to a directory or a bucket
     Backup(BackupArgs),
-    /// Bring topics and their groups from a backup or any other source into a cluster
+    /// Restore topics and consumer groups from a backup or another source to a cluster
     Restore(RestoreArgs),
-    /// Repair logs after a crash; what is cut off is kept
+    /// Repair logs after a crash or an unclean shutdown, and keep the truncated records
     Recover(RecoverArgs),
-    /// Delete or compact old records by the policies of their topics, or explain why not
+    /// Apply retention and compaction to a data directory, or explain why records stay
     Clean(upkeep::CleanArgs),
     /// Rebuild indexes, producer snapshots and leader epochs from the logs
     Reindex(ReindexArgs),
-    /// Compare two copies of partitions, and show what a follower would cut off
+    /// Compare two replicas or copies of partitions, and show where they diverge
     Diff(DiffArgs),
-    /// Cut off the end of a partition, as a follower does
+    /// Truncate a partition at an offset, as a follower does
     #[command(long_about = TRUNCATE_ABOUT)]
     Truncate(TruncateArgs),
     /// Print segments, indexes, snapshots and checkpoints as kafka-dump-log does
     #[command(long_about = DUMP_ABOUT)]
     Dump(DumpArgs),
-    /// Check every batch, index, snapshot and checkpoint
+    /// Check every batch, index, snapshot and checkpoint for corruption
     Verify(VerifyArgs),
-    /// Show or delete the records and measurements that topicfs keeps on this machine
+    /// Show or clear the records and file sizes that topicfs caches on this machine
     Cache(CacheArgs),
     /// Check a configuration file
     Config(ConfigArgs),
@@ -127,36 +133,38 @@ pub enum Command {
 
 /// `topicfs mount`
 #[derive(Debug, Args)]
-#[command(after_help = mount_examples())]
+#[command(after_help = mount_help())]
 pub struct MountArgs {
-    /// A live cluster: kafka://HOST:PORT, a client.properties or a kcat.conf. Or a data directory, several separated by commas, a server.properties, a partition directory, a segment file, a tar file or s3://BUCKET/PREFIX. @NAME is a source in ~/.config/topicfs/config.yaml, and @ the default
+    /// The source to read.
+    #[arg(help = SOURCE)]
     pub source: String,
     /// Where to mount: an empty directory
     pub mountpoint: PathBuf,
     /// The arguments `-o` and `--config`.
     #[command(flatten)]
     pub options: OptionArgs,
-    /// Allow writing: lines written to `append` files become records. The broker must be stopped, unless SOURCE is a live cluster
+    /// Allow writing: lines that you write to `append` files become records. The broker must be stopped, unless SOURCE is a live cluster
     #[arg(long)]
     pub rw: bool,
     /// Stay in the foreground and print messages on standard error
     #[arg(long, short = 'f')]
     pub foreground: bool,
-    /// Write messages to this file. By default they go to syslog, or without it to ~/.local/state/topicfs/mount.log
+    /// Write messages to this file. By default they go to syslog. Without syslog they go to ~/.local/state/topicfs/mount.log, or for root to /var/log/topicfs/mount.log
     #[arg(long, value_name = "FILE")]
     pub log_file: Option<PathBuf>,
 }
 
 /// `topicfs recover`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = RECOVER_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes", "max_decoded_bytes"], RECOVER_EXAMPLES))]
 pub struct RecoverArgs {
-    /// A data directory, several separated by commas, or a server.properties. The broker must be stopped
+    /// The data directories to change.
+    #[arg(help = STOPPED_SOURCE)]
     pub source: String,
     /// Print what would be done, and change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Where to keep what is cut off, if that is more than an incomplete last batch: a new or empty directory
+    /// A new or empty directory that keeps the truncated bytes. It is required if they are more than an incomplete last batch
     #[arg(long, value_name = "DIR")]
     pub quarantine: Option<PathBuf>,
     /// The flag `--json`.
@@ -169,11 +177,11 @@ pub struct RecoverArgs {
 
 /// `topicfs umount`
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  topicfs umount /mnt/k\n  topicfs umount --lazy /mnt/k")]
+#[command(after_help = UMOUNT_EXAMPLES)]
 pub struct UmountArgs {
-    /// The directory where it is mounted
+    /// The directory on which the source is mounted
     pub mountpoint: PathBuf,
-    /// Hide the mount at once, and end it when nobody uses it any more
+    /// Detach the mount at once, and end it when no program uses it any more
     #[arg(long, short = 'l')]
     pub lazy: bool,
 }
@@ -181,10 +189,10 @@ pub struct UmountArgs {
 /// `topicfs demo`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The sample data lies in a new directory below TMPDIR, and is removed when the command ends."
+    after_help = DEMO_EXAMPLES
 )]
 pub struct DemoArgs {
-    /// Run some example commands, then end
+    /// Run some example commands, then exit
     #[arg(long)]
     pub tour: bool,
 }
@@ -193,14 +201,14 @@ pub struct DemoArgs {
 #[derive(Debug, Args)]
 #[command(
     disable_help_flag = true,
-    after_help = "Examples:\n  topicfs ls data\n  topicfs ls -lh data orders/0 'orders/*/tail'"
+    after_help = below_flags(Sources::All, CONNECTING, LS_EXAMPLES)
 )]
 pub struct LsArgs {
-    /// As for `mount`
+    /// The source to read.
     // `topicfs ls -h` without a source asks for help.
-    #[arg(required_unless_present = "human_readable")]
+    #[arg(help = SOURCE, required_unless_present = "human_readable")]
     pub source: Option<String>,
-    /// Paths as in a mount, also patterns such as 'orders/*'; the root by default
+    /// Topics, partitions such as orders/0, files such as orders/0/log, or patterns such as 'orders/*'; by default the top directory, which has the topics
     pub paths: Vec<String>,
     /// Show modes, sizes and times
     #[arg(long, short = 'l')]
@@ -208,7 +216,7 @@ pub struct LsArgs {
     /// Show names that begin with a dot
     #[arg(long, short = 'a')]
     pub all: bool,
-    /// The same without `.` and `..`
+    /// Like -a, but without `.` and `..`
     #[arg(long, short = 'A')]
     pub almost_all: bool,
     /// With -l, print sizes like 1.2K and 34M
@@ -239,14 +247,15 @@ pub struct LsArgs {
 
 /// `topicfs cat`
 #[derive(Debug, Args)]
-#[command(after_help = CAT_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, PRINTING, CAT_EXAMPLES))]
 pub struct CatArgs {
-    /// As for `mount`
+    /// The source to read.
+    #[arg(help = SOURCE)]
     pub source: String,
-    /// Topics, partitions, or paths as in a mount; also patterns such as 'orders/*/log'
-    #[arg(required_unless_present = "split")]
+    /// What to print.
+    #[arg(help = PATHS, required_unless_present = "split")]
     pub paths: Vec<String>,
-    /// Print only the number of the records
+    /// Print only the number of records
     #[arg(long, conflicts_with_all = ["format", "json", "pretty", "bookmark"])]
     pub(crate) count: bool,
     /// The flags that choose and show records.
@@ -261,16 +270,16 @@ pub struct CatArgs {
 
 /// `topicfs tail`
 #[derive(Debug, Args)]
-#[command(after_help = TAIL_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, PRINTING, TAIL_EXAMPLES))]
 pub struct TailArgs {
-    /// As for `mount`
+    /// The source to read.
     // In `tail -5 SOURCE PATH`, the number is parsed as the source. The command sorts that out.
-    #[arg(value_name = "SOURCE", allow_negative_numbers = true)]
+    #[arg(help = SOURCE, value_name = "SOURCE", allow_negative_numbers = true)]
     pub source: String,
-    /// Topics, partitions, or paths as in a mount; also patterns such as 'orders/*/log'
-    #[arg(required = true, allow_negative_numbers = true)]
+    /// What to print.
+    #[arg(help = PATHS, required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
-    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that choose records, it counts records. After --from or --bookmark, the default is all
+    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that select records, N counts records. With --from or --bookmark, the default is all
     #[arg(short = 'n', long, value_name = "[+]N", default_value = "10", allow_negative_numbers = true)]
     #[arg(default_value_ifs = [("from", ArgPredicate::IsPresent, "+1"), ("bookmark", ArgPredicate::IsPresent, "+1")])]
     pub lines: Lines,
@@ -311,12 +320,13 @@ impl std::str::FromStr for Lines {
 /// `topicfs index`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  topicfs index /var/lib/kafka/data\n  topicfs index -o formats_listed=jsonl data\n  topicfs index --by-key data"
+    after_help = below_flags(Sources::All, &["formats_listed", "cache_dir", "cache_limit"], INDEX_EXAMPLES)
 )]
 pub struct IndexArgs {
-    /// As for `mount`
+    /// The source to read.
+    #[arg(help = SOURCE)]
     pub source: String,
-    /// Also build the indexes that by-key/ needs
+    /// Also build the indexes for look-ups by key in by-key/
     #[arg(long)]
     pub by_key: bool,
     /// The arguments `-o` and `--config`.
@@ -326,9 +336,9 @@ pub struct IndexArgs {
 
 /// `topicfs manifest`
 #[derive(Debug, Args)]
-#[command(after_help = MANIFEST_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Files, OPENING, MANIFEST_EXAMPLES))]
 pub struct ManifestArgs {
-    /// As for `mount`, or any other directory or file
+    /// Data directories, archives or backups; see "Sources" below. Any other directory or file works too
     #[arg(required = true, value_name = "SOURCE")]
     pub sources: Vec<String>,
     /// How each file is printed
@@ -361,11 +371,11 @@ pub enum ManifestFormat {
 
 /// `topicfs salvage`
 #[derive(Debug, Args)]
-#[command(after_help = SALVAGE_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Files, &[], SALVAGE_EXAMPLES))]
 pub struct SalvageArgs {
-    /// As for `mount`; nothing in it is changed
+    /// Data directories, an archive or a backup; see "Sources" below. The source is only read
     pub source: String,
-    /// Which partitions, also patterns; by default all that are in use
+    /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all but leftovers, such as stray partitions
     #[arg(value_name = "TOPIC[/PARTITION]")]
     pub partitions: Vec<String>,
     /// Where to write: a new or empty directory outside the source
@@ -374,13 +384,13 @@ pub struct SalvageArgs {
     /// Write nothing; print what would be copied and what would be left out
     #[arg(long)]
     pub dry_run: bool,
-    /// Give all batches leader epoch 0: needed if the topic was deleted and created again
+    /// Give all batches leader epoch 0. This is needed if the topic was deleted and recreated
     #[arg(long)]
     pub reset_epochs: bool,
     /// Write logs for another cluster: only committed records, at their offsets, without their old producers and epochs
     #[arg(long)]
     pub flatten: bool,
-    /// With --flatten, for dead brokers' disks: leave out what `restore --cut` does
+    /// With --flatten, for the disks of dead brokers: leave out the transactions that they have only in part, and all that depends on them
     #[arg(long, requires = "flatten")]
     pub cut: bool,
     /// How the report is printed
@@ -389,19 +399,19 @@ pub struct SalvageArgs {
     /// Print the report as JSON, like --format json
     #[arg(long, conflicts_with = "format")]
     pub json: bool,
-    /// Options as after `mount -o`, such as follow_symlinks, max_batch_bytes, s3.endpoint and tiered_key
-    #[arg(long = "option", value_name = "OPT,..")]
+    /// Options, separated by commas, such as follow_symlinks, max_batch_bytes=1GiB, s3.endpoint=URL or tiered_key=FILE. docs/commands.md lists all of them
+    #[arg(long = "option", value_name = "OPT,..", help_heading = CONFIGURATION)]
     pub options: Vec<String>,
-    /// A YAML file with the same options
-    #[arg(long, value_name = "FILE")]
+    /// A YAML file with the same options; --option overrides it
+    #[arg(long, value_name = "FILE", help_heading = CONFIGURATION)]
     pub config: Option<PathBuf>,
 }
 
 /// `topicfs verify`
 #[derive(Debug, Args)]
-#[command(after_help = VERIFY_HELP)]
+#[command(after_help = below_flags(Sources::All, OPENING, VERIFY_EXAMPLES))]
 pub struct VerifyArgs {
-    /// As for `mount`, or one file: an index, a snapshot, a checkpoint
+    /// Live clusters, data directories, archives or backups; see "Sources" below. A single index, snapshot or checkpoint file works too
     #[arg(required = true)]
     pub sources: Vec<String>,
     /// How problems are printed, one per line
@@ -418,74 +428,9 @@ pub struct VerifyArgs {
     pub options: OptionArgs,
 }
 
-/// `topicfs dump`
-#[derive(Debug, Args)]
-#[command(after_help = DUMP_EXAMPLES)]
-#[group(id = "dumped", multiple = true, required = true)]
-pub struct DumpArgs {
-    /// Files of a data directory, of a tar file (FILE.tar/PATH) or of a bucket (s3://BUCKET/KEY)
-    #[arg(value_name = "FILE", group = "dumped")]
-    pub paths: Vec<PathBuf>,
-    /// More files, separated by commas
-    #[arg(long, value_name = "FILE,..", value_delimiter = ',', group = "dumped")]
-    pub files: Vec<PathBuf>,
-    /// Print keys and values too; implied by a decoder class
-    #[arg(long)]
-    pub print_data_log: bool,
-    /// Print a line for each record; implied by --print-data-log
-    #[arg(long)]
-    pub deep_iteration: bool,
-    /// Print only the keys and values of records
-    #[arg(long)]
-    pub skip_record_metadata: bool,
-    /// Read at most this much of each log
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(i32).range(0..))]
-    pub max_bytes: Option<i32>,
-    /// Accepted and ignored: batches of any size are read
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(i32).range(0..))]
-    pub max_message_size: Option<i32>,
-    /// Compare indexes with their log instead of printing them
-    #[arg(long)]
-    pub verify_index_only: bool,
-    /// Check only what makes a broker rebuild an index
-    #[arg(long)]
-    pub index_sanity_check: bool,
-    /// How keys are printed
-    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
-    pub key_decoder_class: Option<String>,
-    /// How values are printed
-    #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "StringDecoder")]
-    pub value_decoder_class: Option<String>,
-    /// The decoder for an internal topic.
-    #[command(flatten)]
-    pub decoders: DecoderArgs,
-    /// The options for reaching a bucket.
-    #[command(flatten)]
-    pub options: OptionArgs,
-}
-
-/// The decoders for internal topics, which kafka-dump-log has too.
-#[derive(Debug, Args)]
-pub struct DecoderArgs {
-    /// Decode records of __consumer_offsets: committed offsets and groups
-    #[arg(long)]
-    pub offsets_decoder: bool,
-    /// Decode records of __transaction_state
-    #[arg(long)]
-    pub transaction_log_decoder: bool,
-    /// Decode records of __cluster_metadata
-    #[arg(long)]
-    pub cluster_metadata_decoder: bool,
-    /// Decode records of __remote_log_metadata: segments in tiered storage
-    #[arg(long)]
-    pub remote_log_metadata_decoder: bool,
-    /// Decode records of __share_group_state
-    #[arg(long)]
-    pub share_group_state_decoder: bool,
-}
-
 /// `topicfs config`
 #[derive(Debug, Args)]
+#[command(after_help = CONFIG_EXAMPLES)]
 pub struct ConfigArgs {
     /// The subcommand of `config`.
     #[command(subcommand)]
@@ -501,43 +446,44 @@ pub enum ConfigCommand {
 
 /// `topicfs config check`
 #[derive(Debug, Args)]
-#[command(after_help = CHECK_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, &[], CHECK_EXAMPLES))]
 pub struct CheckArgs {
-    /// The file
+    /// A YAML file of options, as --config takes it
     pub file: PathBuf,
-    /// As for `mount`: print which of its topics the patterns of `topics:` match
+    /// Also print which topics of this source the patterns under `topics:` match; see "Sources" below
     pub source: Option<String>,
 }
 
 /// `topicfs completions`
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  topicfs completions bash > ~/.local/share/bash-completion/completions/topicfs\n  topicfs completions fish > ~/.config/fish/completions/topicfs.fish\n  source <(topicfs completions zsh)     in ~/.zshrc, after compinit\n\nIn these three shells, Tab also completes named sources, topics, files, groups and options."
+    after_help = COMPLETIONS_EXAMPLES
 )]
 pub struct CompletionsArgs {
-    /// Which shell
+    /// The shell that will run the script
     #[arg(value_enum)]
     pub shell: clap_complete::Shell,
 }
 
 /// `topicfs man`
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  topicfs man | man -l -\n  topicfs man --out /usr/local/share/man/man1")]
+#[command(after_help = MAN_EXAMPLES)]
 pub struct ManArgs {
     /// Write one page per command into this directory
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
 }
 
-/// Mount a live cluster, a data directory or an archive, as mount(8) asks for it
+/// Mount a live cluster, a data directory or an archive, when called by mount(8)
 #[derive(Debug, Parser)]
-#[command(name = "mount.topicfs", version, after_help = FSTAB_EXAMPLE)]
+#[command(name = "mount.topicfs", version, max_term_width = 100, after_help = mount_helper_help())]
 pub struct HelperArgs {
-    /// As for `topicfs mount`
+    /// The source to read.
+    #[arg(help = SOURCE)]
     pub source: String,
     /// Where to mount
     pub mountpoint: PathBuf,
-    /// Options, separated by commas; `topicfs mount --help` lists them
+    /// Options, separated by commas; see "Options for -o" below
     #[arg(short = 'o', value_name = "OPT,..")]
     pub options: Vec<String>,
     /// Ignore unknown options

@@ -72,26 +72,30 @@ macro_rules! optional {
 pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("isolation", "which records of transactions are shown", choice!(Isolation, isolation)),
     key("up_to", "where a partition ends", choice!(UpTo, up_to)),
-    key("from", "where it starts; first-segment shows deleted records too", choice!(From, from)),
-    key("on_damage", "go on behind damaged or lost records, or fail there", choice!(OnDamage, on_damage)),
+    key("from", "where a partition starts; first-segment shows deleted records too", choice!(From, from)),
+    key("on_damage", "skip corrupt or lost records, or fail at them", choice!(OnDamage, on_damage)),
     key("by_time", "exact reads the rest of a cluster's log for late records", choice!(ByTime, by_time)),
-    key("tail_records", "records in `tail`", of_topic!(Count, tail_records)),
+    key("tail_records", "the number of records in the file `tail`", of_topic!(Count, tail_records)),
     key(
         "formats_listed",
         "formats that `ls` shows; the others work by name",
         of_topic!(Formats, formats_listed),
     ),
     key("listing", "full lists directories of records too", choice!(Listing, listing)),
-    key("key", "how keys are written; json: inline in .jsonl, as key_json", choice!(Encoding, key)),
-    key("value", "how values are written; json: inline in .jsonl, as value_json", choice!(Encoding, value)),
+    key("key", "how keys are shown and appended; json: as key_json in .jsonl", choice!(Encoding, key)),
+    key(
+        "value",
+        "how values are shown and appended; json: as value_json in .jsonl",
+        choice!(Encoding, value),
+    ),
     key(
         "key_schema",
-        "of new and bare keys: latest, subject:NAME, an id, a file, a type",
+        "the schema of new keys, and of stored keys without a schema id",
         Kind::Texts(schemas::OF_KEYS),
     ),
     key(
         "value_schema",
-        "the schema of new and bare values, like key_schema",
+        "the same for values: latest, subject:NAME, an id, a file or a type",
         Kind::Texts(schemas::OF_VALUES),
     ),
     key(
@@ -105,10 +109,10 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         "decode Debezium's types, windowed keys and dead-letter headers",
         of_topic!(Flag, readable),
     ),
-    key("timezone", "of by-time/, --from, .json and .csv; local: your own", of_topic!(Zone, timezone)),
+    key("timezone", "for by-time/, --from, .json and .csv; local: this machine's", of_topic!(Zone, timezone)),
     key(
         "csv_formulas_as_text",
-        "in .csv: a ' before values that a spreadsheet would run",
+        "in .csv, put ' before values that a spreadsheet would run",
         of_topic!(Flag, csv_formulas_as_text),
     ),
     key("by_key.listed", "`ls by-key` lists the keys that have a value", of_topic!(Flag, by_key_listed)),
@@ -117,15 +121,19 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         "how appended batches are compressed",
         choice!(CompressionType, compression_type),
     ),
-    key("compression.gzip.level", "1 to 9, or -1 for its own", in_range!(-1..=9, gzip_level)),
+    key("compression.gzip.level", "1 to 9, or -1 for gzip's default", in_range!(-1..=9, gzip_level)),
     key("compression.zstd.level", "-131072 to 22", in_range!(-131_072..=22, zstd_level)),
     key("max.message.bytes", "largest batch that is appended", of_topic!(Size, max_message_bytes)),
-    key("message.timestamp.type", "which time appended records have", choice!(TimestampType, timestamp_type)),
-    key("segment.bytes", "how large a segment gets", of_topic!(Size, segment_bytes)),
-    key("segment.ms", "how old a segment gets, in milliseconds", of_topic!(Milliseconds, segment_ms)),
+    key(
+        "message.timestamp.type",
+        "which timestamp appended records get",
+        choice!(TimestampType, timestamp_type),
+    ),
+    key("segment.bytes", "size at which a segment is rolled", of_topic!(Size, segment_bytes)),
+    key("segment.ms", "age at which a segment is rolled", of_topic!(Milliseconds, segment_ms)),
     key(
         "segment.jitter.ms",
-        "up to how much earlier a new one begins",
+        "up to how much earlier a segment is rolled",
         of_topic!(Milliseconds, segment_jitter_ms),
     ),
     key("segment.index.bytes", "how large a segment's indexes get", of_topic!(Size, segment_index_bytes)),
@@ -141,10 +149,10 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         "append to a partition with an open transaction",
         of_topic!(Flag, append_to_open_transactions),
     ),
-    key("partitioner", "where TOPIC/append puts a key", choice!(Partitioner, partitioner)),
+    key("partitioner", "which partition a key goes to", choice!(Partitioner, partitioner)),
     key(
         "partitions",
-        "how many a topic has, if a directory may hold only some",
+        "a topic's partition count, if a directory may hold only some",
         in_range!(0..=100_000, partitions),
     ),
     key(
@@ -183,7 +191,11 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
         "age at which records may be compacted",
         of_topic!(Milliseconds, min_compaction_lag_ms),
     ),
-    key("max.compaction.lag.ms", "age at which they must be", of_topic!(Milliseconds, max_compaction_lag_ms)),
+    key(
+        "max.compaction.lag.ms",
+        "age at which records must be compacted",
+        of_topic!(Milliseconds, max_compaction_lag_ms),
+    ),
     key(
         "min.cleanable.dirty.ratio",
         "share of new records at which a log is compacted",
@@ -206,28 +218,28 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "cache",
-        "whether fetched records and measurements outlive the process",
+        "whether fetched records and file sizes are cached on disk",
         Kind::Choice(
             Cache::NAMES,
             |config| Some(config.options.cache.name()),
             |config, name| Cache::from_name(name).map(|choice| config.options.cache = choice),
         ),
     ),
-    key("cache_age", "how long fetched records stay unused in cache_dir", of_mount!(Time, options.cache_age)),
+    key("cache_age", "how long unused records stay in the cache", of_mount!(Time, options.cache_age)),
     key(
         "omit_config",
-        "a topic's setting that copy and restore leave out; may be repeated",
+        "a topic config that copy and restore leave out; may be repeated",
         Kind::Texts(client::OMIT_CONFIG),
     ),
+    key("cache_dir", "the directory of the cache", optional!(Directory, options.cache_dir)),
     key(
-        "cache_dir",
-        "where fetched records and measurements are kept",
-        optional!(Directory, options.cache_dir),
+        "cache_limit",
+        "cache space for sizes, key indexes and schemas, not records",
+        of_mount!(Size, options.cache_limit),
     ),
-    key("cache_limit", "how large cache_dir may grow", of_mount!(Size, options.cache_limit)),
     key(
         "unpack_limit",
-        "room in cache_dir for fetched and unpacked segments",
+        "cache space for fetched and unpacked records",
         of_mount!(Size, options.unpack_limit),
     ),
     key(
@@ -256,17 +268,17 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "max_read_rate",
-        "bytes a second that background work may read",
+        "bytes per second that background work may read",
         optional!(Rate, options.max_read_rate),
     ),
     key(
         "log.retention.check.interval.ms",
-        "how often old segments are looked for",
+        "how often retention is checked",
         of_mount!(Milliseconds, options.retention_check_interval_ms),
     ),
     key(
         "log.cleaner.backoff.ms",
-        "how often logs to compact are looked for",
+        "how often compaction is checked",
         of_mount!(Milliseconds, options.cleaner_backoff_ms),
     ),
     key(
@@ -278,21 +290,21 @@ pub(super) const KEYS: &[Key<Config>] = &[
     key("allow_delete", "`rmdir` deletes topics", of_mount!(Flag, options.allow_delete)),
     key(
         "allow_cluster_topics",
-        "`mkdir` and `rmdir` work in a cluster's directory too",
+        "`mkdir` and `rmdir` also work in a data directory of a cluster",
         of_mount!(Flag, options.allow_cluster_topics),
     ),
     key(
         "allow_create",
-        "the same option; in a live cluster `mkdir` creates topics",
+        "the same option; `mkdir` creates topics in a live cluster",
         of_mount!(Flag, options.allow_cluster_topics),
     ),
     key(
         "cluster_timeout",
-        "how long to wait for a cluster or bucket; else request.timeout.ms or 30s",
+        "how long to wait for a cluster or bucket (request.timeout.ms, or 30s)",
         optional!(TimeLimit, options.cluster_timeout),
     ),
-    key("client_config", "a client's file; the same as --command-config", Kind::Texts(client::FILE)),
-    key("client_property", "one key of a client's file; the same as -X", Kind::Texts(client::PROPERTY)),
+    key("client_config", "a client configuration; the same as --command-config", Kind::Texts(client::FILE)),
+    key("client_property", "one client property; the same as -X", Kind::Texts(client::PROPERTY)),
     key(
         "token_command",
         "a shell command that prints a token for OAUTHBEARER",
@@ -300,29 +312,29 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "connect_to",
-        "reach a broker at another HOST:PORT; can be repeated",
+        "connect to another address than the advertised one; may be repeated",
         Kind::Texts(client::CONNECT_TO),
     ),
-    key("proxy", "reach the source through a SOCKS proxy", Kind::Texts(client::PROXY)),
-    key("ssh", "reach the source through this host, with your own ssh", Kind::Texts(client::SSH)),
+    key("proxy", "connect through a SOCKS proxy", Kind::Texts(client::PROXY)),
+    key("ssh", "connect through an ssh tunnel to this host", Kind::Texts(client::SSH)),
     key(
         "s3.endpoint",
-        "the server of s3://, if it isn't AWS; else AWS_ENDPOINT_URL",
+        "an S3 server other than AWS, such as MinIO (AWS_ENDPOINT_URL)",
         Kind::Texts(archives::ENDPOINT),
     ),
     key(
         "s3.region",
-        "the bucket's region; else AWS_REGION, or the server is asked",
+        "the bucket's region (AWS_REGION, or what the server reports)",
         Kind::Texts(archives::REGION),
     ),
     key(
         "s3.profile",
-        "the AWS profile with the credentials; else AWS's usual places",
+        "the AWS profile with the credentials (AWS's usual places)",
         Kind::Texts(archives::PROFILE),
     ),
     key(
         "s3.requester_pays",
-        "accept the bill for a bucket whose requesters pay",
+        "accept the charges of a Requester Pays bucket",
         of_mount!(Flag, options.archives.s3.requester_pays),
     ),
     key(
@@ -332,7 +344,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "s3.addressing_style",
-        "the bucket's name is in a URL's path, or in its host",
+        "whether the bucket's name is in the URL's path or host",
         Kind::Choice(
             Addressing::NAMES,
             |config| Some(config.options.archives.s3.addressing.name()),
@@ -348,22 +360,34 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "tiered_key",
-        "a private key for Aiven's encrypted segments; can be repeated",
+        "a private key for Aiven's encrypted segments; may be repeated",
         Kind::Texts(archives::TIERED_KEY),
     ),
-    key("as_of", "show a backup as its last run before this time has saved it", Kind::Texts(archives::AS_OF)),
+    key(
+        "as_of",
+        "read a backup at a point in time: its last run before this time",
+        Kind::Texts(archives::AS_OF),
+    ),
     key(
         "nocut",
-        "show a backup without its cut, so transactions may be torn",
+        "ignore a backup's consistent cut; transactions may be partial",
         of_mount!(Flag, options.archives.nocut),
     ),
     key(
         "schema_registry",
-        "a schema registry; else schema.registry.url of the client's file",
+        "the schema registry (schema.registry.url of the client configuration)",
         Kind::Texts(schemas::REGISTRY),
     ),
-    key("schemas", "a folder of .avsc, .proto and descriptor sets", Kind::Texts(schemas::FOLDER)),
-    key("schemas_topic", "the topic of a registry's schemas; empty for none", Kind::Texts(schemas::TOPIC)),
+    key(
+        "schemas",
+        "a directory of .avsc files, .proto files and descriptor sets",
+        Kind::Texts(schemas::FOLDER),
+    ),
+    key(
+        "schemas_topic",
+        "the topic in which a registry stores schemas; empty for none",
+        Kind::Texts(schemas::TOPIC),
+    ),
     key("noxattr", "no extended attributes, which makes `ls -l` faster", of_mount!(Flag, options.noxattr)),
     key(
         "allow_other",
@@ -446,7 +470,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "Reaching a cluster",
+        "Connection and authentication",
         &["client_config", "client_property", "token_command", "connect_to", "proxy", "ssh"],
     ),
     (

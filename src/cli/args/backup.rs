@@ -6,15 +6,16 @@ use std::time::Duration;
 use clap::Args;
 
 use super::examples::{BACKUP_EXAMPLES, RESTORE_EXAMPLES};
+use super::sections::{Sources, below_flags};
 use super::shared::OptionArgs;
 use crate::cli::report::ReportArgs;
 use crate::config::parse_duration;
 
 /// `topicfs backup`
 #[derive(Debug, Args)]
-#[command(after_help = BACKUP_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, &["schema_registry", "ssh", "s3.endpoint", "s3.profile"], BACKUP_EXAMPLES))]
 pub struct BackupArgs {
-    /// As for `mount`; nothing in it is changed. With --list or --prune: the backup
+    /// What to back up, usually a live cluster; see "Sources" below. It is only read. With --list or --prune, this is the backup
     pub(crate) source: String,
     /// A directory or s3://BUCKET/PREFIX: a new one, or an earlier backup of the same cluster
     #[arg(required_unless_present_any = ["list", "prune"])]
@@ -22,34 +23,34 @@ pub struct BackupArgs {
     /// The arguments `TOPIC` and `--exclude`.
     #[command(flatten)]
     pub(crate) selection: SelectionArgs,
-    /// Remove the runs that are older, such as 30d, and the files that only they need
+    /// Remove the runs that are older than this, such as 30d, and the files that only they need
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) keep: Option<Duration>,
-    /// With --keep: how long those files stay for their readers. A later run deletes them
+    /// With --keep: how long those files stay for programs that still read them. A later run deletes them
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "1d", requires = "keep")]
     pub(crate) grace: Duration,
     /// Stop keeping the last state of a topic that is deleted or left out; may be repeated
     #[arg(long, value_name = "NAME")]
     pub(crate) forget: Vec<String>,
-    /// Fetch all records again, as after `verify` has found a damaged file
+    /// Fetch all records again, for example after `verify` has found a corrupt file
     #[arg(long)]
     pub(crate) anew: bool,
-    /// Promise that runs never overlap, for a store that can't refuse a taken name. Two runs at once could destroy the backup
+    /// Promise that runs never overlap, for an object store without conditional writes (If-None-Match). Two runs at once could destroy the backup
     #[arg(long)]
     pub(crate) single_writer: bool,
     /// Ask the bucket for server-side encryption
     #[arg(long, value_name = "ALGORITHM", value_parser = ["AES256", "aws:kms", "aws:kms:dsse"])]
     pub(crate) sse: Option<String>,
-    /// With --sse aws:kms: the key
+    /// With --sse aws:kms: the id of the KMS key
     #[arg(long, value_name = "ID", requires = "sse")]
     pub(crate) sse_kms_key_id: Option<String>,
-    /// Show the runs of a backup
+    /// List the runs of a backup
     #[arg(long, conflicts_with_all = ["destination", "exclude", "keep", "forget", "anew", "sse"])]
     pub(crate) list: bool,
-    /// Show what --keep would remove from a backup. It takes no run, and needs neither the cluster nor free space
+    /// Show what --keep would remove from a backup. This adds no run, and needs neither the cluster nor free space
     #[arg(long, requires = "keep", conflicts_with_all = ["destination", "exclude", "forget", "anew", "list"])]
     pub(crate) prune: bool,
-    /// With --prune: perform the plan. Without this, nothing is changed
+    /// With --prune: carry out the plan. Without this, nothing is changed
     #[arg(long, requires = "prune", conflicts_with_all = ["destination", "list"])]
     pub(crate) execute: bool,
     /// Print a JSON object for each run, or one for the plan of --prune
@@ -62,11 +63,11 @@ pub struct BackupArgs {
 
 /// `topicfs restore`
 #[derive(Debug, Args)]
-#[command(after_help = RESTORE_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, &["as_of", "nocut", "omit_config", "schema_registry", "s3.endpoint", "s3.profile"], RESTORE_EXAMPLES))]
 pub struct RestoreArgs {
-    /// A backup, or any other source as for `mount`; -o as_of=TIME chooses a run
+    /// A backup or any other source; see "Sources" below. For a point-in-time restore, -o as_of=TIME selects a run
     pub(crate) source: String,
-    /// A live cluster
+    /// A live cluster: kafka://HOST:PORT, a client.properties, a kcat.conf or @NAME
     pub(crate) destination: String,
     /// The flag `--json`.
     #[command(flatten)]
@@ -74,37 +75,37 @@ pub struct RestoreArgs {
     /// The arguments `TOPIC` and `--exclude`.
     #[command(flatten)]
     pub(crate) selection: SelectionArgs,
-    /// Perform the plan. Without this, nothing is changed
+    /// Carry out the plan. Without this, nothing is changed
     #[arg(long)]
     pub(crate) execute: bool,
-    /// Go on where an earlier restore has ended
+    /// Continue where an earlier restore has stopped
     #[arg(long)]
     pub(crate) resume: bool,
     /// Give a topic another name; may be repeated
     #[arg(long, value_name = "OLD=NEW", value_parser = renaming)]
     pub(crate) rename: Vec<(String, String)>,
-    /// End each partition before its first record of this time: 2026-11-28T10:05, @1795391861
+    /// End each partition before its first record of this time or later: 2026-11-28T10:05, @1795391861
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) to: Option<String>,
-    /// The number of replicas of new topics; by default that of the source
+    /// The replication factor of new topics; by default that of the source
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub(crate) replicas: Option<i16>,
-    /// Leave the offsets of groups out
+    /// Don't restore the offsets of consumer groups
     #[arg(long)]
     pub(crate) no_groups: bool,
     /// Write the map from old to new offsets, as CSV
     #[arg(long, value_name = "FILE")]
     pub(crate) offsets_file: Option<PathBuf>,
-    /// End each partition at its old offset, by fillers that are deleted again. Needs the right DELETE
+    /// Make each partition end at its old offset, with filler records that are deleted again. This needs the DELETE permission on the topics
     #[arg(long)]
     pub(crate) keep_offsets: bool,
-    /// For dead brokers' disks: leave out the transactions that they have only in part, and all that depends on them
+    /// For the disks of dead brokers: leave out the transactions that they have only in part, and all that depends on them
     #[arg(long, conflicts_with_all = ["to", "interim"])]
     pub(crate) cut: bool,
-    /// End each partition before its first open transaction, so that --resume can go on from a later run
+    /// End each partition before its first open transaction, so that --resume can continue from a later run
     #[arg(long)]
     pub(crate) interim: bool,
-    /// Load no records, since `salvage --flatten` brings them: create the topics before, and set the groups afterwards
+    /// Load no records, because you move them with `salvage --flatten`. Create the topics before that move, and set the offsets of the groups after it
     #[arg(long, value_name = "STAGE", value_parser = ["topics", "groups"])]
     #[arg(conflicts_with_all = ["to", "interim", "keep_offsets", "offsets_file", "register_schemas"])]
     pub(crate) only: Option<String>,
@@ -114,7 +115,7 @@ pub struct RestoreArgs {
     /// Create the source's ACLs for the restored topics and groups
     #[arg(long)]
     pub(crate) acls: bool,
-    /// Go on although retention will delete restored records, in all topics or in this one; may be repeated
+    /// Continue although retention will delete restored records, in all topics or in this one; may be repeated
     #[arg(long, value_name = "TOPIC", num_args = 0..=1, require_equals = true, default_missing_value = "*")]
     pub(crate) allow_expired: Vec<String>,
     /// The arguments `-o` and `--config`, which apply to both sides.
@@ -125,7 +126,7 @@ pub struct RestoreArgs {
 /// The topics of a backup or a restore.
 #[derive(Debug, Args)]
 pub(crate) struct SelectionArgs {
-    /// Names, or patterns such as 'pay*'; by default all topics but Kafka's own
+    /// Topics, or patterns such as 'pay*'; by default all but Kafka's internal topics
     #[arg(value_name = "TOPIC")]
     pub(crate) topics: Vec<String>,
     /// Leave out the topics with this name or pattern; may be repeated

@@ -4,20 +4,22 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::sections::with_options;
+
 const EXAMPLES: &str = "\
 Examples:
   topicfs cache
   topicfs cache --clear
   topicfs cache -o cache_dir=/srv/cache --json
 
-Fetched records go by themselves when they were not used for a day (-o cache_age).
-With -o cache=off, a command or a mount leaves none.";
+Cached records are deleted when they have not been used for cache_age. With -o cache=off, a command or a mount leaves \
+nothing in the cache.";
 
 /// `topicfs cache`
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = with_options(&["cache_dir", "cache_age", "unpack_limit", "cache_limit"], EXAMPLES))]
 pub struct CacheArgs {
-    /// Delete all of it; running mounts fetch again what they need
+    /// Delete everything in the cache. Running mounts fetch again what they need
     #[arg(long, conflicts_with = "json")]
     pub(crate) clear: bool,
     /// Print JSON for scripts

@@ -10,13 +10,13 @@ const SHOWING: &str = "How they are shown";
 /// The flags that choose records without looking into them. `splits` has these too.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RangeArgs {
-    /// Begin at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest, or group-NAME for the commits of a group
+    /// Start at this offset or time: 4711, 2026-11-28T10:05, last-1h, @1795391861, latest, or group-NAME for the committed offsets of a consumer group
     #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) from: Option<String>,
-    /// End before this offset, time or group-NAME
+    /// Stop before this offset, time or group-NAME
     #[arg(long, value_name = "OFFSET|TIME", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) to: Option<String>,
-    /// No records of aborted or open transactions
+    /// Leave out the records of aborted and open transactions (read_committed)
     #[arg(long, help_heading = CHOOSING)]
     pub(crate) committed: bool,
 }
@@ -29,7 +29,7 @@ pub(crate) struct ChoiceArgs {
     /// Only records with this key, as it is stored or shown
     #[arg(long, short = 'k', allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) key: Option<String>,
-    /// Only records that pass this filter of jq, such as '.value.total > 100'. It sees topic, partition, offset, timestamp, key, value and headers; may be repeated
+    /// Only records that pass this jq filter, such as '.value.total > 100'. It sees the fields topic, partition, offset, timestamp, key, value and headers; may be repeated
     #[arg(long = "where", value_name = "FILTER", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) filters: Vec<String>,
     /// Give the filter the variable $NAME with this text; may be repeated
@@ -38,7 +38,7 @@ pub(crate) struct ChoiceArgs {
     /// Give the filter the variable $NAME with this JSON value; may be repeated
     #[arg(long = "argjson", num_args = 2, value_names = ["NAME", "JSON"], requires = "filters", allow_hyphen_values = true, help_heading = CHOOSING)]
     pub(crate) json_variables: Vec<String>,
-    /// For binary data: keys and values that seem to name an unknown schema are no error
+    /// For binary data: don't fail at keys and values that seem to have the id of an unknown schema
     #[arg(long, help_heading = CHOOSING)]
     pub(crate) ignore_missing_schemas: bool,
 }
@@ -48,19 +48,19 @@ pub(crate) struct ChoiceArgs {
 pub(crate) struct PrintArgs {
     #[command(flatten)]
     pub(crate) choice: ChoiceArgs,
-    /// Only the records that are new since the last run with this file
+    /// Only the records that are new since the last run with this bookmark file
     #[arg(long, value_name = "FILE", conflicts_with = "to", help_heading = CHOOSING)]
     pub(crate) bookmark: Option<PathBuf>,
-    /// Print records as files do: jsonl, tsv, csv, txt, log, dump, or a format of your own; or as kcat does, such as '%k %s\n'. All but grep also write arrow
+    /// The output format: jsonl, tsv, csv, txt, log, dump, a format that your configuration defines, or a kcat format string such as '%k %s\n'. cat, head and tail also write arrow
     #[arg(long, default_value_if("json", "true", "jsonl"), help_heading = SHOWING)]
     pub(crate) format: Option<String>,
     /// Print each record as a line of JSON, like --format jsonl
     #[arg(long, conflicts_with_all = ["format", "pretty"], help_heading = SHOWING)]
     json: bool,
-    /// Print Avro and Protobuf as JSON, as below @decoded
+    /// Decode Avro and Protobuf, and print them as JSON
     #[arg(long, help_heading = SHOWING)]
     pub(crate) decoded: bool,
-    /// Show each record for people: partition, offset, local time, key, headers, and the decoded and indented value
+    /// Show each record in a readable layout: partition, offset, local time, key, headers, and the decoded and indented value
     #[arg(long, short = 'p', conflicts_with = "format", help_heading = SHOWING)]
     pub(crate) pretty: bool,
 }

@@ -5,26 +5,28 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, value_parser};
 
 use super::examples::GROUPS_EXAMPLES;
+use super::sections::{SOURCE, Sources, below_flags};
 use super::shared::OptionArgs;
 
 /// `topicfs groups`
 #[derive(Debug, Args)]
 #[command(
-    after_help = GROUPS_EXAMPLES,
+    after_help = below_flags(Sources::All, &["isolation", "timezone", "cluster_timeout", "ssh", "as_of"], GROUPS_EXAMPLES),
     group = ArgGroup::new("goal").args(["skip", "to", "from_file"]).requires("group").conflicts_with_all(["summary", "watch"])
 )]
 pub struct GroupsArgs {
-    /// As for `mount`
+    /// The source to read.
+    #[arg(help = SOURCE)]
     pub source: String,
-    /// Only this group
+    /// A consumer group; by default all
     pub group: Option<String>,
-    /// One line for each group, the worst first: lag, and the age of the oldest unread record
+    /// Print one line for each group, the worst first: its consumer lag, and the age of the oldest unread record
     #[arg(long, short = 's')]
     pub(crate) summary: bool,
-    /// Renew the summary until ^C, with rates and the time until the lag is gone
+    /// Refresh the summary until ^C, with rates and the time until the lag is gone
     #[arg(long, short = 'w')]
     pub(crate) watch: bool,
-    /// With --watch: the seconds between two looks
+    /// With --watch: the seconds between two refreshes
     #[arg(long, value_name = "SECONDS", default_value_t = 5, requires = "watch", value_parser = value_parser!(u64).range(1..=86_400))]
     pub(crate) interval: u64,
     /// Print a JSON object for each partition, or for each group of a summary
@@ -41,22 +43,22 @@ pub struct GroupsArgs {
 /// The new offsets of a group.
 #[derive(Debug, Args)]
 pub(crate) struct ResetArgs {
-    /// Move the group behind its next record in this partition; may be repeated
+    /// Skip the group's next record in this partition; may be repeated
     #[arg(long, value_name = "TOPIC/N")]
     pub(crate) skip: Vec<String>,
-    /// Move the group to earliest, latest, an offset, or a time: 2026-11-28T10:05, last-1h
+    /// Reset the group's offsets to earliest, latest, an offset, or a time: 2026-11-28T10:05, last-1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub(crate) to: Option<String>,
     /// With --to: only this topic, partition or pattern; may be repeated
     #[arg(long = "topic", value_name = "TOPIC[/N]", requires = "to", conflicts_with_all = ["skip", "from_file"])]
     pub(crate) topics: Vec<String>,
-    /// Move the group to the offsets in a file with lines of TOPIC,PARTITION,OFFSET
+    /// Reset the group's offsets to those in a CSV file with lines of TOPIC,PARTITION,OFFSET
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
     /// Create the group if it does not exist; --to then needs --topic
     #[arg(long, requires = "goal")]
     pub(crate) create: bool,
-    /// Print the old offsets for --from-file, and commit the new ones. The group must have no members
+    /// Commit the new offsets, and print the old ones in the format of --from-file. The group must have no active members
     #[arg(long, requires = "goal")]
     pub(crate) execute: bool,
 }

@@ -4,16 +4,17 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::sections::{CONNECTING, STOPPED_SOURCE, Sources, below_flags};
 use super::shared::{OptionArgs, ReportFormat};
 use crate::cli::report::ReportArgs;
 
 /// `topicfs diff`
 #[derive(Debug, Args)]
-#[command(after_help = DIFF_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, CONNECTING, DIFF_EXAMPLES))]
 pub struct DiffArgs {
-    /// As for `mount`. It is only read, so the broker may be running
+    /// A live cluster, a data directory, an archive or a backup; see "Sources" below. It is only read, so the broker may be running
     pub a: String,
-    /// A source with the other copies
+    /// The source to compare it with, in any of the same forms
     pub b: String,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
@@ -21,7 +22,7 @@ pub struct DiffArgs {
     /// Compare only the committed records in their order, as after a restore or a copy
     #[arg(long)]
     pub ignore_offsets: bool,
-    /// A is dead brokers' disks: leave out what `restore --cut` does
+    /// If A is the disks of dead brokers: leave out the transactions that they have only in part, and all that depends on them
     #[arg(long, requires = "ignore_offsets")]
     pub cut: bool,
     /// How the report is printed; json has one line per partition
@@ -36,37 +37,40 @@ pub struct DiffArgs {
 }
 
 const DIFF_EXAMPLES: &str = "\
-Records are compared, not files: the copies may have different segments. After an unclean leader
-election, the report says at which offset two replicas part, which records only one of them has,
-and where each would cut its log if the other were the leader.
+The command compares records, so the two copies may have different segments. After an unclean leader election, the \
+report shows at which offset two replicas diverge, which records only one of them has, and where each would truncate its \
+log if the other were the leader. kafka://HOST:PORT/broker-N reads the replicas on one broker.
 
 Examples:
   topicfs diff data-1 data-2
   topicfs diff data-1 data-2 orders payments/0
   topicfs diff old/orders-0 new/orders-0
-  topicfs diff kafka://host:9092/broker-1 kafka://host:9092/broker-2 orders
-  topicfs diff --ignore-offsets /srv/backup kafka://host:9092
-  topicfs diff --format json data-1 data-2 | jq 'select(.parts)'";
+  topicfs diff kafka://localhost:9092/broker-1 kafka://localhost:9092/broker-2 orders
+  topicfs diff --ignore-offsets /srv/backup kafka://new-cluster:9092   # check a restore
+  topicfs diff --json data-1 data-2 | jq 'select(.parts)'              # the diverged partitions
+
+The exit status is 1 if the copies differ.";
 
 /// `topicfs truncate`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = TRUNCATE_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "max_batch_bytes"], TRUNCATE_EXAMPLES))]
 #[group(id = "cut_bytes", multiple = true, required = true, args = ["keep", "discard", "dry_run"])]
 pub struct TruncateArgs {
-    /// A data directory, several separated by commas, or a server.properties. The broker must be stopped
+    /// The data directories to change.
+    #[arg(help = STOPPED_SOURCE)]
     pub source: String,
-    /// The partition, as TOPIC/PARTITION
+    /// The partition, such as orders/0
     pub partition: String,
-    /// The first offset to cut off
+    /// The first offset to remove
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     pub to: i64,
-    /// Where to keep what is cut off: a new or empty directory
+    /// Keep the removed records in this new or empty directory
     #[arg(long, value_name = "DIR")]
     pub keep: Option<PathBuf>,
-    /// Delete what is cut off
+    /// Delete the removed records for good
     #[arg(long, conflicts_with = "keep")]
     pub discard: bool,
-    /// Print what would be cut off, and change nothing. The broker may be running
+    /// Print what would be removed, and change nothing. The broker may be running
     #[arg(long)]
     pub dry_run: bool,
     /// Do not ask for confirmation
@@ -82,27 +86,26 @@ pub struct TruncateArgs {
 
 /// The beginning of `truncate --help`.
 pub const TRUNCATE_ABOUT: &str = "\
-Cut off the end of a partition, as a follower does
+Truncate a partition at an offset, as a follower does
 
-Indexes, producer snapshots, leader epochs and checkpoints are updated as a broker would do it. A
-batch with records before and after the offset is cut off completely. What is cut off is kept in
-the directory of --keep as segments that topicfs can read.";
+Indexes, producer snapshots, leader epochs and checkpoints are updated as a broker would update them. A batch with \
+records before and after the offset is removed completely. The directory of --keep gets the removed records as segments \
+that topicfs can read.";
 
 const TRUNCATE_EXAMPLES: &str = "\
 Examples:
   topicfs truncate --dry-run data orders/0 --to 1234
   topicfs truncate data orders/0 --to 1234 --keep /var/tmp/cut
-  topicfs cat /var/tmp/cut orders/0/log.jsonl              what was cut
+  topicfs cat /var/tmp/cut orders/0/log.jsonl   # the removed records
   topicfs truncate --yes --discard data orders/0 --to 1234
 
-`topicfs diff` prints the offset at which two copies part.";
+`topicfs diff` prints the offset at which two replicas diverge.";
 
 /// `topicfs reindex`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = REINDEX_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Directories, &["index.interval.bytes", "segment.index.bytes", "max_batch_bytes"], REINDEX_EXAMPLES))]
 pub struct ReindexArgs {
-    /// A data directory, several separated by commas, or a server.properties. The broker must be stopped.
-    /// With --into, any source that `mount` takes
+    /// The data directories of a stopped broker; see "Sources" below. With --into, it can also be a partition directory, a segment, a tar file, a backup or s3://BUCKET/PREFIX
     pub source: String,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
@@ -122,11 +125,11 @@ pub struct ReindexArgs {
 }
 
 const REINDEX_EXAMPLES: &str = "\
-Logs are read completely and never changed. If a log is damaged, its undamaged batches are still
-indexed. A file that is correct already is not written again.
+Logs are read completely and never changed. If a log is corrupt, its valid batches are still indexed. A file that is \
+already correct is not written again.
 
 Examples:
   topicfs reindex --dry-run data
   topicfs reindex data orders payments/0
   topicfs reindex -o index.interval.bytes=1024 data
-  topicfs reindex --into indexes backup";
+  topicfs reindex --into indexes data   # only read the source";

@@ -9,20 +9,22 @@ use clap::Args;
 use super::tunnel::warn_if_local;
 use crate::config::{Caller, Config};
 
+pub(super) const CONFIGURATION: &str = "Configuration";
+
 /// The options that choose how data is shown. `mount` and the commands that work without a mount share them.
 #[derive(Debug, Clone, Default, Args)]
 pub struct OptionArgs {
-    /// Options, separated by commas; `topicfs mount --help` lists them
-    #[arg(short = 'o', value_name = "OPT,..")]
+    /// Options as NAME or NAME=VALUE, separated by commas. See the list below; docs/commands.md has all options
+    #[arg(short = 'o', value_name = "OPT,..", help_heading = CONFIGURATION)]
     pub options: Vec<String>,
     /// A YAML file with the same options; -o overrides it
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = CONFIGURATION)]
     pub config: Option<PathBuf>,
-    /// A client's file for a SOURCE kafka://HOST:PORT, as for Kafka's tools
-    #[arg(long, value_name = "FILE")]
+    /// A client configuration with the TLS and authentication settings for kafka://HOST:PORT, as Kafka's own tools take it
+    #[arg(long, value_name = "FILE", help_heading = CONFIGURATION)]
     pub command_config: Option<PathBuf>,
-    /// One key of a client's file, as for kcat; a secret is written as '${env:NAME}'
-    #[arg(short = 'X', value_name = "KEY=VALUE")]
+    /// One property of the client configuration, as kcat takes it. Write a secret as '${env:NAME}'
+    #[arg(short = 'X', value_name = "KEY=VALUE", help_heading = CONFIGURATION)]
     pub client_properties: Vec<String>,
 }
 

@@ -4,6 +4,7 @@ use clap::Args;
 
 use super::choice::RangeArgs;
 use super::examples::SPLITS_EXAMPLES;
+use super::sections::{CONNECTING, SOURCE, Sources, below_flags};
 use super::shared::OptionArgs;
 use crate::config::parse_size;
 
@@ -11,17 +12,17 @@ const FOR_PROGRAMS: &str = "For other programs";
 
 /// `topicfs splits`
 #[derive(Debug, Args)]
-#[command(after_help = SPLITS_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, CONNECTING, SPLITS_EXAMPLES))]
 pub struct SplitsArgs {
-    /// As for `mount`
+    #[arg(help = SOURCE)]
     pub(crate) source: String,
     /// Topics, partitions such as orders/3, or patterns such as 'pay*'; by default all topics
     #[arg(value_name = "TOPIC")]
     pub(crate) topics: Vec<String>,
-    /// About so many stored bytes make a piece
+    /// The approximate size of a split, in stored bytes
     #[arg(long, default_value = "512M", value_parser = size)]
     pub(crate) size: u64,
-    /// Accepted and ignored: the pieces are always JSON
+    /// Accepted and ignored: the splits are always JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -32,10 +33,10 @@ pub struct SplitsArgs {
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ProgramArgs {
-    /// Read the piece that this line of `topicfs splits` describes, instead of PATHS
+    /// Read the split that this line of `topicfs splits` describes, instead of PATHS
     #[arg(long, value_name = "LINE|@FILE", conflicts_with_all = ["paths", "from", "to", "bookmark"], help_heading = FOR_PROGRAMS)]
     pub(crate) split: Option<String>,
-    /// The types of keys and values in --format arrow, such as '{"key": "int64"}'; see docs/tables.md
+    /// The types of keys and values in --format arrow, such as '{"key": "int64"}'; see docs/python.md
     #[arg(long, value_name = "JSON|@FILE", requires = "format", help_heading = FOR_PROGRAMS)]
     pub(crate) types: Option<String>,
 }

@@ -3,15 +3,16 @@
 use clap::{Args, ValueEnum};
 
 use super::examples::TOPICS_EXAMPLES;
+use super::sections::{CONNECTING, SOURCE, Sources, below_flags};
 use super::shared::OptionArgs;
 
 /// `topicfs topics`
 #[derive(Debug, Args)]
-#[command(after_help = TOPICS_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, CONNECTING, TOPICS_EXAMPLES))]
 pub struct TopicsArgs {
-    /// As for `mount`
+    #[arg(help = SOURCE)]
     pub(crate) source: String,
-    /// A pattern such as 'orders*'. The name of a topic adds its partitions, and its records over time
+    /// List only the topics that match a pattern such as 'orders*'. The name of one topic also shows its partitions, and its records over time
     #[arg(value_name = "PATTERN")]
     pub(crate) topic: Option<String>,
     /// The order of the topics

@@ -3,13 +3,17 @@
 use clap::Args;
 
 use super::OptionArgs;
+use super::sections::{STOPPED_SOURCE, Sources, below_flags};
 use crate::cli::report::ReportArgs;
+
+const POLICY: &[&str] = &["cleanup.policy", "retention.ms", "retention.bytes", "min.cleanable.dirty.ratio"];
 
 /// `topicfs clean`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = CLEAN_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Directories, POLICY, CLEAN_EXAMPLES))]
 pub struct CleanArgs {
-    /// A data directory, several separated by commas, or a server.properties. The broker must be stopped
+    /// The data directories to change.
+    #[arg(help = STOPPED_SOURCE)]
     pub source: String,
     /// Topics, partitions such as orders/0, or patterns such as 'pay*'; by default all
     #[arg(value_name = "TOPIC[/PARTITION]")]
@@ -32,13 +36,12 @@ pub struct CleanArgs {
 }
 
 const CLEAN_EXAMPLES: &str = "\
-Records are only deleted or compacted if the policy of their topic is certain. You can set it with
--o or in the file of --config: cleanup.policy (delete, compact or compact:delete), retention.ms and
-retention.bytes. Otherwise the metadata of the broker's cluster must contain it. If there is any
-doubt, nothing is changed, and the output says what would resolve the doubt.
+Records are only deleted or compacted if the cleanup policy of their topic is known for certain, and never by a \
+default. Set the policy with -o or in the file of --config. Otherwise the cluster metadata in the source must contain it. \
+If there is any doubt, nothing is changed, and the output says what would resolve the doubt.
 
 Examples:
-  topicfs clean --dry-run data
+  topicfs clean --dry-run data   # why are the records still there?
   topicfs clean --dry-run -o cleanup.policy=delete,retention.ms=7d data orders
   topicfs clean --config upkeep.yaml data
 

@@ -4,16 +4,17 @@ use clap::Args;
 
 use super::choice::ChoiceArgs;
 use super::examples::{APPEND_EXAMPLES, COPY_EXAMPLES};
+use super::sections::{Sources, below_flags};
 use super::shared::OptionArgs;
 use crate::cli::report::ReportArgs;
 
 /// `topicfs append`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = APPEND_EXAMPLES)]
+#[command(after_help = below_flags(Sources::Writable, &["key", "value", "key_schema", "value_schema", "schema_registry", "partitioner", "partitions", "compression.type"], APPEND_EXAMPLES))]
 pub struct AppendArgs {
-    /// A live cluster, as for `mount`. Or a data directory, several separated by commas, or a server.properties; its broker must be stopped
+    /// Where to write: a live cluster, or the data directories of a stopped broker; see "Sources" below
     pub source: String,
-    /// TOPIC: each line is a value. TOPIC/append.jsonl, .tsv and .csv take lines with keys. TOPIC/0 and TOPIC/0.jsonl name one partition
+    /// With TOPIC, each line is a value. TOPIC/append.jsonl, .tsv and .csv take lines with keys. TOPIC/0 and TOPIC/0.jsonl write to one partition
     #[arg(value_name = "TOPIC[/FILE]")]
     pub partition: String,
     /// The arguments `-o` and `--config`, which also set Kafka's topic configs.
@@ -25,10 +26,10 @@ pub struct AppendArgs {
     /// The arguments `--partitions` and `--replicas`.
     #[command(flatten)]
     pub(crate) layout: LayoutArgs,
-    /// The key of all records, as `-o key=` or `-o key_schema=` shows it
+    /// The key of all records. `-o key=long` or `-o key_schema=` sets how it is serialised
     #[arg(long, short = 'k', allow_hyphen_values = true)]
     pub(crate) key: Option<String>,
-    /// Each line begins with its key, which ends at this text, such as : or '\t'. Lines have no escapes
+    /// Each line begins with its key, which ends at this separator, such as : or '\t'. Lines have no escapes
     #[arg(long, short = 'K', value_name = "SEPARATOR", conflicts_with_all = ["key", "input", "tombstone"], allow_hyphen_values = true, value_parser = separator)]
     pub(crate) key_separator: Option<String>,
     /// Each JSON document is a value, whether it is indented or not
@@ -37,27 +38,27 @@ pub struct AppendArgs {
     /// Stop before the first line that would get a warning
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Delete the key: append one record without a value, and read no input
+    /// Delete the key: append one tombstone, which has a null value, and read no input
     #[arg(long, requires = "key")]
     pub(crate) tombstone: bool,
     /// Add this header to all records; may be repeated
     #[arg(long = "header", short = 'H', value_name = "NAME=VALUE", value_parser = header)]
     pub(crate) headers: Vec<(String, String)>,
-    /// Give the records the current time in place of their own
+    /// Give the records the current time in place of their own timestamps
     #[arg(long, value_name = "now", value_parser = ["now"], hide_possible_values = true)]
     pub(crate) timestamp: Option<String>,
 }
 
 /// `topicfs copy`
 #[derive(Debug, Clone, Args)]
-#[command(after_help = COPY_EXAMPLES)]
+#[command(after_help = below_flags(Sources::All, &["omit_config", "on_damage", "cluster_timeout", "ssh", "s3.endpoint", "as_of"], COPY_EXAMPLES))]
 pub struct CopyArgs {
-    /// As for `mount`; nothing in it is changed
+    /// A live cluster, a data directory, an archive or a backup; see "Sources" below. It is only read
     pub(crate) source: String,
     /// The topic to copy, or one of its partitions
     #[arg(value_name = "TOPIC[/PARTITION]")]
     pub(crate) topic: String,
-    /// A live cluster, or a data directory whose broker is stopped
+    /// A live cluster (kafka://HOST:PORT, a client.properties or a kcat.conf), the data directory of a stopped broker, or @NAME
     pub(crate) destination: String,
     /// The topic in DESTINATION, if it has another name
     #[arg(value_name = "TOPIC")]
@@ -68,7 +69,7 @@ pub struct CopyArgs {
     /// The flags that choose records.
     #[command(flatten)]
     pub(crate) choice: ChoiceArgs,
-    /// Go on with new records until ^C
+    /// Keep copying new records until ^C
     #[arg(long, short = 'f', conflicts_with = "to")]
     pub(crate) follow: bool,
     /// Create the topic if it does not exist, with the source's partitions and configuration
@@ -77,10 +78,10 @@ pub struct CopyArgs {
     /// The arguments `--partitions` and `--replicas`.
     #[command(flatten)]
     pub(crate) layout: LayoutArgs,
-    /// Write behind the records that the topic has already
+    /// Write after the records that the topic already has
     #[arg(long)]
     pub(crate) append: bool,
-    /// Go on where an earlier copy has ended
+    /// Continue where an earlier copy has stopped
     #[arg(long)]
     pub(crate) resume: bool,
     /// The arguments `-o` and `--config`, which apply to both sides.
@@ -94,7 +95,7 @@ pub(crate) struct LayoutArgs {
     /// With --create: the number of partitions
     #[arg(long, value_name = "N", requires = "create", value_parser = clap::value_parser!(i32).range(1..=100_000))]
     pub(crate) partitions: Option<i32>,
-    /// With --create: the number of replicas in a cluster; by default the brokers choose
+    /// With --create: the replication factor in a cluster; by default the brokers choose
     #[arg(long, value_name = "N", requires = "create", value_parser = clap::value_parser!(i16).range(1..))]
     pub(crate) replicas: Option<i16>,
 }
