@@ -124,11 +124,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("compression.gzip.level", "1 to 9, or -1 for gzip's default", in_range!(-1..=9, gzip_level)),
     key("compression.zstd.level", "-131072 to 22", in_range!(-131_072..=22, zstd_level)),
     key("max.message.bytes", "largest batch that is appended", of_topic!(Size, max_message_bytes)),
-    key(
-        "message.timestamp.type",
-        "which timestamp appended records get",
-        choice!(TimestampType, timestamp_type),
-    ),
+    key("message.timestamp.type", "which timestamp new records get", choice!(TimestampType, timestamp_type)),
     key("segment.bytes", "size at which a segment is rolled", of_topic!(Size, segment_bytes)),
     key("segment.ms", "age at which a segment is rolled", of_topic!(Milliseconds, segment_ms)),
     key(
@@ -378,16 +374,8 @@ pub(super) const KEYS: &[Key<Config>] = &[
         "the schema registry (schema.registry.url of the client configuration)",
         Kind::Texts(schemas::REGISTRY),
     ),
-    key(
-        "schemas",
-        "a directory of .avsc files, .proto files and descriptor sets",
-        Kind::Texts(schemas::FOLDER),
-    ),
-    key(
-        "schemas_topic",
-        "the topic in which a registry stores schemas; empty for none",
-        Kind::Texts(schemas::TOPIC),
-    ),
+    key("schemas", "a directory of .avsc, .proto and descriptor sets", Kind::Texts(schemas::FOLDER)),
+    key("schemas_topic", "the topic of a registry's schemas; empty for none", Kind::Texts(schemas::TOPIC)),
     key("noxattr", "no extended attributes, which makes `ls -l` faster", of_mount!(Flag, options.noxattr)),
     key(
         "allow_other",
