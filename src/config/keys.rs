@@ -361,7 +361,7 @@ pub(super) const KEYS: &[Key<Config>] = &[
     ),
     key(
         "as_of",
-        "read a backup at a point in time: its last run before this time",
+        "read a backup at a point in time, such as last-2h or 2026-11-28T10:05",
         Kind::Texts(archives::AS_OF),
     ),
     key(
@@ -582,7 +582,8 @@ impl<T> Key<T> {
     /// Appends the option's help to `text`. `defaults` contains the default values.
     fn help(&self, defaults: &T, text: &mut String) {
         let left = format!("{}{}", self.name, self.kind.syntax());
-        let shown = self.kind.show(defaults).filter(|_| !self.kind.syntax_shows_default());
+        let shown =
+            self.kind.show(defaults).filter(|text| !text.is_empty() && !self.kind.syntax_shows_default());
         let default = shown.map(|default| format!(" ({default})")).unwrap_or_default();
         let gap =
             if left.len() > 25 { format!("\n{:28}", "") } else { format!("{:1$}", "", 26 - left.len()) };
