@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::user::{KEEP, RECORD, User};
 use crate::common::kafka::{Broker, Kafka, free_ports};
-use crate::common::mounted::{Mounted, has, wait_until};
+use crate::common::mounted::{Mounted, has, is_root, wait_until};
 use crate::common::process::{Process, Run};
 use crate::common::script::sh;
 
@@ -18,14 +18,15 @@ struct Realm {
     user: User,
     /// The broker's listener with Kerberos.
     port: u16,
+    kdc_port: u16,
 }
 
 #[test]
 #[ignore = "needs a JVM and a KDC"]
 fn keytabs_and_tickets_log_in_and_outlast_their_lifetime() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("krb5kdc")) else { return };
-    let [plain, port, controller] = free_ports();
-    let mut realm = Realm { user: User::new(), port };
+    let [plain, port, controller, kdc_port] = free_ports();
+    let mut realm = Realm { user: User::new(), port, kdc_port };
     let kdc = realm.start_kdc();
     kafka.run(&["property", "java.security.krb5.conf", &realm.user.expand("HOME/krb5.conf")]);
     let properties = format!(
@@ -43,6 +44,7 @@ fn keytabs_and_tickets_log_in_and_outlast_their_lifetime() {
     kafka.run(&["produce", &boot, "t", "1"]);
     realm.keytabs(&mut kafka);
     realm.caches();
+    realm.host_names();
     realm.renewal(|| drop(kafka.run(&["produce", &boot, "t", "1"])));
     drop(kdc);
     realm.user.fails(&[realm.file("sasl.kerberos.keytab=ann.keytab")], "Cannot contact any KDC");
@@ -52,16 +54,24 @@ fn keytabs_and_tickets_log_in_and_outlast_their_lifetime() {
 
 impl Realm {
     fn start_kdc(&mut self) -> Process {
-        let [port] = free_ports();
-        self.user.write("krb5.conf", &format!(
-            "[libdefaults]\ndefault_realm = TEST\ndns_lookup_kdc = false\ndns_lookup_realm = false\ndns_uri_lookup = false\nrdns = false\n\
-             dns_canonicalize_hostname = false\nqualify_shortname = \"\"\nudp_preference_limit = 1\n\
-             [realms]\nTEST = {{\nkdc = 127.0.0.1:{port}\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n\
-             database_name = HOME/principals\nkey_stash_file = HOME/stash\nmax_renewable_life = 1d\n}}\n[logging]\nkdc = FILE:HOME/kdc.log\n"
-        ));
+        let port = self.kdc_port;
+        self.configure("default_realm = TEST\nrdns = false\ndns_canonicalize_hostname = false");
+        let database = |realm| {
+            format!(
+                "{realm} = {{\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n\
+                 database_name = HOME/{realm}.db\nkey_stash_file = HOME/{realm}.stash\nmax_renewable_life = 1d\n}}\n"
+            )
+        };
+        let realms = database("TEST") + &database("USERS");
+        self.user.write(
+            "kdc.conf",
+            &format!(
+                "[realms]\n{realms}[domain_realm]\n.kafka.test = TEST\n[logging]\nkdc = FILE:HOME/kdc.log\n"
+            ),
+        );
         let variables = [
             ("KRB5_CONFIG", "HOME/krb5.conf"),
-            ("KRB5_KDC_PROFILE", "HOME/krb5.conf"),
+            ("KRB5_KDC_PROFILE", "HOME/kdc.conf"),
             ("KRB5CCNAME", "HOME/tickets"),
         ];
         self.user.variables = variables.map(|(name, value)| (name, self.user.expand(value))).into();
@@ -72,12 +82,26 @@ impl Realm {
                  kadmin.local ktadd -k old.keytab $name
                  kadmin.local ktadd -k ${{name%/*}}.keytab $name
              done
-             kadmin.local modprinc -maxlife {LIFETIME_S}s brief"
+             kadmin.local modprinc -maxlife {LIFETIME_S}s brief
+             kadmin.local addprinc -randkey kafka/referred.kafka.test
+             kdb5_util -r USERS create -s -P master
+             kadmin.local -r USERS addprinc -randkey +requires_preauth bob@USERS
+             kadmin.local -r USERS ktadd -k bob.keytab bob@USERS
+             for realm in TEST USERS; do kadmin.local -r $realm addprinc -pw trust krbtgt/TEST@USERS; done"
         ))
         .succeed();
-        let kdc = self.sh("exec krb5kdc -n").stderr(Stdio::null()).start();
+        let kdc = self.sh("exec krb5kdc -n -r TEST -r USERS").stderr(Stdio::null()).start();
         wait_until("the KDC listens", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
         kdc
+    }
+
+    /// Writes the clients' `krb5.conf`. `more` continues its section `[libdefaults]`. The broker's realm trusts the realm `USERS`.
+    fn configure(&self, more: &str) {
+        let kdc = format!("{{\nkdc = 127.0.0.1:{}\n}}", self.kdc_port);
+        self.user.write("krb5.conf", &format!(
+            "[realms]\nTEST = {kdc}\nUSERS = {kdc}\n[libdefaults]\ndns_lookup_kdc = false\ndns_lookup_realm = false\n\
+             dns_uri_lookup = false\nqualify_shortname = \"\"\nudp_preference_limit = 1\n{more}\n"
+        ));
     }
 
     fn sh(&self, script: &str) -> Command {
@@ -125,6 +149,53 @@ impl Realm {
         self.user.reads(&[self.file("")]);
         self.user.reads(&[self.file(&format!("{MODULE} useTicketCache=true renewTGT=true;"))]);
         self.user.fails(&[self.file("sasl.kerberos.principal=brief")], "log in with kinit");
+    }
+
+    /// The broker's principal has the name `localhost`. topicfs gets an `/etc/hosts` of its own, whose first name is the canonical one.
+    fn host_names(&mut self) {
+        if !(is_root() && has("unshare")) {
+            return;
+        }
+        let original = self.user.read("krb5.conf");
+        self.user.prefix =
+            vec!["unshare", "--mount", "sh", "-c", r#"mount --bind hosts /etc/hosts && exec "$0" "$@""#];
+        let client = |host: &str, name: &str| {
+            self.file(&format!("bootstrap.servers={host}:{}\nsasl.kerberos.keytab={name}.keytab", self.port))
+        };
+
+        // The advertised name counts, even if the KDC knows the one from DNS too.
+        for canonical in ["reverse.test", "referred.kafka.test"] {
+            self.user.write("hosts", &format!("127.0.0.1 {canonical} localhost\n"));
+            for setting in ["", "rdns = false", "dns_canonicalize_hostname = fallback"] {
+                self.configure(&format!("default_realm = TEST\n{setting}"));
+                self.user.reads(&[client("localhost", "ann")]);
+            }
+        }
+        self.user.reads(&[client("LocalHost", "ann")]);
+
+        // The client's `[domain_realm]` leads to another realm, and so does that of the KDC.
+        self.user.write("hosts", "127.0.0.1 reverse.test localhost referred.kafka.test unknown.test\n");
+        self.configure("default_realm = USERS");
+        self.user.fails(&[client("localhost", "bob")], "kafka/localhost@USERS");
+        // The broker lacks the key of this principal, so it refuses the ticket that the KDC has issued.
+        self.user.fails(&[client("referred.kafka.test", "bob")], "Check that the clocks agree");
+        self.configure("default_realm = USERS\n[domain_realm]\nlocalhost = TEST");
+        self.user.reads(&[client("localhost", "bob")]);
+
+        // The error has both names.
+        self.configure("default_realm = TEST");
+        let said = self.user.fails(&[client("unknown.test", "ann")], "kafka/unknown.test@TEST");
+        assert!(said.contains("kafka/reverse.test@TEST"), "{said}");
+
+        // An address or an alias leads to the canonical name, also if the alias belongs to a realm without a KDC.
+        self.user.write("hosts", "127.0.0.1 localhost alias.test alias.elsewhere.test\n");
+        self.configure("default_realm = TEST\n[domain_realm]\n.elsewhere.test = ELSEWHERE");
+        for host in ["127.0.0.1", "alias.test", "alias.elsewhere.test"] {
+            self.user.reads(&[client(host, "ann")]);
+        }
+
+        self.user.prefix.clear();
+        self.user.write("krb5.conf", &original);
     }
 
     /// The mounts are idle while their first tickets expire.

@@ -12,6 +12,7 @@ use super::token_command::Bearer;
 use super::{gssapi, iam, token_provider};
 use crate::client::error::{ClientError, ErrorKind};
 use crate::client::security::{PasswordMechanism, Sasl};
+use crate::net::kerberos::Service;
 use crate::net::secret::Secret;
 
 const UNUSABLE: &str = "the credentials are empty, or have characters that this mechanism doesn't allow";
@@ -62,7 +63,7 @@ pub(in crate::client) fn exchange(
             Err(failed(&format!("the broker refuses the token: {code}")))
         }
         Sasl::Kerberos { user, service } => {
-            gssapi::exchange(user, format!("{service}@{broker}"), deadline, |message| {
+            gssapi::exchange(user, Service::new(service, broker), deadline, |message| {
                 send_bytes(message).map_err(|(error, _)| error)
             })
         }

@@ -6,17 +6,17 @@ use std::time::Instant;
 use bytes::Bytes;
 
 use crate::client::error::{ClientError, ErrorKind};
-use crate::net::kerberos::{GssError, Kerberos};
+use crate::net::kerberos::{GssError, Kerberos, Service};
 
 /// The bit for "no security layer", and a largest message of 0 bytes.
 const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
 /// A broker says "invalid credentials" for each of these causes.
 const ADVICE: &str = "Check that the clocks agree, that the broker's keytab is current, and that the host name is that of its principal";
 
-/// Logs in at `SERVICE@HOST`. `send` sends a message and returns the answer.
+/// Logs in at a broker. `send` sends a message and returns the answer.
 pub(super) fn exchange(
     user: &Arc<Kerberos>,
-    service: String,
+    service: Service,
     deadline: Instant,
     mut send: impl FnMut(Vec<u8>) -> Result<Bytes, ClientError>,
 ) -> Result<(), ClientError> {

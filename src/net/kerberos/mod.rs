@@ -2,9 +2,13 @@
 //!
 //! Each login looks for its ticket anew, so a later `kinit` and a replaced keytab count. With a keytab, the library gets the next ticket
 //! by itself. A ticket of `kinit` can only be renewed while it is valid, so a thread does that in time.
+//!
+//! A broker's principal has the host name as it was advertised, as in Java. MIT's library would replace that name by the one from DNS,
+//! as `rdns` and `dns_canonicalize_hostname` say. Its name is the second choice, for brokers that advertise an address or an alias.
 
 mod sys;
 
+use std::collections::HashSet;
 use std::ffi::{CStr, CString};
 use std::sync::{Arc, Weak, mpsc};
 use std::time::{Duration, Instant};
@@ -12,8 +16,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::retry::{Contact, Cooldown, Failure};
-use sys::Library;
 pub(crate) use sys::{GssError, Session};
+use sys::{HostName, Library};
 
 /// The least and the most time between two looks at a ticket. A sleep doesn't count the time in which a laptop is suspended.
 const SHORTEST_SLEEP: Duration = Duration::from_secs(1);
@@ -30,6 +34,20 @@ pub(crate) enum Tickets {
     Keytab(CString),
 }
 
+/// The service that a login is for.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Service {
+    name: String,
+    host: String,
+}
+
+impl Service {
+    /// Like Java and MIT's library, this writes the host in lower case and without a final dot.
+    pub(crate) fn new(name: &str, host: &str) -> Self {
+        Self { name: name.to_owned(), host: host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase() }
+    }
+}
+
 /// A user of Kerberos.
 #[derive(Debug)]
 pub(crate) struct Kerberos {
@@ -41,19 +59,29 @@ pub(crate) struct Kerberos {
     own_cache: CString,
     /// Locked while the KDC may be asked, so that connections share its answer.
     state: Mutex<(Contact, Cooldown<String>)>,
+    /// The services whose last ticket was for their canonical name. Asking for that first finds the ticket without the KDC.
+    aliases: Mutex<HashSet<Service>>,
 }
 
 impl Kerberos {
     /// Loads the library. Asks no KDC.
     pub(crate) fn new(principal: Option<String>, tickets: Tickets) -> Result<Self, &'static str> {
         let own_cache = CString::new(format!("MEMORY:topicfs-{}", fastrand::u64(..))).unwrap_or_default();
-        Ok(Self { library: Library::get()?, principal, tickets, own_cache, state: Mutex::default() })
+        let library = Library::get()?;
+        Ok(Self {
+            library,
+            principal,
+            tickets,
+            own_cache,
+            state: Mutex::default(),
+            aliases: Mutex::default(),
+        })
     }
 
-    /// Begins a login at `SERVICE@HOST`. Returns the first message for it.
+    /// Begins a login. Returns the first message for the service.
     pub(crate) fn begin(
         self: &Arc<Self>,
-        service: String,
+        service: Service,
         deadline: Instant,
     ) -> Result<Begun, Failure<String>> {
         // The library has no time limit that a caller can set.
@@ -71,7 +99,7 @@ impl Kerberos {
     /// Returns `None` if another login lasts beyond the deadline.
     fn ask_library(
         self: &Arc<Self>,
-        service: &str,
+        service: &Service,
         deadline: Instant,
     ) -> Option<Result<Begun, Failure<String>>> {
         let (contact, cooldown) = &mut *self.state.try_lock_until(deadline)?;
@@ -91,12 +119,31 @@ impl Kerberos {
                 } else {
                     "check sasl.kerberos.service.name and the broker's host name"
                 };
-                session.begin(service).map_err(|error| judge(error, remedy))
+                self.get_ticket(session, service).map_err(|error| judge(error, remedy))
             });
         if begun.is_ok() && std::mem::replace(contact, Contact::Proven) == Contact::First {
             self.start_renewing();
         }
         Some(begun)
+    }
+
+    /// Tries both names of the service. Any failure leads to the second name, since an alias may also belong to an unknown realm.
+    fn get_ticket(&self, mut session: Session, service: &Service) -> Result<Begun, GssError> {
+        let mut aliases = self.aliases.lock();
+        let [first, second] = match aliases.contains(service) {
+            true => [HostName::Canonical, HostName::Advertised],
+            false => [HostName::Advertised, HostName::Canonical],
+        };
+        let first_error = match session.begin(service, first) {
+            Ok(message) => return Ok((session, message)),
+            Err(error) => error,
+        };
+        let message = session.begin(service, second).map_err(|error| first_error.and(&error))?;
+        match second {
+            HostName::Canonical => aliases.insert(service.clone()),
+            HostName::Advertised => aliases.remove(service),
+        };
+        Ok((session, message))
     }
 
     fn session(&self) -> Result<Session, GssError> {

@@ -1,15 +1,20 @@
 //! MIT's GSSAPI library (RFC 2744), which is loaded at run time. It reads `krb5.conf`, talks to the KDC and has all ciphers.
 
-use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use super::Service;
 use crate::net::sys::is_static;
 
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
 const PRINCIPAL_NAME: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
+/// The buffer of such a name holds a pointer to a [`Principal`].
+const PRINCIPAL_POINTER: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x02";
 const SERVICE_AT_HOST: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x01\x04";
+/// `KRB5_NT_SRV_INST`. A KDC refers such a principal to the realm of its host, but the library never rewrites that host.
+const SERVICE_AND_INSTANCE: i32 = 2;
 const INITIATE: c_int = 1;
 /// Mutual authentication, ordered messages and signatures. The ticket is never forwarded to the broker.
 const FLAGS: u32 = 2 | 8 | 32;
@@ -47,6 +52,24 @@ struct Store {
     pairs: *const [*const c_char; 2],
 }
 
+/// A `krb5_data`.
+#[repr(C)]
+struct Data {
+    magic: i32,
+    len: u32,
+    bytes: *const u8,
+}
+
+/// A `krb5_principal_data`.
+#[repr(C)]
+struct Principal {
+    magic: i32,
+    realm: Data,
+    parts: *const Data,
+    count: i32,
+    kind: i32,
+}
+
 /// Room for a `krb5_creds`, which has 120 bytes. Only the library looks into it.
 type Ticket = [u64; 32];
 
@@ -80,6 +103,7 @@ macro_rules! library {
 
 library! {
     gss_import_name(&mut u32, &Buffer, &Oid, &mut Handle) -> u32;
+    gss_canonicalize_name(&mut u32, Handle, &Oid, &mut Handle) -> u32;
     gss_acquire_cred_from(&mut u32, Handle, u32, &OidSet, c_int, Option<&Store>, &mut Handle, Handle, &mut u32) -> u32;
     gss_init_sec_context(&mut u32, Handle, &mut Handle, Handle, &Oid, u32, u32, Handle, &Buffer, Handle, &mut Buffer, Handle, Handle) -> u32;
     gss_wrap(&mut u32, Handle, c_int, u32, &Buffer, Handle, &mut Buffer) -> u32;
@@ -90,6 +114,8 @@ library! {
     gss_release_cred(&mut u32, &mut Handle) -> u32;
     gss_delete_sec_context(&mut u32, &mut Handle, Handle) -> u32;
     krb5_init_context(&mut Handle) -> i32;
+    krb5_get_host_realm(Handle, *const c_char, &mut *const *const c_char) -> i32;
+    krb5_free_host_realm(Handle, *const *const c_char) -> i32;
     krb5_cc_default(Handle, &mut Handle) -> i32;
     krb5_cc_resolve(Handle, *const c_char, &mut Handle) -> i32;
     krb5_cc_get_principal(Handle, Handle, &mut Handle) -> i32;
@@ -107,6 +133,25 @@ library! {
 pub(crate) struct GssError {
     pub(crate) text: String,
     pub(super) is_kdc_unreachable: bool,
+}
+
+impl GssError {
+    /// Adds the error of a second attempt.
+    pub(super) fn and(mut self, second: &Self) -> Self {
+        if second.text != self.text {
+            self.text = format!("{}; {}", self.text, second.text);
+        }
+        self.is_kdc_unreachable |= second.is_kdc_unreachable;
+        self
+    }
+}
+
+/// The name of a service's host in its principal.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum HostName {
+    Advertised,
+    /// What the library makes of it, with DNS unless `krb5.conf` forbids that.
+    Canonical,
 }
 
 /// One login. It owns its handles, and each is null until the library sets it.
@@ -213,6 +258,54 @@ impl Library {
         })
         .map(drop)
     }
+
+    /// Imports `SERVICE/HOST@REALM` with the host as it is. A principal in text form would get no referral to another realm.
+    fn import_advertised(&self, service: &Service, name: &mut Handle) -> Result<(), GssError> {
+        let realm = self.realm_of(&service.host).unwrap_or_default();
+        let parts = [Data::of(service.name.as_bytes()), Data::of(service.host.as_bytes())];
+        let principal = Principal {
+            magic: 0,
+            realm: Data::of(&realm),
+            parts: parts.as_ptr(),
+            count: 2,
+            kind: SERVICE_AND_INSTANCE,
+        };
+        let pointer = &raw const principal;
+        let buffer = Buffer { len: size_of::<*const Principal>(), bytes: (&raw const pointer).cast() };
+        let mut borrowed = null_mut();
+        // SAFETY: the call copies only the pointer, and the principal outlives `borrowed`.
+        self.call(|minor, _| unsafe {
+            (self.gss_import_name)(minor, &buffer, &Oid::of(PRINCIPAL_POINTER), &mut borrowed)
+        })?;
+        // SAFETY: the principal is still there. Despite its name, the call only copies it into a name of the mechanism.
+        let copied = self.call(|minor, _| unsafe {
+            (self.gss_canonicalize_name)(minor, borrowed, &Oid::of(KERBEROS), name)
+        });
+        // SAFETY: the name was imported above, and is released once.
+        unsafe { (self.gss_release_name)(&mut 0, &mut borrowed) };
+        copied.map(drop)
+    }
+
+    /// Returns the realm that `[domain_realm]` gives a host. An empty one makes the library ask the user's own KDC for a referral.
+    fn realm_of(&self, host: &str) -> Option<Vec<u8>> {
+        let host = CString::new(host).ok()?;
+        let mut context = null_mut();
+        let mut realms = null();
+        // SAFETY: the context and the list are used only after the calls that set them have succeeded, and are freed once. The list
+        // ends with null, and its names end with NUL.
+        unsafe {
+            if (self.krb5_init_context)(&mut context) != 0 {
+                return None;
+            }
+            let mut realm = None;
+            if (self.krb5_get_host_realm)(context, host.as_ptr(), &mut realms) == 0 {
+                realm = (!(*realms).is_null()).then(|| CStr::from_ptr(*realms).to_bytes().to_vec());
+                (self.krb5_free_host_realm)(context, realms);
+            }
+            (self.krb5_free_context)(context);
+            realm
+        }
+    }
 }
 
 impl Session {
@@ -258,11 +351,25 @@ impl Session {
         Ok(session)
     }
 
-    /// Gets a ticket for `SERVICE@HOST`. Returns the first message for it.
-    pub(super) fn begin(mut self, service: &str) -> Result<(Self, Vec<u8>), GssError> {
-        self.library.import_name(service, SERVICE_AT_HOST, &mut self.service)?;
-        let message = self.step(&[])?;
-        Ok((self, message))
+    /// Gets a ticket for a service. Returns the first message for it. After a failure, it may be called again.
+    pub(super) fn begin(&mut self, service: &Service, host_name: HostName) -> Result<Vec<u8>, GssError> {
+        self.forget_service();
+        match host_name {
+            HostName::Advertised => self.library.import_advertised(service, &mut self.service)?,
+            HostName::Canonical => {
+                let name = format!("{}@{}", service.name, service.host);
+                self.library.import_name(&name, SERVICE_AT_HOST, &mut self.service)?;
+            }
+        }
+        self.step(&[])
+    }
+
+    fn forget_service(&mut self) {
+        // SAFETY: the handles are this session's. These calls accept null, and leave null.
+        unsafe {
+            (self.library.gss_delete_sec_context)(&mut 0, &mut self.context, null_mut());
+            (self.library.gss_release_name)(&mut 0, &mut self.service);
+        }
     }
 
     /// Takes the service's answer, and returns the next message.
@@ -314,11 +421,10 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
+        self.forget_service();
         // SAFETY: the handles are this session's, and these calls accept null.
         unsafe {
-            (self.library.gss_delete_sec_context)(&mut 0, &mut self.context, null_mut());
             (self.library.gss_release_cred)(&mut 0, &mut self.credentials);
-            (self.library.gss_release_name)(&mut 0, &mut self.service);
             (self.library.gss_release_name)(&mut 0, &mut self.user);
         }
     }
@@ -327,6 +433,12 @@ impl Drop for Session {
 impl Buffer {
     const fn of(bytes: &[u8]) -> Self {
         Self { len: bytes.len(), bytes: bytes.as_ptr() }
+    }
+}
+
+impl Data {
+    const fn of(bytes: &[u8]) -> Self {
+        Self { magic: 0, len: bytes.len() as u32, bytes: bytes.as_ptr() }
     }
 }
 
