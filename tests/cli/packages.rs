@@ -1,19 +1,26 @@
 //! The packages, made with the binary of the tests.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::fixtures;
 use crate::common::mounted::{can_mount, has, is_root, skip};
 use crate::common::process::Run;
+use crate::common::{fake_server, fixtures};
+use crate::security::provider::certificate;
+use crate::security::trust::bucket_listing;
 
 /// Runs `packaging/build` for these formats.
 fn build(formats: &str, version: &str, out: &Path) {
+    build_with(Path::new(env!("CARGO_BIN_EXE_topicfs")), formats, version, out);
+}
+
+fn build_with(binary: &Path, formats: &str, version: &str, out: &Path) {
     Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/build"))
         .args(formats.split(' '))
-        .envs([("BINARY", env!("CARGO_BIN_EXE_topicfs")), ("VERSION", version)])
-        .env("OUT", out)
+        .envs([("BINARY", binary), ("OUT", out)])
+        .env("VERSION", version)
         .succeed();
 }
 
@@ -71,13 +78,20 @@ fn all_packages_have_the_same_files() {
     );
     let tar = lines("sh", &["-c", "tar tzf \"$0\" | grep -v '/$' | sed 's,^[^/]*,,'", &file(".tar.gz")]);
     let mut rpm = lines("rpm", &["-qpl", &file(".rpm")]);
-    for directory in ["/etc/topicfs", "/usr/share/doc/topicfs", "/usr/share/doc/topicfs/docs"] {
+    for directory in [
+        "/etc/topicfs",
+        "/usr/share/doc/topicfs",
+        "/usr/share/doc/topicfs/docs",
+        "/usr/share/doc/topicfs/docs/development",
+    ] {
         assert!(rpm.remove(directory), "the rpm owns {directory}");
     }
     assert!(deb.len() > 20, "{deb:?}");
     assert_eq!(deb, tar);
     assert_eq!(deb, rpm);
-    for name in ["README.md", "docs/cluster.md", "CHANGELOG.md", "changelog.gz", "licences.txt"] {
+    let manual = lines("sh", &["-c", "cd \"$0\" && find docs -type f", env!("CARGO_MANIFEST_DIR")]);
+    let others = ["README.md", "docs/README.md", "CHANGELOG.md", "changelog.gz", "licences.txt"];
+    for name in manual.iter().map(String::as_str).chain(others) {
         assert!(deb.contains(&format!("/usr/share/doc/topicfs/{name}")), "{name} is missing");
     }
     // The first line of a deb's description is the summary.
@@ -90,4 +104,45 @@ fn all_packages_have_the_same_files() {
     }
     let sums = format!("cd {} && sha256sum -c --strict SHA256SUMS", out.path().display());
     assert_eq!(lines("sh", &["-c", &sums]).len(), 3);
+}
+
+/// The server's certificate takes the place of the public ones, in the stage from which the Dockerfile copies them.
+#[test]
+#[ignore = "links a second binary"]
+#[cfg(target_env = "gnu")]
+fn the_image_trusts_a_bucket_by_the_certificates_of_its_dockerfile() {
+    if !(is_root() && ["rustc", "cargo", "busybox", "chroot", "unshare", "openssl"].into_iter().all(has)) {
+        return;
+    }
+    let (directory, packaging) =
+        (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging"));
+    let context = directory.path();
+    super::static_binary::link(&context.join("topicfs"));
+    build_with(&context.join("topicfs"), "tar.gz", "0.0.1", context);
+    let tls = certificate(context, "bucket", "IP:127.0.0.1");
+    certificate(context, "other", "IP:127.0.0.1");
+    let list = |dockerfile: &str, certificates: &str| {
+        fs::write(context.join("Dockerfile"), dockerfile).unwrap();
+        let (port, _) = fake_server::start(vec![bucket_listing(); 9], Some(tls.clone()));
+        Command::new(packaging.join("image"))
+            .envs([("DOCKERFILE", context.join("Dockerfile")), ("CERTIFICATES", context.join(certificates))])
+            .arg(context)
+            .args(["env", "AWS_EC2_METADATA_DISABLED=true", "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b"])
+            .args(["topicfs", "ls", "s3://logs/d", "-o", &format!("s3.endpoint=https://127.0.0.1:{port}")])
+            .outcome()
+    };
+    let dockerfile = fs::read_to_string(packaging.join("Dockerfile")).unwrap();
+    let (code, output, messages) = list(&dockerfile, "bucket.pem");
+    assert!(code == 0 && output.contains("orders"), "{code}: {output}{messages}");
+
+    let misplaced = dockerfile.replace(".crt /etc/ssl/certs/", ".crt /opt/certs/");
+    let without: Vec<_> = dockerfile.lines().filter(|line| !line.starts_with("COPY")).collect();
+    for (dockerfile, certificates, cause) in [
+        (dockerfile.as_str(), "other.pem", "lacks the issuer's certificate"),
+        (&misplaced, "bucket.pem", "no certificates to trust"),
+        (&without.join("\n"), "bucket.pem", "no certificates to trust"),
+    ] {
+        let (code, _, messages) = list(dockerfile, certificates);
+        assert!(code == 2 && messages.contains(cause), "{dockerfile}: {code}: {messages}");
+    }
 }

@@ -17,7 +17,7 @@ fn succeeds(command: &mut Command) -> String {
 }
 
 /// Links `main.rs` statically with the library that cargo has built last, so nothing else is compiled.
-fn link(binary: &Path) {
+pub fn link(binary: &Path) {
     let libraries = Path::new(env!("CARGO_BIN_EXE_topicfs")).with_file_name("deps");
     let files =
         fs::read_dir(&libraries).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());

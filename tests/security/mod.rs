@@ -7,3 +7,4 @@ mod printable;
 pub mod provider;
 mod rights;
 mod secrets;
+pub mod trust;

@@ -24,6 +24,11 @@ use super::revocation;
 use super::store::Store;
 use crate::net::secret::SecretFile;
 
+/// Brokers, registries, identity providers, buckets and AWS's token service have different settings for their trust stores.
+/// `SSL_CERT_FILE` is the one that works for all of them.
+const NO_CERTIFICATES: &str = "this system has no certificates to trust: install the package ca-certificates, \
+                               or set SSL_CERT_FILE to a PEM file with the CA's certificate";
+
 /// How much of the server's certificate is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Check {
@@ -68,7 +73,7 @@ impl Verifier {
         match store {
             _ if added > 0 => Ok(verifier),
             Some(store) => Err(format!("{}: none of its {refused} certificates can be used", store.name)),
-            None => Err("this system has no certificates to trust: set ssl.ca.location".to_owned()),
+            None => Err(NO_CERTIFICATES.to_owned()),
         }
     }
 
@@ -177,7 +182,10 @@ impl ServerCertVerifier for Verifier {
 pub(super) fn hint(error: &rustls::Error) -> Option<&'static str> {
     let rustls::Error::InvalidCertificate(cause) = error else { return None };
     Some(match cause {
-        CertificateError::UnknownIssuer => "The trust store lacks the issuer's certificate",
+        CertificateError::UnknownIssuer => {
+            "The trust store lacks the issuer's certificate. Add it there, or, if you have configured no trust store, \
+             set SSL_CERT_FILE to a PEM file with it"
+        }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
             "Behind a tunnel, use the certificate's name with -o connect_to. For brokers, \
              ssl.endpoint.identification.algorithm=none skips this check"
