@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use crate::common::fixtures;
 use crate::common::kafka::{Broker, Kafka, dump, reported_damage};
 use crate::common::mounted::{Mounted, topicfs};
-use crate::common::process::Run;
 use crate::common::salvaged::files;
 use crate::common::script::sh;
 use base64::Engine as _;
@@ -99,11 +98,6 @@ fn runs_the_cookbooks_commands(kafka: &mut Kafka, broker: &Broker) {
             records.iter().map(|record| BASE64.decode(record[2].as_str().unwrap()).unwrap()).collect();
         assert_eq!(keys, [b"order-1", b"order-2"], "{topic}");
     }
-
-    let commands = crate::cli::cookbook::everyday_commands().replace("localhost:9092", &broker.boot);
-    let commands = commands.replace("order-4711", "order-1").replace("orders-restored", "orders-again");
-    sh(directory.path(), &format!("set -e; {commands}")).succeed();
-    assert_eq!(consumed_records(kafka, broker, "orders-again", "read_committed").len(), 4);
 }
 
 fn topic(codec: &str) -> String {

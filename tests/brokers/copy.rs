@@ -11,7 +11,7 @@ use super::topics::{consume, succeed};
 use crate::cli::cookbook::{document, scripts};
 use crate::common::kafka::{Broker, Brokers, Kafka, dump, reported_damage};
 use crate::common::model::Numbers;
-use crate::common::mounted::{can_mount, has, wait_until};
+use crate::common::mounted::wait_until;
 use crate::common::process::Run;
 use crate::common::script::{made_by, sh};
 use crate::common::store::Store;
@@ -160,9 +160,7 @@ fn a_resumed_copy_waits_for_a_batch_that_only_the_leader_has() {
 #[test]
 #[ignore = "needs a JVM and an S3 server"]
 fn the_documents_restore_topics_from_a_bucket() {
-    let (Some(mut kafka), Some(store)) =
-        (Kafka::start().filter(|_| can_mount() && has("jq")), Store::start())
-    else {
+    let (Some(mut kafka), Some(store)) = (Kafka::start(), Store::start()) else {
         return;
     };
     let broker = Broker::with(&mut kafka, TRANSACTIONS);
@@ -171,11 +169,8 @@ fn the_documents_restore_topics_from_a_bucket() {
     store.upload(&aiven.join("compressed-encrypted/remote"), "tiered");
     std::fs::copy(aiven.join("keys/private.pem"), data.path().join("private.pem")).unwrap();
     let run = |script: &str| {
-        let script = script
-            .replace("localhost:9092", &broker.boot)
-            .replace("s3://backups", "s3://logs")
-            .replace("/var/lib/kafka/data", "data");
-        let own_cache = r#"topicfs() { case $1 in umount) command topicfs "$@" ;; *) command topicfs "$@" -o cache_dir=$PWD/cache ;; esac; }"#;
+        let script = script.replace("localhost:9092", &broker.boot).replace("s3://backups", "s3://logs");
+        let own_cache = r#"topicfs() { command topicfs "$@" -o cache_dir=$PWD/cache; }"#;
         store.sh(data.path(), &format!("{own_cache}; set -e; {script}")).succeed()
     };
     // The marker of the last transaction in partition 1 was not uploaded.
@@ -195,17 +190,6 @@ fn the_documents_restore_topics_from_a_bucket() {
         assert_eq!(values, run(&original).lines().collect::<Vec<_>>());
     }
     assert!(restored.len() == 2 && restored[0].len() == 435 && restored[1].len() > 200);
-
-    let readme = document("README.md");
-    let first_screen = scripts(&readme)[..2].concat();
-    let before = "topicfs copy --create data orders kafka://localhost:9092; trap 'topicfs umount live; topicfs umount dead' EXIT";
-    let printed = run(&format!("{before}\n{first_screen}"));
-    for part in [r#""key":"order-5511""#, "orders/0/by-offset/1504:", "\n18.3\n"] {
-        assert!(printed.contains(part), "{part}: {printed:.2000}");
-    }
-    let orders = consume(&mut kafka, &broker.boot, "orders");
-    let saved = run("topicfs cat s3://backups/kafka orders/0/log");
-    assert_eq!(super::topics::values(&orders)[0].join("\n"), saved.trim_end());
     broker.stop(&mut kafka);
 }
 

@@ -56,14 +56,6 @@ pub fn cluster_commands() -> String {
     scripts(&cookbook()).into_iter().filter(|script| script.contains("kafka://")).collect()
 }
 
-/// The README's commands for a cluster, except those that never end, or need a stuck group or SQLite. `brokers::append` runs them.
-pub fn everyday_commands() -> String {
-    let readme = document("README.md");
-    let (_, section) = readme.split_once("## Every day").expect("a section");
-    let lines = scripts(section)[0].split_inclusive('\n');
-    lines.filter(|line| !["tail -qf", "--skip", "sqlite3"].iter().any(|word| line.contains(word))).collect()
-}
-
 #[test]
 fn commands_without_output_run_too() {
     if !mounted::has("jq") {

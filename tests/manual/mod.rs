@@ -1,1 +1,6 @@
 //! The manual and the help texts: their examples run, their links lead somewhere, and searches find the right page.
+
+mod commands;
+mod help;
+mod help_examples;
+mod help_outcomes;
