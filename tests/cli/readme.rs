@@ -28,10 +28,23 @@ fn the_commands_of_the_readme_print_what_it_shows() {
 }
 
 #[test]
+fn the_picture_of_the_readme_shows_real_output() {
+    if !["jq", "python3"].iter().all(|tool| mounted::has(tool)) {
+        return;
+    }
+    let data = sample::data();
+    let Some(_can_mount) = Mounted::new(data.path().join("data")) else { return };
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let drawn = sh(data.path(), "\"$SCRIPT\"").env("SCRIPT", root.join("examples/make/picture.py")).succeed();
+    let shown = std::fs::read_to_string(root.join("docs/terminal.svg")).expect("the picture");
+    assert_eq!(drawn, shown, "examples/make/picture.py says how to draw it again");
+}
+
+#[test]
 fn the_commands_of_the_forensics_document_print_what_it_shows() {
     if ["jq", "gzip", "sha256sum", "dd"].iter().all(|tool| mounted::has(tool)) {
-        check_document("docs/forensics.md", 12, sample::data().path());
-        check_document("docs/gaps.md", 4, sample::data().path());
+        check_document("docs/forensics.md", 24, sample::data().path());
+        check_document("docs/scripting.md", 4, sample::data().path());
     }
 }
 
@@ -41,16 +54,16 @@ fn the_examples_of_archives_run() {
 }
 
 #[test]
-fn the_commands_of_the_document_of_recovery_print_what_it_shows() {
+fn the_commands_of_the_document_of_repair_print_what_it_shows() {
     if ["dd", "truncate"].iter().all(|tool| mounted::has(tool)) {
-        check_document("docs/recover.md", 14, sample::data().path());
+        check_document("docs/repair.md", 30, sample::data().path());
     }
 }
 
 #[test]
-fn the_examples_of_the_terminal_run() {
+fn the_examples_of_reading_run() {
     if mounted::has("jq") {
-        check_document("docs/terminal.md", 4, sample::data().path());
+        check_document("docs/reading.md", 18, sample::data().path());
     }
 }
 
@@ -59,16 +72,6 @@ fn the_examples_of_groups_run() {
     if mounted::has("jq") {
         check_document("docs/groups.md", 9, sample::data().path());
     }
-}
-
-#[test]
-fn the_commands_of_the_document_of_old_records_print_what_it_shows() {
-    check_document("docs/clean.md", 9, sample::data().path());
-}
-
-#[test]
-fn the_commands_of_the_document_of_copies_print_what_it_shows() {
-    check_document("docs/replicas.md", 12, sample::data().path());
 }
 
 #[test]
