@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Counts the instructions of the most important loops. Fails if one exceeds its limit in docs/performance.md.
+# Counts the instructions of the most important loops. Fails if one exceeds its limit in docs/development/benchmarks.md.
 #
 #   benches/count.sh [WORD..]                  # only loops whose name contains one of the words; by default all
 #   TOPICFS_BLESS=1 benches/count.sh           # updates the table

@@ -1,4 +1,4 @@
-//! Reads and writes the table in `docs/performance.md`, which contains the expected number of instructions
+//! Reads and writes the table in `docs/development/benchmarks.md`, which contains the expected number of instructions
 //! and a limit for each loop.
 
 use std::fmt::Write as _;
@@ -43,7 +43,7 @@ impl Line {
 }
 
 fn path() -> PathBuf {
-    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/performance.md"))
+    PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/development/benchmarks.md"))
 }
 
 /// Splits the document into the text before the table, the table, and the text after it.
@@ -55,13 +55,13 @@ fn parts(document: &str) -> (&str, &str, &str) {
 
 /// Reads the table.
 pub fn read() -> Vec<Line> {
-    let document = fs::read_to_string(path()).expect("docs/performance.md");
+    let document = fs::read_to_string(path()).expect("docs/development/benchmarks.md");
     parts(&document).1.lines().filter_map(Line::parse).collect()
 }
 
 /// Replaces the table.
 pub fn write(lines: &[Line]) {
-    let document = fs::read_to_string(path()).expect("docs/performance.md");
+    let document = fs::read_to_string(path()).expect("docs/development/benchmarks.md");
     let (before, _, after) = parts(&document);
     let mut table = "\n| what | for each | instructions | at most |\n|---|---|---|---|\n".to_owned();
     for Line { name, unit, counted, most } in lines {

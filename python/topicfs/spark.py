@@ -43,7 +43,7 @@ _UTC: dict[str, Any] = {"timezone": "UTC"} if "timezone" in inspect.signature(to
 
 
 class TopicfsSource(DataSource):
-    """Reads topics from a backup, a tiered store or any other source. docs/tables.md lists the options."""
+    """Reads topics from a backup, a tiered store or any other source. docs/python.md lists the options."""
 
     def __init__(self, options: MutableMapping[str, str]) -> None:
         super().__init__(options)

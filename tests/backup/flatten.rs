@@ -1,4 +1,4 @@
-//! `salvage --flatten`, and the recipe of `docs/salvage.md` for another cluster.
+//! `salvage --flatten`, and the recipe of `docs/repair.md` for another cluster.
 
 use std::fs;
 
@@ -94,7 +94,7 @@ fn the_recipe_keeps_all_offsets_and_new_producers_lose_nothing() {
     let (committed, last) = write_backup(&session);
     kafka.run(&["create", boot, "t", "1:2", "retention.ms=-1", "min.insync.replicas=2"]);
 
-    let manual = document("docs/salvage.md");
+    let manual = document("docs/repair.md");
     let [.., before, moving, after] = scripts(&manual)[..] else { panic!("no recipe") };
     session.run(before);
     session.says(2, after, "--only groups needs the files");

@@ -1,5 +1,5 @@
 //! Compares recovery with Kafka's. Both recover the same files, and then Kafka's loader has to accept the
-//! result of topicfs. `docs/recover.md` lists the intended differences.
+//! result of topicfs. `docs/repair.md` lists the intended differences.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Gives salvaged directories to the real Kafka. Its log loader must keep every batch, `kafka-dump-log` must
 //! find no fault, and brokers must serve the records and append more. This follows the steps that
-//! `docs/salvage.md` recommends.
+//! `docs/repair.md` recommends.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -93,7 +93,7 @@ class InSpark(unittest.TestCase):
         self.assertEqual(own.load(source="data", topic="orders", partitions=1, end=1).first().value.total, decimal.Decimal("25.20"))
 
     def test_the_examples_of_the_manual_write_parquet(self):
-        manual = Path(os.environ["ROOT"], "docs/tables.md").read_text().replace("s3://backups", "s3://logs")
+        manual = Path(os.environ["ROOT"], "docs/python.md").read_text().replace("s3://backups", "s3://logs")
         for example in re.findall(r"```python\n(.*?)```", manual, re.DOTALL):
             exec(example, {})  # noqa: S102 - the examples are the subject of this test.
         orders, sensors = map(spark.read.parquet, ["orders.parquet", "sensors.parquet"])

@@ -110,7 +110,7 @@ fn check_shipper(kafka: &mut Kafka, boot: &str, home: &TempDir) {
         action(type="omfile" file="{directory}/rsyslog.log")"#
     );
     fs::write(home.path().join("rsyslog.conf"), config).unwrap();
-    let manual = document("docs/following.md");
+    let manual = document("docs/mount.md");
     let advice = scripts(&manual).into_iter().find(|script| script.contains("--bookmark")).unwrap();
     let text = |name: &str| fs::read_to_string(home.path().join(name)).unwrap_or_default();
     kafka.run(&["create", boot, "orders", "1"]);

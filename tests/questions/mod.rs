@@ -37,7 +37,5 @@ pub fn says(directory: &impl AsRef<Path>, code: i32, script: &str, message: &str
 
 #[test]
 fn the_manual_shows_real_output() {
-    for page in ["docs/filters.md", "docs/bookmarks.md", "docs/tables.md"] {
-        sample::check_document(page, 3, sample::data().path());
-    }
+    sample::check_document("docs/python.md", 3, sample::data().path());
 }

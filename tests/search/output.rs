@@ -9,11 +9,6 @@ use crate::common::sample;
 use crate::common::script::{made_by, sh};
 
 #[test]
-fn the_commands_of_the_manual_print_what_it_shows() {
-    sample::check_document("docs/grep.md", 3, sample::data().path());
-}
-
-#[test]
 fn the_path_of_a_hit_opens_its_record() {
     let data = sample::data();
     let script = "topicfs grep -w order-4800 data orders > hits; test $(wc -l < hits) = 5

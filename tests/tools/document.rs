@@ -1,4 +1,4 @@
-//! Compares the results of the tools with the matrix, and writes the matrix as tables into `docs/tools.md`.
+//! Compares the results of the tools with the matrix, and writes the matrix as tables into `docs/development/tools.md`.
 
 use std::env;
 use std::fmt::Write as _;
@@ -117,8 +117,8 @@ fn tables() -> String {
 
 #[test]
 fn the_document_has_the_tables_of_the_matrix() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/tools.md");
-    let document = fs::read_to_string(&path).expect("docs/tools.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/development/tools.md");
+    let document = fs::read_to_string(&path).expect("docs/development/tools.md");
     let (before, rest) = document.split_once(MARKS[0]).expect("where the tables begin");
     let (shown, after) = rest.split_once(MARKS[1]).expect("where the tables end");
     if env::var_os("TOPICFS_BLESS").is_some() {
@@ -126,7 +126,7 @@ fn the_document_has_the_tables_of_the_matrix() {
         fs::write(&path, new).expect("the document can be written");
         return;
     }
-    assert!(shown == tables(), "docs/tools.md shows other tables: TOPICFS_BLESS=1 writes them");
+    assert!(shown == tables(), "docs/development/tools.md shows other tables: TOPICFS_BLESS=1 writes them");
 }
 
 #[test]

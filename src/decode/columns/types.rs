@@ -1,4 +1,4 @@
-//! The type of a column. `docs/tables.md` describes its JSON, which `--types` takes.
+//! The type of a column. `docs/python.md` describes its JSON, which `--types` takes.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Divides topics into pieces that other processes read without a listing. `docs/tables.md` describes the line of a split.
+//! Divides topics into pieces that other processes read without a listing. `docs/python.md` describes the line of a split.
 //!
 //! | module | content |
 //! |---|---|

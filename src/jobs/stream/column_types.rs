@@ -231,7 +231,7 @@ impl Found<'_> {
         *column = Some(schemas.merged().map_err(|misfit| {
             anyhow!(
                 "{}; -o reader_schema=latest reads compatible versions as one. Or choose records of versions that agree, or the type text \
-                 for their JSON, as docs/tables.md says",
+                 for their JSON, as docs/python.md says",
                 misfit.below(own)
             )
         })?);

@@ -112,7 +112,7 @@ impl<W: Write> ArrowStream<W> {
                 let advice =
                     advice_for_number(part, bytes).filter(|_| form == Form::Stored).unwrap_or_default();
                 format!(
-                    "{}{advice}; docs/tables.md says how to choose another type",
+                    "{}{advice}; docs/python.md says how to choose another type",
                     misfit.below(part.name())
                 )
             })?;

@@ -1,4 +1,4 @@
-//! The record as a filter sees it. `docs/filters.md` describes the members.
+//! The record as a filter sees it. `docs/reading.md` describes the members.
 
 use std::borrow::Cow;
 

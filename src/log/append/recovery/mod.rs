@@ -2,7 +2,7 @@
 //!
 //! Recovery reads all segments from the one with the recovery point on. Each is cut at the first byte that doesn't belong to a sound
 //! batch in its place, and gets new indexes. Producer snapshots and leader epochs are written anew. Interrupted swaps are finished or
-//! undone. We differ from Kafka where Kafka would lose sound data. `docs/recover.md` has the reasons.
+//! undone. We differ from Kafka where Kafka would lose sound data. `docs/repair.md` has the reasons.
 //!
 //! | case | Kafka | topicfs |
 //! |---|---|---|
