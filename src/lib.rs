@@ -29,6 +29,7 @@ pub mod decode;
 pub mod format;
 pub mod fs;
 pub mod fuse;
+mod inspect;
 mod jobs;
 pub mod log;
 pub mod mount;

@@ -13,12 +13,14 @@ use super::messages::counted;
 use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::{Caller, Config};
+use crate::inspect::salvage::plan::{self, Job, Plan};
+use crate::inspect::salvage::report::{
+    CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report,
+};
+use crate::inspect::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::jobs::flatten;
 use crate::log::LogError;
 use crate::log::backup::manifest::Verdict;
-use crate::log::salvage::plan::{self, Job, Plan};
-use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, OmittedFile, PartitionReport, Report};
-use crate::log::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::log::side_by_side::Crew;
 use crate::units::printable::{Printable, escape_json};
 

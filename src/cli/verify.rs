@@ -12,10 +12,10 @@ use super::output::Stdout;
 use super::progress;
 use super::status::FOUND_WRONG;
 use crate::config::Caller;
+use crate::inspect::verify::sources::Sources;
+use crate::inspect::verify::{self, Counts, Plan, Report};
 use crate::log::catalog::Catalog;
 use crate::log::problem::{Problem, Severity};
-use crate::log::verify::sources::Sources;
-use crate::log::verify::{self, Counts, Plan, Report};
 use crate::reader::opening::archive_access;
 use crate::units::printable::escape_json;
 

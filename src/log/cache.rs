@@ -14,7 +14,7 @@
 pub(crate) mod contents;
 mod eviction;
 mod place;
-pub(in crate::log) mod room;
+pub(crate) mod room;
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
@@ -76,7 +76,7 @@ pub(in crate::log) struct DiskCache {
 
 /// Bytes in the cache.
 #[derive(Debug)]
-pub(in crate::log) struct Entry {
+pub(crate) struct Entry {
     path: Option<PathBuf>,
     place: Mutex<Weak<Place>>,
 }
@@ -113,7 +113,7 @@ impl DiskCache {
     }
 
     /// Whether no entry may outlive the process.
-    pub(in crate::log) fn is_off(&self) -> bool {
+    pub(crate) fn is_off(&self) -> bool {
         self.room.lock().directories.is_empty()
     }
 
@@ -166,7 +166,7 @@ impl DiskCache {
     }
 
     /// Lists the names of the entries in a folder.
-    pub(in crate::log) fn names(&self, folder: &Path) -> Vec<String> {
+    pub(crate) fn names(&self, folder: &Path) -> Vec<String> {
         let files =
             self.root().into_iter().flat_map(|root| fs::read_dir(root.join(folder))).flatten().flatten();
         let name = |file: fs::DirEntry| {
@@ -177,7 +177,7 @@ impl DiskCache {
     }
 
     /// Returns an entry that an earlier process has saved, and its bytes. `None` if it is gone, or longer than `limit`.
-    pub(in crate::log) fn load(&self, folder: &Path, name: &str, limit: u64) -> Option<(Entry, Bytes)> {
+    pub(crate) fn load(&self, folder: &Path, name: &str, limit: u64) -> Option<(Entry, Bytes)> {
         let path = self.path(folder, name)?;
         let (file, len) = open_file(&path).ok().filter(|(_, len)| *len <= limit)?;
         let used = usize::try_from(len).ok()?;
@@ -191,7 +191,7 @@ impl DiskCache {
     }
 
     /// Like [`Self::load`], for a caller that knows the length and the CRC-32C of the bytes. `None` if they differ.
-    pub(in crate::log) fn find(&self, folder: &Path, name: &str, len: u64, checksum: u32) -> Option<Entry> {
+    pub(crate) fn find(&self, folder: &Path, name: &str, len: u64, checksum: u32) -> Option<Entry> {
         let path = self.path(folder, name)?;
         let (mut file, _) = open_file(&path).ok().filter(|(_, own)| *own == len)?;
         // Small pieces stay in the processor's cache.
@@ -204,7 +204,7 @@ impl DiskCache {
     }
 
     /// Deletes a named entry.
-    pub(in crate::log) fn remove(&self, folder: &Path, name: &str) {
+    pub(crate) fn remove(&self, folder: &Path, name: &str) {
         self.path(folder, name).inspect(|path| drop(fs::remove_file(path)));
     }
 
@@ -325,7 +325,7 @@ impl DiskCache {
     }
 
     /// Writes more bytes to an entry without a name. Returns false if it is gone, or has no room for them.
-    pub(in crate::log) fn append(&self, entry: &Entry, bytes: &[u8], position: u64) -> bool {
+    pub(crate) fn append(&self, entry: &Entry, bytes: &[u8], position: u64) -> bool {
         let place = entry.place.lock().upgrade();
         place.is_some_and(|place| self.write_nameless(&place, bytes, position).is_ok())
     }
@@ -359,13 +359,13 @@ impl DiskCache {
     }
 
     /// Frees an entry in memory before its turn. The next download reuses its pages, which is faster than getting new ones.
-    pub(in crate::log) fn release(&self, entry: &Entry) {
+    pub(crate) fn release(&self, entry: &Entry) {
         let place = entry.place.lock().upgrade().filter(|place| matches!(**place, Place::Memory { .. }));
         place.inspect(|place| self.nameless.lock().remove(place));
     }
 
     /// Opens an entry for reading. `None` if it is gone.
-    pub(in crate::log) fn open(&self, entry: &Entry) -> Option<Arc<Place>> {
+    pub(crate) fn open(&self, entry: &Entry) -> Option<Arc<Place>> {
         let mut known = entry.place.lock();
         known.upgrade().or_else(|| {
             let (file, len) = open_file(entry.path.as_ref()?).ok()?;
@@ -412,7 +412,7 @@ impl DiskCache {
 
 impl Entry {
     /// Whether the entry's bytes are still there.
-    pub(in crate::log) fn exists(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
         self.place.lock().strong_count() > 0 || self.path.as_ref().is_some_and(|path| path.exists())
     }
 
@@ -422,7 +422,7 @@ impl Entry {
     }
 
     /// Deletes the entry's file, since its bytes are outdated.
-    pub(in crate::log) fn remove(&self) {
+    pub(crate) fn remove(&self) {
         self.path.as_ref().inspect(|path| drop(fs::remove_file(path)));
     }
 }

@@ -54,7 +54,7 @@ pub struct Catalog {
     /// SOURCE, as the user wrote it.
     pub spec: String,
     /// The directories and files that the user named. The directories in an archive stand in its place.
-    pub(in crate::log) parts: Vec<String>,
+    pub(crate) parts: Vec<String>,
     sources: Vec<Arc<SharedSource>>,
     /// The sources that have files.
     local: Vec<Arc<LocalSource>>,
@@ -105,7 +105,7 @@ fn paths_of(parts: &[String]) -> Result<Vec<PathBuf>, LogError> {
 }
 
 /// Returns the directories that a part of SOURCE stands for if it lies in one of the archives, or else the part itself.
-pub(in crate::log) fn parts_in(part: String, archives: &Archives) -> Result<Vec<String>, LogError> {
+pub(crate) fn parts_in(part: String, archives: &Archives) -> Result<Vec<String>, LogError> {
     if !archives.has(Path::new(&part)) {
         return Ok(vec![part]);
     }
@@ -168,10 +168,7 @@ impl Catalog {
 
     /// Opens directories and files of any kind as one source. One that is named twice counts once. Their archives must be
     /// attached.
-    pub(in crate::log) fn open_together(
-        parts: Vec<String>,
-        options: SourceOptions,
-    ) -> Result<Self, LogError> {
+    pub(crate) fn open_together(parts: Vec<String>, options: SourceOptions) -> Result<Self, LogError> {
         let (mut paths, mut seen) = (paths_of(&parts)?, HashSet::new());
         paths.retain(|path| seen.insert(real(path)));
         let roots = paths.into_iter().map(|path| Root::open(path, false, options));
@@ -179,7 +176,7 @@ impl Catalog {
     }
 
     /// Keeps the archives of the sources attached, and reads the keys for encrypted segments.
-    pub(in crate::log) fn with(self, archives: Archives, access: &Access) -> Result<Self, LogError> {
+    pub(crate) fn with(self, archives: Archives, access: &Access) -> Result<Self, LogError> {
         self.pool.unpacked.tiered.use_keys(Keys::read(&access.options.keys)?);
         Ok(Self { archives, ..self })
     }

@@ -21,7 +21,6 @@
 //! | [`files`] | opens, identifies, reads and caches files |
 //! | [`problem`] | the kinds of problems that a source can have |
 //! | `gap` | a place at which an answer lacks records |
-//! | [`verify`] | checks batches, indexes, snapshots, checkpoints and file names |
 //! | [`keys`] | the index by key |
 //! | [`coordinators`] | reads consumer groups and transactions from Kafka's internal topics |
 //! | [`transactions`] | finds the records that `read_committed` hides |
@@ -34,12 +33,10 @@
 //! | `cache` | keeps fetched bytes and measurements on disk, within a limit |
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
-//! | [`manifest`] | lists files with checksums, times and the contents of segments |
 //! | [`append`] | locks, writes and recovers data directories |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
-//! | [`diff`] | compares two copies of a partition |
-//! | [`salvage`] | copies everything sound into new data directories |
 //! | [`upkeep`] | retention, compaction, truncation and rebuilding of indexes |
+//! | `released` | the paths that earlier releases had |
 
 pub mod append;
 pub mod archive;
@@ -52,22 +49,20 @@ pub mod catalog;
 pub mod coordinators;
 pub mod counter;
 pub mod derived;
-pub mod diff;
 pub mod error;
 pub mod files;
 pub(crate) mod gap;
 pub mod keys;
 pub(crate) mod known_partitions;
 pub mod listed;
-pub mod manifest;
 pub mod metadata;
 pub(crate) mod notes;
 pub mod partition;
 pub(crate) mod pattern;
 pub mod problem;
 pub mod quick_summary;
+mod released;
 mod replicas;
-pub mod salvage;
 pub mod segment;
 pub mod side_by_side;
 pub mod side_threads;
@@ -77,9 +72,8 @@ pub mod source;
 pub mod touches;
 pub mod transactions;
 pub mod upkeep;
-pub mod verify;
 pub mod watch;
 
 pub use error::LogError;
 #[doc(hidden)]
-pub use {metadata as cluster, quick_summary as glance};
+pub use released::*;

@@ -9,10 +9,10 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::ControlFile;
 use crate::fs::options::Access;
 use crate::fs::{metadata, metrics};
+use crate::inspect::verify;
 use crate::log::catalog::Tree;
 use crate::log::problem::{Kind, Problem};
 use crate::log::side_threads::SideThread;
-use crate::log::verify;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::reports::problems;
 

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::fs::call::Call;
+use crate::inspect::manifest::{self, Examination, Item, Links};
 use crate::log::files::pool::FilePool;
-use crate::log::manifest::{self, Examination, Item, Links};
 use crate::view::reports::manifest::Form;
 
 /// An open manifest.

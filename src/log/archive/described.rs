@@ -72,7 +72,7 @@ fn checksum_before(file: &SourceFile, end: u64) -> io::Result<u32> {
 }
 
 impl<'a> Attaching<'a> {
-    pub(in crate::log) fn new(access: &'a Access) -> Self {
+    pub(crate) fn new(access: &'a Access) -> Self {
         Self {
             access,
             remotes: BTreeMap::new(),
@@ -83,7 +83,7 @@ impl<'a> Attaching<'a> {
     }
 
     /// Sends no request. The logs that are scanned must come in their order. A file on a disk needs no archive.
-    pub(in crate::log) fn add(&mut self, file: &StoredFile, usage: Use) -> Result<(), LogError> {
+    pub(crate) fn add(&mut self, file: &StoredFile, usage: Use) -> Result<(), LogError> {
         let added = match &file.tar {
             _ if file.is_on_disk() => Ok(()),
             Some(tar) => self.add_member(file, tar, usage),
@@ -98,7 +98,7 @@ impl<'a> Attaching<'a> {
         self.put(root.to_owned(), None, &root.join(name), len, Arc::new(MadeFile(bytes)));
     }
 
-    pub(in crate::log) fn finish(self) -> Archives {
+    pub(crate) fn finish(self) -> Archives {
         let mut archives = Archives::default();
         for (root, (tree, remote)) in self.trees {
             let tree = Arc::new(tree);

@@ -147,11 +147,7 @@ impl Archives {
     }
 
     /// Like [`Self::attach`], for a part of SOURCE. Returns the path to read, which for a backup is one of its runs.
-    pub(in crate::log) fn attach_source(
-        &mut self,
-        part: String,
-        access: &Access,
-    ) -> Result<String, LogError> {
+    pub(crate) fn attach_source(&mut self, part: String, access: &Access) -> Result<String, LogError> {
         let path = Path::new(&part);
         if self.attach_named_run(path, access)? {
             return Ok(part);
@@ -241,7 +237,7 @@ impl Archives {
     }
 
     /// Whether `path` lies in one of the archives.
-    pub(in crate::log) fn has(&self, path: &Path) -> bool {
+    pub(crate) fn has(&self, path: &Path) -> bool {
         self.all().any(|archive| has_all_of(archive, path))
     }
 

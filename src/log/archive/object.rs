@@ -67,7 +67,7 @@ pub(super) struct Object {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::log) enum Use {
+pub(crate) enum Use {
     Any,
     /// No more is fetched than is read.
     Glance,

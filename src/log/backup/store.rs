@@ -112,7 +112,7 @@ impl Store {
     }
 
     /// Describes a file for another process. A bucket is not asked.
-    pub(in crate::log) fn stored(&self, file: &Document) -> Result<Option<StoredFile>, LogError> {
+    pub(crate) fn stored(&self, file: &Document) -> Result<Option<StoredFile>, LogError> {
         if let Some(remote) = &self.remote {
             let path = format!("{}/{}", remote.bucket.name(), remote.key(&file.path)).into();
             return Ok(Some(StoredFile { path, bytes: file.bytes, version: None, tar: None }));

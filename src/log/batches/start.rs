@@ -18,7 +18,7 @@ pub struct Start {
 
 impl Start {
     /// The beginning of a file that may have any offsets.
-    pub(in crate::log) const ANY: Self = Self::new(Position(0), Offset(0), Offset(i64::MAX));
+    pub(crate) const ANY: Self = Self::new(Position(0), Offset(0), Offset(i64::MAX));
 
     /// Creates a start without knowledge of what precedes it.
     pub const fn new(position: Position, expected: Offset, next_segment_offset: Offset) -> Self {

@@ -57,7 +57,7 @@ impl Place {
     ///
     /// # Errors
     /// If the file can't be read.
-    pub(in crate::log) fn read(&self, buffer: &mut [u8], at: u64) -> io::Result<bool> {
+    pub(crate) fn read(&self, buffer: &mut [u8], at: u64) -> io::Result<bool> {
         let read = match self {
             Self::File(file) => read_full(file, buffer, at),
             Self::Spool { file, position, .. } => read_full(&**file, buffer, position + at),

@@ -34,7 +34,7 @@ pub struct Appended {
 
 impl Appended {
     /// Describes the batch that begins at `position`.
-    pub(in crate::log) const fn new(position: Position, Batch { bytes, header }: &Batch<'_>) -> Self {
+    pub(crate) const fn new(position: Position, Batch { bytes, header }: &Batch<'_>) -> Self {
         Self {
             position,
             len: bytes.len() as u64,
@@ -124,7 +124,7 @@ pub struct IndexBytes {
     /// Entries for the time index.
     pub times: Vec<u8>,
     /// Entries for the transaction index. A segment has that file only if there are any.
-    pub(in crate::log) transactions: Vec<u8>,
+    pub(crate) transactions: Vec<u8>,
 }
 
 impl IndexBytes {
@@ -152,12 +152,12 @@ impl IndexBytes {
     }
 
     /// Adds the transaction that a marker in this segment has aborted, if there is one.
-    pub(in crate::log) fn abort(&mut self, aborted: Option<AbortedTxn>) {
+    pub(crate) fn abort(&mut self, aborted: Option<AbortedTxn>) {
         self.transactions.extend(aborted.into_iter().flat_map(AbortedTxn::encode));
     }
 
     /// Returns the type and the content of each file that the segment needs.
-    pub(in crate::log) fn files(&self) -> impl Iterator<Item = (FileType, &[u8])> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = (FileType, &[u8])> {
         let always = [(FileType::OffsetIndex, &*self.offsets), (FileType::TimeIndex, &*self.times)];
         always
             .into_iter()

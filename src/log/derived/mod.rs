@@ -10,4 +10,4 @@
 pub mod epochs;
 pub mod indexing;
 pub mod producers;
-pub(in crate::log) mod saved;
+pub(crate) mod saved;

@@ -12,7 +12,7 @@ use crate::log::segment::beside::live_path;
 use crate::units::Offset;
 
 /// Returns the offsets of a directory's producer snapshots, in order.
-pub(in crate::log) fn snapshots(directory: &Path) -> Vec<Offset> {
+pub(crate) fn snapshots(directory: &Path) -> Vec<Offset> {
     let files = files::list(directory).into_iter().flatten().filter_map(|entry| entry.segment_file());
     let live = files.filter(|file| *file == SegmentFile::live(file.base, FileType::Snapshot));
     let mut found: Vec<Offset> = live.map(|file| file.base).collect();
@@ -32,7 +32,7 @@ pub(in crate::log) fn read_snapshot(directory: &Path, at: Offset) -> Option<Prod
 }
 
 /// Reads the leader epochs; none if the checkpoint is missing or invalid.
-pub(in crate::log) fn read_epochs(directory: &Path) -> Epochs {
+pub(crate) fn read_epochs(directory: &Path) -> Epochs {
     let bytes = files::read_small(&directory.join(names::LEADER_EPOCHS), files::MAX_SMALL_BYTES).ok();
     let entries = bytes.and_then(|bytes| checkpoint::parse_epochs(&bytes).ok());
     entries.map(|entries| Epochs::from_entries(&entries)).unwrap_or_default()

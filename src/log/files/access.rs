@@ -95,7 +95,7 @@ impl Access {
     }
 
     /// The access that permits only what both permit, with the owner of `self`.
-    pub(in crate::log) fn and(self, other: Self) -> Self {
+    pub(crate) fn and(self, other: Self) -> Self {
         if (self.gid, self.acl) == (other.gid, other.acl) {
             return self.within(other.mode);
         }
@@ -103,7 +103,7 @@ impl Access {
     }
 
     /// Removes the permissions of group and others that `mode` doesn't have.
-    pub(in crate::log) const fn within(self, mode: u32) -> Self {
+    pub(crate) const fn within(self, mode: u32) -> Self {
         Self { mode: self.mode & (mode | OF_OWNER), ..self }
     }
 
@@ -118,7 +118,7 @@ impl Access {
     }
 
     /// The permission bits.
-    pub(in crate::log) const fn mode(self) -> u32 {
+    pub(crate) const fn mode(self) -> u32 {
         self.mode & RIGHTS
     }
 
@@ -243,7 +243,7 @@ fn write_acl(file: &File, name: &str, acl: &[u8]) -> io::Result<bool> {
 }
 
 /// Adds the path to an error of setting the access.
-pub(in crate::log) fn failed(path: &Path) -> impl Fn(io::Error) -> LogError {
+pub(crate) fn failed(path: &Path) -> impl Fn(io::Error) -> LogError {
     move |source| LogError::Io { path: path.to_owned(), action: "set the rights of", source }
 }
 
@@ -251,7 +251,7 @@ pub(in crate::log) fn failed(path: &Path) -> impl Fn(io::Error) -> LogError {
 ///
 /// # Errors
 /// If the mode can't be set.
-pub(in crate::log) fn keep_private(directory: &Path) -> Result<(), LogError> {
+pub(crate) fn keep_private(directory: &Path) -> Result<(), LogError> {
     let mode = std::fs::metadata(directory).map_err(failed(directory))?.mode();
     std::fs::set_permissions(directory, Permissions::from_mode(OF_OWNER | mode & SET_GID))
         .map_err(failed(directory))
@@ -261,7 +261,7 @@ pub(in crate::log) fn keep_private(directory: &Path) -> Result<(), LogError> {
 ///
 /// # Errors
 /// If a directory can't be listed, metadata can't be read, or a mode can't be set.
-pub(in crate::log) fn copy_to_partition(from: &Path, to: &Path) -> Result<(), LogError> {
+pub(crate) fn copy_to_partition(from: &Path, to: &Path) -> Result<(), LogError> {
     if is_dir(from) {
         copy_to_files(from, to)?;
         return Access::of_copy(from, to).and_then(|access| access.give_to(to)).map_err(failed(to));

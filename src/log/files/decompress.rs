@@ -44,7 +44,7 @@ struct InputState {
 }
 
 impl<'a> Unpacking<'a> {
-    pub(in crate::log) fn new(file: &'a SourceFile, packing: Packing) -> io::Result<Self> {
+    pub(crate) fn new(file: &'a SourceFile, packing: Packing) -> io::Result<Self> {
         let input = Rc::new(InputState::default());
         let buffered = BufReader::with_capacity(BUFFER_BYTES, Input { file, state: input.clone() });
         let decoder: Box<dyn Read> = match packing {
@@ -62,7 +62,7 @@ impl<'a> Unpacking<'a> {
     }
 
     /// The number of compressed bytes that were read.
-    pub(in crate::log) fn position(&self) -> u64 {
+    pub(crate) fn position(&self) -> u64 {
         self.input.position.get()
     }
 
@@ -70,7 +70,7 @@ impl<'a> Unpacking<'a> {
     ///
     /// # Errors
     /// If the file can't be read.
-    pub(in crate::log) fn next(&mut self, piece: &mut [u8]) -> io::Result<Unpacked> {
+    pub(crate) fn next(&mut self, piece: &mut [u8]) -> io::Result<Unpacked> {
         loop {
             return match self.decoder.read(piece) {
                 Ok(0) => Ok(Unpacked::End),

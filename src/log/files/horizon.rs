@@ -21,11 +21,11 @@ type FindPosition = Box<dyn FnOnce() -> Option<Position>>;
 pub(in crate::log) struct End {
     path: PathBuf,
     /// Finding it may take a request for the index. `None` if no index tells it.
-    pub(in crate::log) position: LazyCell<Option<Position>, FindPosition>,
+    pub(crate) position: LazyCell<Option<Position>, FindPosition>,
 }
 
 impl Horizon {
-    pub(in crate::log) fn set(path: PathBuf, position: impl FnOnce() -> Option<Position> + 'static) -> Self {
+    pub(crate) fn set(path: PathBuf, position: impl FnOnce() -> Option<Position> + 'static) -> Self {
         let end = End { path, position: LazyCell::new(Box::new(position)) };
         Self { outer: CURRENT.replace(Some(Rc::new(end))) }
     }

@@ -33,7 +33,7 @@ pub mod hashing;
 pub(crate) mod horizon;
 mod identity;
 pub(crate) mod memory;
-pub(in crate::log) mod neighbours;
+pub(crate) mod neighbours;
 mod open_file;
 pub mod page_cache;
 pub mod pool;
@@ -42,9 +42,9 @@ pub mod remote;
 mod source_file;
 mod stat;
 pub mod sys;
-pub(in crate::log) mod text;
+pub(crate) mod text;
 pub(crate) mod tiered;
-pub(in crate::log) mod tolerant;
+pub(crate) mod tolerant;
 pub mod unpacked;
 
 use std::fs::File;
@@ -58,7 +58,7 @@ pub use identity::{FileId, FileState, SegmentId, changed};
 pub use open_file::{OpenFile, ReadAt, read_full};
 #[doc(hidden)]
 pub use pool::FilePool;
-pub(in crate::log) use read_dir::list;
+pub(crate) use read_dir::list;
 pub use read_dir::{Entry, read_dir};
 pub(crate) use source_file::open_with_stat;
 pub use source_file::{BYTES_READ, Sequential, SourceFile, head_of, open, open_with_metadata, read_small};
@@ -66,7 +66,7 @@ pub(crate) use stat::{exists, is_dir, is_file, lstat, stat};
 
 /// The largest checkpoint or producer snapshot that is read. It has room for 200,000 partitions with the longest names, or for more
 /// than a million producers.
-pub(in crate::log) const MAX_SMALL_BYTES: u64 = 64 * 1024 * 1024;
+pub(crate) const MAX_SMALL_BYTES: u64 = 64 * 1024 * 1024;
 
 /// A directory that was changed within this time may change again without getting another time of change.
 pub(crate) const TIME_GRAIN: Duration = Duration::from_millis(20);
@@ -109,6 +109,6 @@ pub(in crate::log) fn is_locked(data_directory: &Path) -> bool {
 }
 
 /// Returns the last part of a path; an empty name if there is none, or it isn't UTF-8.
-pub(in crate::log) fn name_of(path: &Path) -> &str {
+pub(crate) fn name_of(path: &Path) -> &str {
     path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }

@@ -47,7 +47,7 @@ impl FilePool {
     }
 
     /// Returns the file `id` if it is open.
-    pub(in crate::log) fn find(&self, id: SegmentId) -> Option<Arc<SourceFile>> {
+    pub(crate) fn find(&self, id: SegmentId) -> Option<Arc<SourceFile>> {
         let mut open = self.open.lock();
         let (file, used) = open.get_mut(&id)?;
         *used = Instant::now();
@@ -55,7 +55,7 @@ impl FilePool {
     }
 
     /// Whether the file `id` is open, or has an unpacked copy.
-    pub(in crate::log) fn has(&self, id: SegmentId) -> bool {
+    pub(crate) fn has(&self, id: SegmentId) -> bool {
         self.open.lock().contains(&id) || self.unpacked.find(id).is_some() || self.unpacked.tiered.is_open(id)
     }
 

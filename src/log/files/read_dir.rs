@@ -60,7 +60,7 @@ pub fn read_dir(directory: &Path) -> io::Result<ReadDir> {
 ///
 /// # Errors
 /// If it can't be opened.
-pub(in crate::log) fn list(directory: &Path) -> Result<impl Iterator<Item = Entry> + use<>, LogError> {
+pub(crate) fn list(directory: &Path) -> Result<impl Iterator<Item = Entry> + use<>, LogError> {
     Ok(read_dir(directory).map_err(|error| LogError::io(directory, "list", error))?.flatten())
 }
 

@@ -4,7 +4,7 @@ use crate::units::{Position, TopicPartition};
 
 /// Returns the position and length of a line, without its line feed. Lines count from 1. For a missing line, returns the end of the
 /// file.
-pub(in crate::log) fn position_of_line(bytes: &[u8], line: usize) -> (Position, u64) {
+pub(crate) fn position_of_line(bytes: &[u8], line: usize) -> (Position, u64) {
     let mut position = 0;
     for (number, text) in (1..).zip(bytes.split_inclusive(|byte| *byte == b'\n')) {
         if number == line {
@@ -17,7 +17,7 @@ pub(in crate::log) fn position_of_line(bytes: &[u8], line: usize) -> (Position, 
 }
 
 /// The position and length of a partition's line in an offset checkpoint.
-pub(in crate::log) fn place_of_partition(bytes: &[u8], partition: &TopicPartition) -> (Position, u64) {
+pub(crate) fn place_of_partition(bytes: &[u8], partition: &TopicPartition) -> (Position, u64) {
     let TopicPartition { topic, partition } = partition;
     let number = partition.to_string();
     let is_match = |text: &[u8]| {

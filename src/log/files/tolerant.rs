@@ -14,26 +14,26 @@ const MAX_STRETCHES: usize = 1000;
 
 /// Reads `file`, and replaces bytes with zeros if the disk returns `EIO`.
 #[derive(Debug)]
-pub(in crate::log) struct Tolerant<F> {
+pub(crate) struct Tolerant<F> {
     file: F,
     unreadable: Mutex<Vec<Stretch>>,
 }
 
 /// A range of unreadable bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::log) struct Stretch {
-    pub(in crate::log) from: u64,
-    pub(in crate::log) to: u64,
-    pub(in crate::log) error: String,
+pub(crate) struct Stretch {
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+    pub(crate) error: String,
 }
 
 impl<F> Tolerant<F> {
-    pub(in crate::log) const fn new(file: F) -> Self {
+    pub(crate) const fn new(file: F) -> Self {
         Self { file, unreadable: Mutex::new(Vec::new()) }
     }
 
     /// Returns the ranges that could not be read so far, in order.
-    pub(in crate::log) fn unreadable(&self) -> Vec<Stretch> {
+    pub(crate) fn unreadable(&self) -> Vec<Stretch> {
         let mut stretches = self.unreadable.lock().clone();
         stretches.sort_by_key(|stretch| stretch.from);
         stretches.dedup_by(|next, before| {

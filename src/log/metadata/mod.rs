@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// Like [`Self::new`], for the directories and files of a source.
-    pub(in crate::log) fn of_parts(parts: &[String], options: SourceOptions) -> Self {
+    pub(crate) fn of_parts(parts: &[String], options: SourceOptions) -> Self {
         let state =
             CachedConfigs { broker_files: Some(BrokerFiles::of_parts(parts)), ..CachedConfigs::default() };
         Self { state: Mutex::new(state), ..Self::new(&parts.join(","), options) }

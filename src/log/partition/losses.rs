@@ -174,7 +174,7 @@ impl Partition {
     }
 
     /// Like [`Self::lost_end`], for `verify`, which compares the leader epochs with all batches.
-    pub(in crate::log) fn lost_end_without_epochs(&self) -> Result<Option<Gap>, LogError> {
+    pub(crate) fn lost_end_without_epochs(&self) -> Result<Option<Gap>, LogError> {
         self.lost_end_by(|segments| self.witnessed_end(segments))
     }
 

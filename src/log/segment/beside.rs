@@ -17,7 +17,7 @@ pub use {crate::log::files::real, SiblingFiles as Beside};
 pub const MAX_INDEX_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Returns the path of a segment's file that is in use, so without a suffix like `.deleted`.
-pub(in crate::log) fn live_path(directory: &Path, base: Offset, file_type: FileType) -> PathBuf {
+pub(crate) fn live_path(directory: &Path, base: Offset, file_type: FileType) -> PathBuf {
     directory.join(SegmentFile::live(base, file_type).to_string())
 }
 
@@ -120,7 +120,7 @@ pub fn base_of_name(path: &Path) -> Option<Offset> {
 }
 
 /// The path of the index or other file that belongs to the log at `path`.
-pub(in crate::log) fn beside(log: &Path, file_type: FileType) -> PathBuf {
+pub(crate) fn beside(log: &Path, file_type: FileType) -> PathBuf {
     match SegmentFile::beside_log(files::name_of(log), file_type) {
         Some(other) => log.with_file_name(other.to_string()),
         None => log.with_extension(file_type.suffix().trim_start_matches('.')),

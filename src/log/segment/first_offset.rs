@@ -66,7 +66,7 @@ impl Segment {
     }
 
     /// Whether the number in the name is above the first batch.
-    pub(in crate::log) fn is_renamed(&self) -> bool {
+    pub(crate) fn is_renamed(&self) -> bool {
         self.start_offset < self.base || self.was_found_renamed.load(Ordering::Acquire)
     }
 

@@ -369,7 +369,7 @@ impl Segment {
     }
 
     /// Whether the segment is still the same, unchanged file. Opens the file only if its length or time has changed.
-    pub(in crate::log) fn is_in_place(&self) -> bool {
+    pub(crate) fn is_in_place(&self) -> bool {
         if self.is_fetched() || !self.file_state.lock().is_known() {
             return true;
         }

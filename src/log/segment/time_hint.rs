@@ -42,7 +42,7 @@ pub fn next_time(segment: &Segment, time: Timestamp) -> Option<Timestamp> {
 }
 
 /// Reads an entry of a time index. `None` for unused space at the end of a preallocated index.
-pub(in crate::log) fn entry(index: &impl ReadAt, number: u64) -> Option<StoredTimeEntry> {
+pub(crate) fn entry(index: &impl ReadAt, number: u64) -> Option<StoredTimeEntry> {
     let mut bytes = [0; TIME_ENTRY_LEN];
     if files::read_full(index, &mut bytes, number * TIME_ENTRY_LEN as u64).ok()? < bytes.len() {
         return None;

@@ -134,7 +134,7 @@ impl StoredSegment {
 
 impl ExcerptSource {
     /// The files can be read once `attaching` is finished.
-    pub(in crate::log) fn new(
+    pub(crate) fn new(
         name: TopicPartition,
         excerpt: Excerpt,
         attaching: &mut Attaching<'_>,

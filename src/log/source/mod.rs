@@ -20,7 +20,7 @@ mod listing;
 pub mod local;
 pub(crate) mod on_demand;
 pub mod services;
-pub(in crate::log) mod spec;
+pub(crate) mod spec;
 
 pub use listing::{Cost, Origin, PartitionInfo, PartitionList, SegmentInfo};
 #[doc(hidden)]

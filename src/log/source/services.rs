@@ -68,7 +68,7 @@ impl<'a> Services<'a> {
         }
     }
 
-    pub(in crate::log) const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         matches!(
             self,
             Self { configs: None, coordinators: None, appends: None, brokers: None, traffic: None }

@@ -28,7 +28,7 @@ pub struct SourceOptions {
 }
 
 /// Splits SOURCE at commas. A path that exists as written is one part.
-pub(in crate::log) fn split_spec(spec: &str) -> Vec<String> {
+pub(crate) fn split_spec(spec: &str) -> Vec<String> {
     if Path::new(spec).exists() {
         return vec![spec.to_owned()];
     }
@@ -54,7 +54,7 @@ pub(in crate::log) fn data_directories_of(properties: &Properties) -> impl Itera
 }
 
 /// Adds the paths that `part` stands for: itself, or the `log.dirs` of a configuration.
-pub(in crate::log) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogError> {
+pub(crate) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(), LogError> {
     let path = Path::new(part);
     if part.starts_with(CLUSTER_SCHEME) {
         return Err(not_a_source(Path::new(Settings::shown_address(part)), CLUSTER_HAS_NO_FILES));
@@ -72,11 +72,11 @@ pub(in crate::log) fn expand(part: &str, paths: &mut Vec<PathBuf>) -> Result<(),
     Ok(())
 }
 
-pub(in crate::log) fn not_a_source(path: &Path, reason: &str) -> LogError {
+pub(crate) fn not_a_source(path: &Path, reason: &str) -> LogError {
     LogError::NotASource { path: path.to_owned(), reason: reason.to_owned() }
 }
 
-pub(in crate::log) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
+pub(crate) fn not_openable(path: &Path, source: &std::io::Error) -> LogError {
     if files::attached::locate(path).is_some() && source.kind() == std::io::ErrorKind::NotFound {
         let place = if archive::is_bucket(path) {
             "no object has this key or prefix"

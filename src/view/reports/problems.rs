@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use crate::decode::{Note, Part};
+use crate::inspect::verify;
+use crate::log::LogError;
 use crate::log::gap::Gap;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
-use crate::log::{LogError, verify};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::reports::info;

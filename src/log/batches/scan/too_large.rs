@@ -24,7 +24,7 @@ impl TooLarge {
     ///
     /// # Errors
     /// If they exceed a limit.
-    pub(in crate::log) fn check(position: Position, error: &BatchError) -> io::Result<()> {
+    pub(crate) fn check(position: Position, error: &BatchError) -> io::Result<()> {
         match error {
             BatchError::DecodedLimit { .. } => {
                 Err(io::Error::other(Self { position, fault: Fault::Batch(*error) }))
@@ -45,7 +45,7 @@ impl<F: ReadAt> Scanner<F> {
     ///
     /// # Errors
     /// If the file can't be read, or has such a batch here.
-    pub(in crate::log) fn step_within_limit(&mut self) -> io::Result<Step<'_>> {
+    pub(crate) fn step_within_limit(&mut self) -> io::Result<Step<'_>> {
         let mut next = self.find_next()?;
         if let NextStep::Damage(damage) | NextStep::End(Tail::Torn(damage) | Tail::Bad(damage)) = &mut next {
             self.check_damage(damage)?;

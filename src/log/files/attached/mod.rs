@@ -6,7 +6,7 @@
 //! and `stored` describes a file for another process.
 
 pub(crate) mod stored;
-pub(in crate::log) mod tree;
+pub(crate) mod tree;
 
 use std::fmt;
 use std::io;
@@ -26,7 +26,7 @@ static ATTACHED: RwLock<Vec<Weak<Archive>>> = RwLock::new(Vec::new());
 /// A tar file, a prefix in a bucket, or a run of a backup.
 pub(in crate::log) struct Archive {
     /// The tar file or `s3://BUCKET`, as the user wrote it.
-    pub(in crate::log) root: PathBuf,
+    pub(crate) root: PathBuf,
     /// The root without symbolic links.
     pub(in crate::log) real_root: PathBuf,
     /// The path below the root that the user has named. A few files around it are known too.
@@ -35,13 +35,13 @@ pub(in crate::log) struct Archive {
     pub(in crate::log) bucket: Option<u64>,
     pub(in crate::log) is_backup: bool,
     /// Returns the current members without waiting.
-    pub(in crate::log) tree: Box<dyn Fn() -> Arc<Tree> + Send + Sync>,
+    pub(crate) tree: Box<dyn Fn() -> Arc<Tree> + Send + Sync>,
 }
 
 /// A path in an attached archive. The file need not exist.
 #[derive(Debug)]
 pub(in crate::log) struct Place<'a> {
-    pub(in crate::log) archive: Arc<Archive>,
+    pub(crate) archive: Arc<Archive>,
     /// The path below the archive's root.
     name: &'a Path,
 }
@@ -62,7 +62,7 @@ pub(in crate::log) fn is_far(path: &Path) -> bool {
 }
 
 /// Whether `path` lies in a run of a backup, which lacks the files that only a broker needs.
-pub(in crate::log) fn is_in_backup(path: &Path) -> bool {
+pub(crate) fn is_in_backup(path: &Path) -> bool {
     locate(path).is_some_and(|place| place.archive.is_backup)
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn tar_around(path: &Path) -> Option<PathBuf> {
 }
 
 impl Archive {
-    pub(in crate::log) fn attach(self) -> Arc<Self> {
+    pub(crate) fn attach(self) -> Arc<Self> {
         let (archive, mut attached) = (Arc::new(self), ATTACHED.write());
         attached.retain(|other| other.strong_count() > 0);
         attached.push(Arc::downgrade(&archive));
@@ -95,7 +95,7 @@ impl fmt::Debug for Archive {
 
 impl Place<'_> {
     /// Whether the archive knows everything at and below this place.
-    pub(in crate::log) fn is_named(&self) -> bool {
+    pub(crate) fn is_named(&self) -> bool {
         self.name.starts_with(&self.archive.scope)
     }
 
@@ -119,12 +119,12 @@ impl Place<'_> {
     }
 
     /// See [`Content::stored`].
-    pub(in crate::log) fn stored(&self) -> io::Result<Option<StoredFile>> {
+    pub(crate) fn stored(&self) -> io::Result<Option<StoredFile>> {
         self.open()?.0.stored(&self.real())
     }
 
     /// Tells why the file is incomplete, or why its last read has failed.
-    pub(in crate::log) fn fault(&self) -> Option<String> {
+    pub(crate) fn fault(&self) -> Option<String> {
         self.open().ok()?.0.fault()
     }
 }

@@ -12,17 +12,17 @@ use crate::log::files::identity::FileState;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredFile {
     /// An absolute path, or `s3://BUCKET/KEY`.
-    pub(in crate::log) path: PathBuf,
-    pub(in crate::log) bytes: u64,
+    pub(crate) path: PathBuf,
+    pub(crate) bytes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(in crate::log) version: Option<Version>,
+    pub(crate) version: Option<Version>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(in crate::log) tar: Option<Box<InTar>>,
+    pub(crate) tar: Option<Box<InTar>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(in crate::log) enum Version {
+pub(crate) enum Version {
     Etag(String),
     Modified(SystemTime),
     /// The file may grow. This is the checksum of the last bytes that it had.
@@ -32,10 +32,10 @@ pub(in crate::log) enum Version {
 /// The place of a member. Its parts are stored one behind the other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::log) struct InTar {
-    pub(in crate::log) file: StoredFile,
-    pub(in crate::log) start: u64,
+    pub(crate) file: StoredFile,
+    pub(crate) start: u64,
     /// The position in the member and the length of each part. Between them are zeros.
-    pub(in crate::log) parts: Vec<(u64, u64)>,
+    pub(crate) parts: Vec<(u64, u64)>,
 }
 
 impl StoredFile {
@@ -50,6 +50,6 @@ impl StoredFile {
 }
 
 /// The error for a file that is not as it was described.
-pub(in crate::log) fn changed() -> io::Error {
+pub(crate) fn changed() -> io::Error {
     io::Error::other("it has changed since the split was planned")
 }

@@ -26,7 +26,7 @@ const MAX_DEPTH: usize = 100;
 const MAX_FAULTS: usize = 1000;
 
 /// The bytes of a file in an archive.
-pub(in crate::log) trait Content: ReadAt + Debug + Send + Sync {
+pub(crate) trait Content: ReadAt + Debug + Send + Sync {
     /// Tells why the file is incomplete, or why its last read has failed.
     fn fault(&self) -> Option<String>;
 
@@ -36,7 +36,7 @@ pub(in crate::log) trait Content: ReadAt + Debug + Send + Sync {
 
 /// The members of an archive.
 #[derive(Debug, Default)]
-pub(in crate::log) struct Tree {
+pub(crate) struct Tree {
     /// Tells this archive from others, also in later runs.
     device: u64,
     /// By path. The root's is empty.
@@ -47,7 +47,7 @@ pub(in crate::log) struct Tree {
 
 /// Damage of the archive, or a member that is left out.
 #[derive(Debug)]
-pub(in crate::log) struct Fault {
+pub(crate) struct Fault {
     pub(in crate::log) position: u64,
     pub(in crate::log) len: u64,
     pub(in crate::log) cause: String,
@@ -72,9 +72,9 @@ pub(in crate::log) enum Member {
 
 /// A regular file.
 #[derive(Debug, Clone)]
-pub(in crate::log) struct File {
+pub(crate) struct File {
     /// Differs for other bytes, also in later runs.
-    pub(in crate::log) number: u64,
+    pub(crate) number: u64,
     pub(in crate::log) len: u64,
     /// The length without holes.
     pub(in crate::log) stored_len: u64,
@@ -83,14 +83,14 @@ pub(in crate::log) struct File {
 }
 
 /// Returns a hash that is the same in each run, since measurements and ranges are saved under it.
-pub(in crate::log) fn hash(value: impl Hash) -> u64 {
+pub(crate) fn hash(value: impl Hash) -> u64 {
     let mut hasher = SipHasher13::new();
     value.hash(&mut hasher);
     hasher.finish()
 }
 
 impl Tree {
-    pub(in crate::log) fn new(device: u64) -> Self {
+    pub(crate) fn new(device: u64) -> Self {
         Self { device, folders: [(PathBuf::new(), Folder::default())].into(), ..Self::default() }
     }
 
@@ -98,7 +98,7 @@ impl Tree {
     ///
     /// # Errors
     /// If there are too many members.
-    pub(in crate::log) fn add(&mut self, name: &Path, member: Member) -> io::Result<()> {
+    pub(crate) fn add(&mut self, name: &Path, member: Member) -> io::Result<()> {
         self.add_unlimited(name, member);
         if self.count > MAX_MEMBERS {
             return Err(io::Error::other(format!(
@@ -149,13 +149,13 @@ impl Tree {
     }
 
     /// Notes a fault in `len` bytes of the archive. Of very many, the last one is kept too, since it says where the archive ends.
-    pub(in crate::log) fn note(&mut self, position: u64, len: u64, cause: String) {
+    pub(crate) fn note(&mut self, position: u64, len: u64, cause: String) {
         self.faults.truncate(MAX_FAULTS - 1);
         self.faults.push(Fault { position, len, cause });
     }
 
     /// Returns the member with a name as the archive spells it.
-    pub(in crate::log) fn find(&self, name: &Path) -> Option<&Member> {
+    pub(crate) fn find(&self, name: &Path) -> Option<&Member> {
         self.member(&inside(name)?).ok()
     }
 

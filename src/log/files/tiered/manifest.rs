@@ -82,9 +82,9 @@ struct SegmentMetadata {
 /// The last batch of a segment in a tiered store.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::log) struct UploadEnd {
-    pub(in crate::log) epoch: Option<LeaderEpoch>,
-    pub(in crate::log) last_offset: Offset,
-    pub(in crate::log) time: Timestamp,
+    pub(crate) epoch: Option<LeaderEpoch>,
+    pub(crate) last_offset: Offset,
+    pub(crate) time: Timestamp,
 }
 
 /// The chunks of a segment.

@@ -85,7 +85,7 @@ impl TieredFiles {
     ///
     /// # Errors
     /// If the manifest can't be used, or no key fits.
-    pub(in crate::log) fn log(&self, path: &Path, id: SegmentId) -> io::Result<Option<Arc<dyn OpenFile>>> {
+    pub(crate) fn log(&self, path: &Path, id: SegmentId) -> io::Result<Option<Arc<dyn OpenFile>>> {
         Ok(self.segment(path, id)?.and_then(|segment| Some(segment.log.clone()? as Arc<dyn OpenFile>)))
     }
 
@@ -93,7 +93,7 @@ impl TieredFiles {
     ///
     /// # Errors
     /// If the index can't be read or decrypted.
-    pub(in crate::log) fn index(
+    pub(crate) fn index(
         &self,
         path: &Path,
         id: SegmentId,
@@ -146,7 +146,7 @@ impl TieredFiles {
 }
 
 /// Whether the manifest beside a log says that it is compressed or encrypted, or can't tell.
-pub(in crate::log) fn is_transformed(log: &Path) -> bool {
+pub(crate) fn is_transformed(log: &Path) -> bool {
     manifest_of(log)
         .map_or(true, |manifest| manifest.is_some_and(|of| of.compression || of.encryption.is_some()))
 }
@@ -157,7 +157,7 @@ pub(in crate::log) fn stated_end(log: &Path) -> Option<UploadEnd> {
 }
 
 /// Returns the path of another file of a tiered segment.
-pub(in crate::log) fn beside(log: &Path, file_type: TieredType) -> PathBuf {
+pub(crate) fn beside(log: &Path, file_type: TieredType) -> PathBuf {
     log.with_extension(file_type.suffix().trim_start_matches('.'))
 }
 

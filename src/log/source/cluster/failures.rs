@@ -53,7 +53,7 @@ impl From<Failure> for io::Error {
 }
 
 /// Converts an error of the client. Its kind decides the errno that readers get.
-pub(in crate::log) fn failure(path: &Path, action: &'static str, error: &ClientError) -> LogError {
+pub(crate) fn failure(path: &Path, action: &'static str, error: &ClientError) -> LogError {
     Failure::from(error).into_error(path, action)
 }
 

@@ -61,7 +61,7 @@ mod wants;
 pub use crate::log::source::spec::CLUSTER_SCHEME;
 pub use address::settings_of;
 pub(crate) use address::{names_cluster, registry_of, settings_with};
-pub(in crate::log) use failures::failure;
+pub(crate) use failures::failure;
 
 use std::collections::HashSet;
 use std::io;

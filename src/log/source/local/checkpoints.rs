@@ -126,7 +126,7 @@ impl CheckpointFile {
 }
 
 /// Reads the offsets of a checkpoint. A file that is missing or malformed has none, as in Kafka's loader.
-pub(in crate::log) fn read(path: &Path) -> BTreeMap<TopicPartition, Offset> {
+pub(crate) fn read(path: &Path) -> BTreeMap<TopicPartition, Offset> {
     let bytes = files::read_small(path, files::MAX_SMALL_BYTES).unwrap_or_default();
     checkpoint::parse_offsets(&bytes).unwrap_or_default()
 }

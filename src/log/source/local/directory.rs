@@ -346,7 +346,7 @@ fn classify(path: &Path, follow_symlinks: bool) -> DirectoryEntry {
 }
 
 /// The cluster that a data directory says it belongs to. `verify` reports what is wrong with the file itself.
-pub(in crate::log) fn cluster_id(directory: &Path) -> Option<String> {
+pub(crate) fn cluster_id(directory: &Path) -> Option<String> {
     let bytes = files::read_small(&directory.join(names::META_PROPERTIES), MAX_PROPERTIES_BYTES).ok()?;
     Properties::parse(&bytes).ok()?.get("cluster.id").map(str::to_owned)
 }

@@ -18,7 +18,7 @@ const MOST_SHOWN: usize = 3;
 ///
 /// # Errors
 /// If there is none. The message says what is there instead.
-pub(in crate::log) fn roots_in(path: &Path) -> Result<Vec<PathBuf>, LogError> {
+pub(crate) fn roots_in(path: &Path) -> Result<Vec<PathBuf>, LogError> {
     if !files::stat(path).map_err(|error| not_openable(path, &error))?.is_dir() {
         return Ok(vec![path.to_owned()]);
     }

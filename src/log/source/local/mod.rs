@@ -15,10 +15,10 @@
 
 pub(in crate::log) mod archived;
 pub mod checkpoints;
-pub(in crate::log) mod directory;
-pub(in crate::log) mod layouts;
+pub(crate) mod directory;
+pub(crate) mod layouts;
 mod redpanda;
-pub(in crate::log) mod roots;
+pub(crate) mod roots;
 pub(in crate::log) mod segments;
 mod swaps;
 pub mod tiered;
@@ -69,12 +69,7 @@ pub struct LocalSource {
 }
 
 impl LocalSource {
-    pub(in crate::log) fn new(
-        root: Root,
-        follow_symlinks: bool,
-        pool: Arc<FilePool>,
-        limits: Limits,
-    ) -> Self {
+    pub(crate) fn new(root: Root, follow_symlinks: bool, pool: Arc<FilePool>, limits: Limits) -> Self {
         let read_cost = if attached::is_far(root.path()) { ReadCost::Range } else { ReadCost::Local };
         Self {
             directory: Arc::new(Directory::new(root, follow_symlinks)),

@@ -39,11 +39,7 @@ pub(in crate::log) enum Root {
 }
 
 impl Root {
-    pub(in crate::log) fn open(
-        path: PathBuf,
-        several: bool,
-        options: SourceOptions,
-    ) -> Result<Self, LogError> {
+    pub(crate) fn open(path: PathBuf, several: bool, options: SourceOptions) -> Result<Self, LogError> {
         let meta = files::stat(&path).map_err(|source| not_openable(&path, &source))?;
         if meta.is_file() {
             return open_segment(path, options);

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8};
+use crate::inspect::verify::small;
 use crate::log::catalog::Tree;
 use crate::log::files;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
-use crate::log::verify::small;
 use crate::units::{Offset, TopicPartition};
 
 /// Internal topics, which every cluster compacts.

@@ -10,8 +10,8 @@
 use std::fmt;
 
 use crate::format::index::StoredTimeEntry;
-use crate::log::verify::offset_index::WrongEntries;
-use crate::log::verify::order::{UnorderedEntries, tangles};
+use crate::inspect::verify::offset_index::WrongEntries;
+use crate::inspect::verify::order::{UnorderedEntries, tangles};
 use crate::units::{Offset, Timestamp};
 
 /// Takes the batches of a log in the order of their offsets, and judges the entries of its time index.

@@ -8,6 +8,7 @@ use crate::format::checkpoint;
 use crate::format::names::{self, FileState, FileType, KraftSnapshot, SegmentFile};
 use crate::format::partition_metadata;
 use crate::format::snapshot::{self, ProducerEntry};
+use crate::inspect::salvage::report::LostPart;
 use crate::log::LogError;
 use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
@@ -17,7 +18,6 @@ use crate::log::derived::saved::snapshots;
 use crate::log::files;
 use crate::log::files::durable::{self, NewFile};
 use crate::log::partition::Partition;
-use crate::log::salvage::report::LostPart;
 use crate::units::Offset;
 
 /// Bytes per read when a KRaft snapshot is copied.

@@ -7,6 +7,11 @@ use std::time::SystemTime;
 
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::names::METADATA_TOPIC;
+use crate::inspect::salvage::files::SmallFiles;
+use crate::inspect::salvage::plan::Job;
+use crate::inspect::salvage::report::{CopiedCounts, LostPart, Offsets, PartitionReport};
+use crate::inspect::salvage::segments::{NewBatch, NewSegment, takes_offset, write_snapshot};
+use crate::inspect::salvage::{LeaderEpochs, Options, Writing};
 use crate::log::LogError;
 use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::batches::scan::{Damage, Fault, Scanner, Start, Step, Tail};
@@ -18,11 +23,6 @@ use crate::log::files::access;
 use crate::log::files::durable;
 use crate::log::files::tolerant::{Stretch, Tolerant};
 use crate::log::partition::Partition;
-use crate::log::salvage::files::SmallFiles;
-use crate::log::salvage::plan::Job;
-use crate::log::salvage::report::{CopiedCounts, LostPart, Offsets, PartitionReport};
-use crate::log::salvage::segments::{NewBatch, NewSegment, takes_offset, write_snapshot};
-use crate::log::salvage::{LeaderEpochs, Options, Writing};
 use crate::log::segment::Segment;
 use crate::units::{LeaderEpoch, Offset, Position};
 

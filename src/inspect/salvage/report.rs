@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::log::salvage::segments::NewBatch;
+use crate::inspect::salvage::segments::NewBatch;
 use crate::units::{Offset, ProducerId, TopicPartition};
 
 #[doc(hidden)]

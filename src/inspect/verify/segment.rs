@@ -7,18 +7,18 @@ use std::sync::Arc;
 use crate::format::batch::{BadMessages, Batch, BatchError, Decoder, Limits, PREFIX_LEN};
 use crate::format::control::{ControlType, EndTxnMarker};
 use crate::format::record::{Record, TimestampType};
+use crate::inspect::verify::epochs::{self, EpochRun};
+use crate::inspect::verify::indexes::{Indexes, LogSummary};
+use crate::inspect::verify::offset_index::{BatchOffsets, OffsetIndexCheck};
+use crate::inspect::verify::report::{Counts, ProblemList, Progress};
+use crate::inspect::verify::time_index::{BatchTimes, TimeIndexCheck};
+use crate::inspect::verify::txn_index::{CarriedTxns, TxnIndexCheck};
 use crate::log::LogError;
 use crate::log::batches::scan::{Damage, Scanner, Step, Tail};
 use crate::log::files::tolerant::Tolerant;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::file_state::may_be_written;
-use crate::log::verify::epochs::{self, EpochRun};
-use crate::log::verify::indexes::{Indexes, LogSummary};
-use crate::log::verify::offset_index::{BatchOffsets, OffsetIndexCheck};
-use crate::log::verify::report::{Counts, ProblemList, Progress};
-use crate::log::verify::time_index::{BatchTimes, TimeIndexCheck};
-use crate::log::verify::txn_index::{CarriedTxns, TxnIndexCheck};
 use crate::units::{Offset, Position, ProducerId, Timestamp};
 
 /// Gaps that are reported for one segment. A segment with more was compacted.

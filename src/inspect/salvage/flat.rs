@@ -7,15 +7,15 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use crate::format::flat::FlatBatch;
+use crate::inspect::salvage::files::SmallFiles;
+use crate::inspect::salvage::plan::Job;
+use crate::inspect::salvage::report::{CopiedCounts, PartitionReport};
+use crate::inspect::salvage::segments::{NewBatch, NewSegment};
+use crate::inspect::salvage::{Options, Writing};
 use crate::log::LogError;
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::files::{access, durable};
-use crate::log::salvage::files::SmallFiles;
-use crate::log::salvage::plan::Job;
-use crate::log::salvage::report::{CopiedCounts, PartitionReport};
-use crate::log::salvage::segments::{NewBatch, NewSegment};
-use crate::log::salvage::{Options, Writing};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Retention deletes whole segments, so they should not be too large.

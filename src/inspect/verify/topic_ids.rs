@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::format::names::{self, Kind as DirKind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
+use crate::inspect::verify::small;
 use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files;
 use crate::log::metadata::Cluster;
@@ -18,7 +19,6 @@ use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::Origin;
 use crate::log::source::local::directory::cluster_id;
-use crate::log::verify::small;
 use crate::units::{Position, TopicPartition};
 
 /// A partition's `partition.metadata` with a readable id.

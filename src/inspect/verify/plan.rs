@@ -8,6 +8,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::inspect::verify::data_directory::{self, DataDirectory};
+use crate::inspect::verify::partition::Job;
+use crate::inspect::verify::report::{Progress, Report};
+use crate::inspect::verify::segment::{self, SegmentReport};
+use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
 use crate::log::backup::check;
 use crate::log::backup::opening::OpenRun;
@@ -16,11 +21,6 @@ use crate::log::files;
 use crate::log::files::real;
 use crate::log::problem::Problem;
 use crate::log::side_by_side::Crew;
-use crate::log::verify::data_directory::{self, DataDirectory};
-use crate::log::verify::partition::Job;
-use crate::log::verify::report::{Progress, Report};
-use crate::log::verify::segment::{self, SegmentReport};
-use crate::log::verify::{kraft, sources, topic_ids};
 
 /// How many results may wait for a segment before them that takes longer.
 const WAITING: usize = 1024;

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use crate::format::index::AbortedTxn;
 use crate::format::names::FileType;
+use crate::inspect::verify::index_file::{IndexFile, are_optional, wrong_txn};
+use crate::inspect::verify::offset_index::OffsetIndexCheck;
+use crate::inspect::verify::report::ProblemList;
+use crate::inspect::verify::time_index::TimeIndexCheck;
+use crate::inspect::verify::txn_index::{self, TxnIndexCheck, WrongTxn};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
-use crate::log::verify::index_file::{IndexFile, are_optional, wrong_txn};
-use crate::log::verify::offset_index::OffsetIndexCheck;
-use crate::log::verify::report::ProblemList;
-use crate::log::verify::time_index::TimeIndexCheck;
-use crate::log::verify::txn_index::{self, TxnIndexCheck, WrongTxn};
 use crate::units::{Offset, Position, Timestamp};
 
 /// The indexes of a segment.

@@ -5,6 +5,14 @@ use std::sync::Arc;
 
 use crate::format::batch::Limits;
 use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir};
+use crate::inspect::verify::data_directory::{Compaction, DataDirectory};
+use crate::inspect::verify::directory::Listing;
+use crate::inspect::verify::epochs::{self, EpochRun};
+use crate::inspect::verify::index_file::{are_optional, wrong_txn};
+use crate::inspect::verify::report::{Counts, ProblemList, Progress, Report};
+use crate::inspect::verify::segment::{self, Gap, SegmentContext, SegmentReport};
+use crate::inspect::verify::txn_index::OpenTxns;
+use crate::inspect::verify::{kraft, small};
 use crate::log::LogError;
 use crate::log::files;
 use crate::log::files::name_of;
@@ -13,14 +21,6 @@ use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
-use crate::log::verify::data_directory::{Compaction, DataDirectory};
-use crate::log::verify::directory::Listing;
-use crate::log::verify::epochs::{self, EpochRun};
-use crate::log::verify::index_file::{are_optional, wrong_txn};
-use crate::log::verify::report::{Counts, ProblemList, Progress, Report};
-use crate::log::verify::segment::{self, Gap, SegmentContext, SegmentReport};
-use crate::log::verify::txn_index::OpenTxns;
-use crate::log::verify::{kraft, small};
 use crate::units::{Offset, Position};
 
 /// A partition with more gaps was compacted. A missing segment makes one gap.

@@ -14,7 +14,7 @@
 use std::fmt;
 
 use crate::format::index::StoredOffsetEntry;
-use crate::log::verify::order::{UnorderedEntries, tangles};
+use crate::inspect::verify::order::{UnorderedEntries, tangles};
 use crate::units::{Offset, Position};
 
 /// The wrong entries `first` to `last` of an index, counted from 0.

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use crate::format::names::{FileState, FileType, SegmentFile};
+use crate::inspect::verify::file_kind::FileKind;
+use crate::inspect::verify::index_file::{IndexFile, log_beside};
+use crate::inspect::verify::plan::Plan;
+use crate::inspect::verify::report::{Counts, Report};
+use crate::inspect::verify::{kraft, offset_index, small, time_index, txn_index};
 use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files;
 use crate::log::problem::{Kind, Problem};
-use crate::log::verify::file_kind::FileKind;
-use crate::log::verify::index_file::{IndexFile, log_beside};
-use crate::log::verify::plan::Plan;
-use crate::log::verify::report::{Counts, Report};
-use crate::log::verify::{kraft, offset_index, small, time_index, txn_index};
 
 /// Checks one file. An index is compared with the log beside it. Without a log, only the order of its entries is checked.
 pub fn single_file(path: &Path, options: SourceOptions) -> Report {

@@ -20,8 +20,8 @@
 
 use std::path::Path;
 
+use crate::inspect::verify::data_directory::DataDirectory;
 use crate::log::problem::{Problem, Severity};
-use crate::log::verify::data_directory::DataDirectory;
 
 mod data_directory;
 mod directory;

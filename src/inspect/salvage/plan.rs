@@ -7,6 +7,8 @@ use std::sync::Arc;
 use crate::format::checkpoint;
 use crate::format::names::{self, PartitionDir};
 use crate::format::properties::MetaProperties;
+use crate::inspect::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
+use crate::inspect::salvage::{Options, Writing};
 use crate::log::LogError;
 use crate::log::catalog::Catalog;
 use crate::log::files;
@@ -16,8 +18,6 @@ use crate::log::gap::Gap;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::pattern::{Pattern, PatternError};
 use crate::log::problem::{Kind, Problem};
-use crate::log::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
-use crate::log::salvage::{Options, Writing};
 use crate::log::upkeep::destination::{self, DestinationError, UNFINISHED};
 use crate::units::{Offset, TopicPartition};
 

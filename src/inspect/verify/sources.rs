@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::client::Settings;
+use crate::inspect::verify::file_kind::is_single_file;
 use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
 use crate::log::catalog::{Catalog, SourceOptions, Tree, parts_in};
@@ -16,7 +17,6 @@ use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;
 use crate::log::source::spec::split_spec;
-use crate::log::verify::file_kind::is_single_file;
 
 /// The things that the arguments name.
 #[derive(Debug, Default)]

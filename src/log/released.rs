@@ -1,0 +1,4 @@
+//! The paths of modules and items in earlier releases, so that programs keep compiling.
+
+pub use crate::inspect::{diff, manifest, salvage, verify};
+pub use crate::log::{metadata as cluster, quick_summary as glance};
