@@ -41,6 +41,7 @@ mod reader;
 mod skipping;
 pub mod units;
 pub mod view;
+mod write;
 
 pub use crate::log::gap::{Cause, Gap};
 pub use reader::error::Error;

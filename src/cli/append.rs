@@ -18,8 +18,6 @@ use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::names::grammar::append_format;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::jobs::destination::{Destination, LazySource, NewTopic, check_topic};
-use crate::log::append::now;
-use crate::log::append::sink::Sink;
 use crate::units::printable::Printable;
 use crate::units::{PartitionId, TopicPartition};
 use crate::view::find::newest::newest_keys;
@@ -27,6 +25,8 @@ use crate::view::lines::LineFormat;
 use crate::view::lines::error::LineError;
 use crate::view::lines::reader::LineOptions;
 use crate::view::lines::writer::{LineWriter, WriteError};
+use crate::write::append::now;
+use crate::write::append::sink::Sink;
 
 /// How many bytes of standard input are appended to a partition at once. It is about the size of a batch.
 const PIECE: usize = 1024 * 1024;

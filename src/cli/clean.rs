@@ -14,12 +14,12 @@ use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::Config;
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::pattern::has_wildcards;
-use crate::log::upkeep::removal;
-use crate::log::upkeep::work::{Job, UpkeepError};
 use crate::units::TopicPartition;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::written_down::{self, Checkpoints};
+use crate::write::upkeep::removal;
+use crate::write::upkeep::work::{Job, UpkeepError};
 
 mod dry_run;
 mod explained;

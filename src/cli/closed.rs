@@ -14,11 +14,11 @@ use anyhow::anyhow;
 
 use super::own;
 use crate::format::names;
-use crate::log::append::lock::DirectoryLock;
 use crate::log::problem::Kind;
 use crate::log::source;
 use crate::mount::FS_TYPE;
 use crate::mount::mountinfo::Mounts;
+use crate::write::append::lock::DirectoryLock;
 
 /// How long the sync may take. After that time the file system is unmounted without it.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);

@@ -19,8 +19,6 @@ use crate::config::{Caller, Config, MountOptions};
 use crate::fs::mounted::Fs;
 use crate::fs::open_files::follow::is_follow;
 use crate::fuse::{Adapter, forget, touch};
-use crate::log::append::appender::AppendError;
-use crate::log::append::remote::RemoteCluster;
 use crate::log::archive;
 use crate::log::source::cluster::{CLUSTER_SCHEME, names_cluster, registry_of};
 use crate::mount::MountError;
@@ -33,6 +31,8 @@ use crate::mount::signals::{Hangup, Signals};
 use crate::mount::sys::{self, ClosedPipe};
 use crate::mount::unmount::{self, UnmountError, UnmountMode};
 use crate::reader::opening;
+use crate::write::append::appender::AppendError;
+use crate::write::append::remote::RemoteCluster;
 
 #[doc(hidden)]
 pub use run_as_mount_helper as help_mount;

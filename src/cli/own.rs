@@ -14,18 +14,18 @@ use crate::fs::appending::topics::cluster_of;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::jobs::destination::Destination;
-use crate::log::append::closing::close_before_exit;
-use crate::log::append::lock::DirectoryLock;
-use crate::log::append::owned::{OwnedDirectory, plan_recovery};
-use crate::log::append::recovery::{Plan, RecoveryError};
-use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::files::access::Access;
 use crate::log::files::disk::SystemDisk;
 use crate::log::metadata::Cluster;
 use crate::log::source;
-use crate::log::upkeep::destination;
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::units::TopicPartition;
+use crate::write::append::closing::close_before_exit;
+use crate::write::append::lock::DirectoryLock;
+use crate::write::append::owned::{OwnedDirectory, plan_recovery};
+use crate::write::append::recovery::{Plan, RecoveryError};
+use crate::write::append::written_down::{self, Checkpoints};
+use crate::write::upkeep::destination;
 
 /// How long closing logs may take: longer than a disk needs to write its cache.
 const CLOSING_TIME: Duration = Duration::from_secs(60);

@@ -11,10 +11,10 @@ use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
 use super::status::FOUND_WRONG;
 use crate::config::Config;
-use crate::log::append::owned::plan_recovery;
-use crate::log::append::recovery::{Plan, RecoveryError};
 use crate::log::source;
 use crate::units::TopicPartition;
+use crate::write::append::owned::plan_recovery;
+use crate::write::append::recovery::{Plan, RecoveryError};
 
 /// Runs `topicfs recover`.
 ///

@@ -15,15 +15,15 @@ use super::{named, own, progress};
 use crate::config::Config;
 use crate::format::names::PartitionDir;
 use crate::log::LogError;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::batches::scan::too_large::TooLarge;
 use crate::log::files;
 use crate::log::files::disk::SystemDisk;
 use crate::log::metadata::Cluster;
 use crate::log::problem::Kind;
-use crate::log::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes};
 use crate::units::TopicPartition;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::written_down::{self, Checkpoints};
+use crate::write::upkeep::reindex::{self, Output, ReindexError, Reindexed, Sizes};
 
 /// Runs `topicfs reindex`.
 ///

@@ -15,12 +15,12 @@ use super::report::print_json_of;
 use super::{named, own};
 use crate::config::Config;
 use crate::fs::appending::topics::cluster_of;
-use crate::log::append::owned::{OwnedDirectory, recovery_input_in};
-use crate::log::append::written_down;
 use crate::log::source;
-use crate::log::upkeep::truncation::{RemovedBatches, Truncation};
 use crate::units::printable::escape_lines;
 use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::write::append::owned::{OwnedDirectory, recovery_input_in};
+use crate::write::append::written_down;
+use crate::write::upkeep::truncation::{RemovedBatches, Truncation};
 
 /// Runs `topicfs truncate`.
 ///

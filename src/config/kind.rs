@@ -8,8 +8,8 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use super::suggestion;
 use super::value::{Value, show_duration, show_size};
-use crate::log::upkeep::policy::Ratio;
 use crate::view::formats::format::Formats;
+use crate::write::upkeep::policy::Ratio;
 
 /// Stands for the user's own timezone.
 const LOCAL: &str = "local";

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::log::upkeep::policy::Ratio;
+use crate::write::upkeep::policy::Ratio;
 
 /// A value whose kind is not known yet.
 #[derive(Debug, Clone, PartialEq)]

@@ -4,15 +4,15 @@ use std::io;
 
 use crate::client::{ClientError, ErrorKind};
 use crate::log::LogError;
-use crate::log::append::appender::AppendError;
-use crate::log::append::owned::OpenError;
-use crate::log::append::producer::is_content_refused;
-use crate::log::append::recovery::RecoveryError;
-use crate::log::append::topics::TopicError;
 use crate::units::PartitionId;
 use crate::view::error::ViewError;
 use crate::view::lines::error::LineError;
 use crate::view::lines::writer::WriteError;
+use crate::write::append::appender::AppendError;
+use crate::write::append::owned::OpenError;
+use crate::write::append::producer::is_content_refused;
+use crate::write::append::recovery::RecoveryError;
+use crate::write::append::topics::TopicError;
 
 /// Why an operation failed.
 #[derive(Debug, thiserror::Error)]

@@ -6,11 +6,11 @@ use crate::format::batch::Batch;
 use crate::format::recut;
 use crate::fs::mounted::Fs;
 use crate::log::LogError;
-use crate::log::append::topics;
 use crate::log::backup::topics::LastBatch;
 use crate::log::partition::Partition;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::snapshot::Snapshot;
+use crate::write::append::topics;
 
 /// The differences that count as a truncation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,17 +14,17 @@ use crate::fs::mounted::Fs;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicPattern;
 use crate::jobs::refused_configs;
-use crate::log::append::config::LogConfig;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::remote::RemoteCluster;
-use crate::log::append::sink::Sink;
-use crate::log::append::topic_log::TopicLog;
-use crate::log::append::{topics, written_down};
 use crate::log::metadata::{self, ClusterConfigs, TopicInCluster};
 use crate::log::notes::{Notes, TopicNote};
 use crate::log::source::services::TopicConfigs as _;
 use crate::reader::opening;
 use crate::units::{PartitionId, TopicPartition};
+use crate::write::append::config::LogConfig;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::remote::RemoteCluster;
+use crate::write::append::sink::Sink;
+use crate::write::append::topic_log::TopicLog;
+use crate::write::append::{topics, written_down};
 
 /// A place that takes records.
 pub(crate) struct Destination<'a> {

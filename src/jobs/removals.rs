@@ -11,11 +11,11 @@ use serde::Serialize;
 
 use super::alignment::{Alignment, Found, Print, Side, hash};
 use super::cleanup::Cleanup;
-use crate::log::append::now;
 use crate::log::gap::{Cause, Gap};
 use crate::reader::piece::NO_END;
 use crate::reader::plan::Plan;
 use crate::units::{Offset, Timestamp};
+use crate::write::append::now;
 
 /// The records that Kafka has removed from one copy, and that the other still has.
 #[derive(Debug, Clone, Copy, Default, Serialize)]

@@ -118,7 +118,7 @@ impl DiskCache {
     }
 
     /// Returns how many bytes can be expected to stay in the cache.
-    pub(in crate::log) fn capacity(&self) -> u64 {
+    pub(crate) fn capacity(&self) -> u64 {
         if self.capacity.load(Ordering::Relaxed) == 0 {
             self.trim();
         }
@@ -212,7 +212,7 @@ impl DiskCache {
     ///
     /// # Errors
     /// If no directory can take the bytes.
-    pub(in crate::log) fn save(&self, folder: &Path, name: &str, bytes: &Bytes) -> io::Result<Entry> {
+    pub(crate) fn save(&self, folder: &Path, name: &str, bytes: &Bytes) -> io::Result<Entry> {
         let Some(path) = self.path(folder, name) else { return self.set_aside(bytes, 0) };
         let written = write_file(&path, bytes).or_else(|error| {
             if error.kind() != io::ErrorKind::StorageFull {
@@ -240,11 +240,7 @@ impl DiskCache {
     ///
     /// # Errors
     /// If the file can't be written.
-    pub(in crate::log) fn replace<T>(
-        &self,
-        path: &Path,
-        write: impl FnOnce(File) -> io::Result<T>,
-    ) -> io::Result<T> {
+    pub(crate) fn replace<T>(&self, path: &Path, write: impl FnOnce(File) -> io::Result<T>) -> io::Result<T> {
         let (file, temporary) = create_temporary(path)?;
         let written = write(file).and_then(|result| {
             let len = fs::metadata(&temporary)?.len();
@@ -306,7 +302,7 @@ impl DiskCache {
     ///
     /// # Errors
     /// If no directory can take the bytes.
-    pub(in crate::log) fn set_aside(&self, bytes: &Bytes, room: u64) -> io::Result<Entry> {
+    pub(crate) fn set_aside(&self, bytes: &Bytes, room: u64) -> io::Result<Entry> {
         if self.is_off() && self.spool_limit().is_none() {
             let place = Arc::new(Place::in_memory(bytes, room));
             self.keep_nameless(&place, bytes.len());

@@ -33,12 +33,9 @@
 //! | `cache` | keeps fetched bytes and measurements on disk, within a limit |
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
-//! | [`append`] | locks, writes and recovers data directories |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
-//! | [`upkeep`] | retention, compaction, truncation and rebuilding of indexes |
 //! | `released` | the paths that earlier releases had |
 
-pub mod append;
 pub mod archive;
 pub(crate) mod background;
 pub(crate) mod backup;
@@ -71,7 +68,6 @@ pub mod signal;
 pub mod source;
 pub mod touches;
 pub mod transactions;
-pub mod upkeep;
 pub mod watch;
 
 pub use error::LogError;

@@ -2,3 +2,4 @@
 
 pub use crate::inspect::{diff, manifest, salvage, verify};
 pub use crate::log::{metadata as cluster, quick_summary as glance};
+pub use crate::write::{append, upkeep};

@@ -14,18 +14,18 @@ use crate::cli::progress;
 use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
-use crate::log::append::lock::DirectoryLock;
-use crate::log::append::now;
-use crate::log::append::owned::{OpenError, recovery_input};
-use crate::log::append::recovery::{Plan, RecoveryInput};
-use crate::log::append::written_down::Checkpoints;
 use crate::log::side_by_side::Crew;
-use crate::log::upkeep::compaction::{Callbacks, CompactionError, RoundCounts, Settings};
-use crate::log::upkeep::policy::Policy;
-use crate::log::upkeep::survey::{Bounds, Survey};
-use crate::log::upkeep::work::UpkeepError;
 use crate::units::TopicPartition;
 use crate::units::printable::Printable;
+use crate::write::append::lock::DirectoryLock;
+use crate::write::append::now;
+use crate::write::append::owned::{OpenError, recovery_input};
+use crate::write::append::recovery::{Plan, RecoveryInput};
+use crate::write::append::written_down::Checkpoints;
+use crate::write::upkeep::compaction::{Callbacks, CompactionError, RoundCounts, Settings};
+use crate::write::upkeep::policy::Policy;
+use crate::write::upkeep::survey::{Bounds, Survey};
+use crate::write::upkeep::work::UpkeepError;
 
 /// The number of threads. They mostly wait for the disk.
 const THREADS: usize = 8;

@@ -8,15 +8,15 @@ use crate::cli::messages::counted;
 use crate::fs::appending::due::{Due, KAFKAS_DEFAULT};
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::log::LogError;
-use crate::log::upkeep::compaction::range::{Cleanable, Limit, Verdict};
-use crate::log::upkeep::compaction::{Compacted, CompactionError, RoundCounts};
-use crate::log::upkeep::listing::{LargestTimestamp, ListedSegment, TimeSource};
-use crate::log::upkeep::policy::Policy;
-use crate::log::upkeep::retention::{Decision, Reason, StayReason};
-use crate::log::upkeep::survey::Survey;
-use crate::log::upkeep::work::{RetentionResult, UpkeepError};
 use crate::units::{Offset, Timestamp};
 use crate::view::reports::configs::ConfigSource;
+use crate::write::upkeep::compaction::range::{Cleanable, Limit, Verdict};
+use crate::write::upkeep::compaction::{Compacted, CompactionError, RoundCounts};
+use crate::write::upkeep::listing::{LargestTimestamp, ListedSegment, TimeSource};
+use crate::write::upkeep::policy::Policy;
+use crate::write::upkeep::retention::{Decision, Reason, StayReason};
+use crate::write::upkeep::survey::Survey;
+use crate::write::upkeep::work::{RetentionResult, UpkeepError};
 
 /// One line with the policy of a log, the source of each value, and the size of the log.
 pub(super) fn log(survey: &Survey, due: &Due) -> String {

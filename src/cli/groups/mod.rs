@@ -24,12 +24,12 @@ use super::status::FOUND_WRONG;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{CoordinatorNode, GroupFile, Node};
-use crate::log::append::now;
 use crate::log::coordinators::groups::GroupType;
 use crate::log::coordinators::next_records::NextRecords;
 use crate::view::reports::coordinators::lag::GroupLag;
 use crate::view::reports::coordinators::standing::GroupStanding;
 use crate::view::reports::coordinators::table;
+use crate::write::append::now;
 use look::{look, new_group, print_gaps};
 
 /// Runs `topicfs groups`. By default it prints the tables of Kafka's tools.

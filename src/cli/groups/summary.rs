@@ -17,12 +17,12 @@ use crate::fs::coordinators::GroupsNow;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::mounted::Fs;
 use crate::jobs::selection::some_of;
-use crate::log::append::now;
 use crate::log::coordinators::next_records::NextRecords;
 use crate::view::formats::record_json::iso;
 use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::reports::coordinators::lag::GroupLag;
 use crate::view::reports::coordinators::standing::GroupStanding;
+use crate::write::append::now;
 
 /// Moves the cursor home and clears the terminal.
 const CLEAR: &str = "\x1b[H\x1b[2J";

@@ -7,12 +7,12 @@ use serde::Serialize;
 
 use super::facts::TopicFacts;
 use crate::fs::mounted::Fs;
-use crate::log::append::now;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
 use crate::reader::bounds::Bound;
 use crate::units::Timestamp;
 use crate::view::records::snapshot::Snapshot;
+use crate::write::append::now;
 
 /// Each period costs a broker one search in each partition.
 const MAX_STEPS: i64 = 12;

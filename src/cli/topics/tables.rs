@@ -6,7 +6,7 @@ use super::facts::{PartitionFacts, TopicFacts};
 use super::histogram::Bar;
 use crate::cli::columns::{cell, duration, table};
 use crate::cli::ls::human;
-use crate::log::append::now;
+use crate::write::append::now;
 
 /// The length of the longest bar, in characters.
 const BAR_WIDTH: u128 = 40;

@@ -18,16 +18,16 @@ use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_poli
 use crate::fs::metrics::requests::Requests;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::written_down::{self, Checkpoints};
 use crate::log::counter::Counter;
 use crate::log::files::sys;
 use crate::log::metadata::Cluster;
-use crate::log::upkeep::compaction::Compacted;
-use crate::log::upkeep::removal;
-use crate::log::upkeep::work::{Job, RetentionResult};
 use crate::units::TopicPartition;
 use crate::units::printable::counted;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::written_down::{self, Checkpoints};
+use crate::write::upkeep::compaction::Compacted;
+use crate::write::upkeep::removal;
+use crate::write::upkeep::work::{Job, RetentionResult};
 
 /// How often the thread checks whether retention or compaction is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

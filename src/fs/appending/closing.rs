@@ -22,9 +22,9 @@ use crate::fs::error::FsError;
 use crate::fs::metrics::topics::{TopicCounts, Topics};
 use crate::fs::names::node::Node;
 use crate::fs::open_files::handles::{Content, Handle};
-use crate::log::append::appender::AppendError;
-use crate::log::append::now;
 use crate::view::lines::writer::WriteError;
+use crate::write::append::appender::AppendError;
+use crate::write::append::now;
 
 impl Writing {
     /// Waits until files that were just closed have appended their last records.

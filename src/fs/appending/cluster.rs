@@ -10,12 +10,12 @@ use crate::fs::error::FsError;
 use crate::fs::metadata;
 use crate::fs::names::node::{Node, PartitionKey};
 use crate::fs::options::topic_configs::TopicConfigs;
-use crate::log::append::appender::AppendError;
-use crate::log::append::producer::{ChosenConfig, PartitionProducer};
-use crate::log::append::remote::RemoteCluster;
-use crate::log::append::topics;
 use crate::log::partition::Partition;
 use crate::view::lines::writer::WriteError;
+use crate::write::append::appender::AppendError;
+use crate::write::append::producer::{ChosenConfig, PartitionProducer};
+use crate::write::append::remote::RemoteCluster;
+use crate::write::append::topics;
 
 /// Kafka's code for a topic that exists.
 const TOPIC_ALREADY_EXISTS: i16 = 36;

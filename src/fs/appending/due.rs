@@ -13,16 +13,16 @@ use crate::fs::options::topic_configs::{
     CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs, UnreadableConfig,
 };
 use crate::fs::options::topic_options::TopicRule;
-use crate::log::append::config::LogConfig;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::{now, topics};
 use crate::log::metadata::ClusterConfigs;
-use crate::log::upkeep::policy::Policy;
-use crate::log::upkeep::survey::Bounds;
-use crate::log::upkeep::tiered::looks_tiered;
-use crate::log::upkeep::work::{Job, UpkeepError};
 use crate::units::{Timestamp, TopicPartition};
 use crate::view::reports::configs::ConfigSource;
+use crate::write::append::config::LogConfig;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::{now, topics};
+use crate::write::upkeep::policy::Policy;
+use crate::write::upkeep::survey::Bounds;
+use crate::write::upkeep::tiered::looks_tiered;
+use crate::write::upkeep::work::{Job, UpkeepError};
 
 /// The configs that decide which records compaction removes, and when.
 const OF_COMPACTION: [&str; 4] =

@@ -49,16 +49,16 @@ use crate::fs::names::node::PartitionKey;
 use crate::fs::open_files::handles::{Content, Handle};
 use crate::fs::options::Options;
 use crate::fs::remarks::Remarks;
-use crate::log::append::appender::{AppendError, Appender};
-use crate::log::append::now;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::remote::RemoteCluster;
-use crate::log::append::sink::Sink;
-use crate::log::append::topic_log::TopicLog;
 use crate::log::metadata::Cluster;
 use crate::units::TopicPartition;
 use crate::view::find::newest::newest_keys;
 use crate::view::lines::writer::{LineWriter, WriteError};
+use crate::write::append::appender::{AppendError, Appender};
+use crate::write::append::now;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::remote::RemoteCluster;
+use crate::write::append::sink::Sink;
+use crate::write::append::topic_log::TopicLog;
 
 /// How often `flush.ms` is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

@@ -5,9 +5,9 @@ use std::ffi::OsStr;
 use crate::fs::appending::Writing;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
-use crate::log::append::appender::AppendError;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::remote::RemoteCluster;
+use crate::write::append::appender::AppendError;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::remote::RemoteCluster;
 
 impl Fs {
     /// Begins to append to these directories, which must belong to the source.

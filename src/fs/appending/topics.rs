@@ -10,12 +10,12 @@ use crate::fs::appending::{Writing, cluster};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
-use crate::log::append::owned::OwnedDirectory;
-use crate::log::append::topics;
 use crate::log::catalog::Tree;
 use crate::log::files;
 use crate::log::partition::Partition;
 use crate::units::TopicPartition;
+use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::topics;
 
 /// The largest `meta.properties` that is read, in bytes.
 const MAX_PROPERTIES_BYTES: u64 = 64 * 1024;

@@ -7,15 +7,15 @@ use crate::format::key_hash::KeyHash;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicOptions;
 use crate::fs::options::{Options, Partitioner};
-use crate::log::append::routing::{KeySample, PartitionCount, Router, Rule};
-use crate::log::append::sink::Sink;
-use crate::log::append::topic_log::TopicLog;
-use crate::log::append::topic_sink::TopicSink;
 use crate::log::metadata::ClusterConfigs;
 use crate::units::PartitionId;
 use crate::view::formats::encoding::Encodings;
 use crate::view::lines::csv::CsvOptions;
 use crate::view::lines::reader::LineOptions;
+use crate::write::append::routing::{KeySample, PartitionCount, Router, Rule};
+use crate::write::append::sink::Sink;
+use crate::write::append::topic_log::TopicLog;
+use crate::write::append::topic_sink::TopicSink;
 
 /// Makes the sink of one writer. `metadata` is that of the data directories, and `None` for a live cluster.
 pub(crate) fn topic_sink(

@@ -12,7 +12,6 @@ use crate::fs::gaps;
 use crate::fs::metadata::CHEAP_PARTITIONS;
 use crate::fs::names::key_names::{self, NamedKey};
 use crate::fs::names::node::{CoordinatorNode, GroupFile};
-use crate::log::append::now;
 use crate::log::coordinators::groups::Group;
 use crate::log::coordinators::spread::Spread;
 use crate::log::coordinators::{CoordinatorEntries, OFFSETS_TOPIC};
@@ -20,6 +19,7 @@ use crate::units::TopicPartition;
 use crate::view::reports::coordinators::files;
 use crate::view::reports::coordinators::lag::{GroupContext, GroupLag};
 use crate::view::scope::CHEAP_BYTES;
+use crate::write::append::now;
 
 /// The name of a group's history.
 pub(crate) const COMMITS: &str = "commits.jsonl";

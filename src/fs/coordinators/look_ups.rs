@@ -10,7 +10,6 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::metadata::{self, TIMEOUT};
-use crate::log::append::topics::topic_id;
 use crate::log::catalog::Tree;
 use crate::log::coordinators;
 use crate::log::coordinators::state_topic::copies;
@@ -21,6 +20,7 @@ use crate::log::quick_summary::QuickSummary;
 use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, PartitionId};
 use crate::view::reports::coordinators::lag::LogEnds;
+use crate::write::append::topics::topic_id;
 
 /// Caches the results for all groups of one request.
 pub(super) struct LookUps<'a> {

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use crate::client;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::log::append::now;
 use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::coordinators::next_records::{Next, NextRecords, Positions};
 use crate::log::coordinators::state_topic::copies;
@@ -21,6 +20,7 @@ use crate::view::reports::coordinators::history;
 use crate::view::reports::coordinators::lag::{GroupLag, GroupPartition};
 use crate::view::reports::coordinators::standing::GroupStanding;
 use crate::view::scope::Isolation;
+use crate::write::append::now;
 
 /// Returns the first visible record at each position of these partitions. Records in `known` are not read again.
 pub(crate) fn next_records<'a>(

@@ -8,7 +8,6 @@ use crate::fs::call::Call;
 use crate::fs::coordinators::look_ups::partition_count;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
-use crate::log::append::now;
 use crate::log::catalog::Tree;
 use crate::log::coordinators::CoordinatorEntries;
 use crate::log::coordinators::TRANSACTIONS_TOPIC;
@@ -21,6 +20,7 @@ use crate::units::{Offset, PartitionId, ProducerId, TopicPartition};
 use crate::view::reports::coordinators::transactions::{self, Orphan};
 use crate::view::reports::info::OpenElsewhere;
 use crate::view::scope::CHEAP_BYTES;
+use crate::write::append::now;
 
 /// How many bytes of `__transaction_state` are read to name the transactions in a partition's `info`.
 const NAME_BYTES: u64 = 16 * CHEAP_BYTES;

@@ -1,7 +1,7 @@
 //! Parses and writes values of Kafka's configs in Kafka's form: numbers have no units, and lists have commas.
 
 use crate::fs::options::choices::{CleanupPolicy, CompressionType, TimestampType};
-use crate::log::upkeep::policy::Ratio;
+use crate::write::upkeep::policy::Ratio;
 
 /// The value is not valid for this config.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

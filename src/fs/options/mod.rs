@@ -26,10 +26,10 @@ use crate::log::files::page_cache;
 use crate::log::files::unpacked::Room;
 use crate::log::keys::KeySpace;
 use crate::log::source::cluster::settings_with;
-use crate::log::upkeep::compaction;
 use crate::units::Timestamp;
 use crate::view::formats::format::Formats;
 pub use crate::view::snapshot::Isolation;
+use crate::write::upkeep::compaction;
 pub use choices::{
     ByTime, Cache, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough,
     TimestampType, UpTo,

@@ -22,10 +22,10 @@ use crate::format::uuid::Uuid;
 use crate::fs::options::config_value::{ConfigValue, NoValue};
 use crate::fs::options::topic_options::{CONFIGS, TopicChoices, TopicOptions};
 use crate::fs::options::{CleanupPolicy, CompressionType, Options, TimestampType};
-use crate::log::append::config::LogConfig;
 use crate::log::metadata::{Cluster, Layer, TopicInCluster};
-use crate::log::upkeep::policy::Policy;
 use crate::view::reports::configs::{ConfigRow, ConfigSource, TopicDetails};
+use crate::write::append::config::LogConfig;
+use crate::write::upkeep::policy::Policy;
 
 /// The config that says whether old records are deleted or compacted.
 pub const CLEANUP_POLICY: &str = "cleanup.policy";

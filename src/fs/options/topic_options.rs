@@ -13,10 +13,10 @@ use crate::fs::options::choices::{
     ByTime, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, TimestampType, UpTo,
 };
 use crate::fs::options::config_value::{ConfigValue, NoValue};
-use crate::log::append::config::LogConfig;
-use crate::log::upkeep::policy::{Policy, Ratio};
 use crate::view::formats::encoding::Encoding;
 use crate::view::scope::Isolation;
+use crate::write::append::config::LogConfig;
+use crate::write::upkeep::policy::{Policy, Ratio};
 
 #[doc(hidden)]
 pub use crate::fs::views::OfTopic;

@@ -18,8 +18,8 @@ use crate::log::gap::Gap;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::pattern::{Pattern, PatternError};
 use crate::log::problem::{Kind, Problem};
-use crate::log::upkeep::destination::{self, DestinationError, UNFINISHED};
 use crate::units::{Offset, TopicPartition};
+use crate::write::upkeep::destination::{self, DestinationError, UNFINISHED};
 
 /// The largest `meta.properties` that is copied.
 const MAX_META_BYTES: u64 = 1024 * 1024;

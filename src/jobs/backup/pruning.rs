@@ -11,7 +11,6 @@ use super::mending::mark_lost_segments;
 use super::removal::{self, Obsolete};
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::append::now;
 use crate::log::backup::clock::RunTimes;
 use crate::log::backup::inventory::Inventory;
 use crate::log::backup::kept::{Kept, Pruning};
@@ -22,6 +21,7 @@ use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::survey::Survey;
 use crate::log::backup::topics::Topics;
+use crate::write::append::now;
 
 /// The changes of a `--prune`.
 pub(crate) struct Plan {

@@ -12,11 +12,11 @@ use super::waves::Waves;
 use crate::jobs::cut::evidence::Doubt;
 use crate::jobs::cut::live::Watch;
 use crate::jobs::cut::rules::Cut;
-use crate::log::append::now;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::{Log, change_commits};
 use crate::net::retry::Pauses;
 use crate::units::Offset;
+use crate::write::append::now;
 
 const MAX_ROUNDS: usize = 24;
 /// So many of them may end with a doubt about the cut.

@@ -14,7 +14,6 @@ use crate::format::names::BACKUP_MARK;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::append::now;
 use crate::log::backup::clock::RunTimes;
 use crate::log::backup::directory::SINGLE_WRITER_ADVICE;
 use crate::log::backup::inventory::{Inventory, starts};
@@ -24,6 +23,7 @@ use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::{Published, Store, or_damage};
 use crate::log::backup::survey::Survey;
 use crate::log::backup::topics::{Stamp, Topics};
+use crate::write::append::now;
 
 /// The most faults in a manifest.
 const MAX_FAULTS: usize = 20;

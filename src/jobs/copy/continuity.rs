@@ -10,7 +10,6 @@ use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicChoices;
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::observer::{Observer, path_of};
-use crate::log::append::now;
 use crate::log::backup::topics::LastBatch;
 use crate::log::side_by_side::Crew;
 use crate::reader::plan::Plan;
@@ -18,6 +17,7 @@ use crate::reader::stretch;
 use crate::units::Offset;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
+use crate::write::append::now;
 
 /// Fails if a partition was truncated below the end of its copy, even if it has grown again (KIP-320).
 pub(in crate::jobs) fn check_not_truncated(

@@ -10,13 +10,13 @@ use super::offset_map::Ranges;
 use super::packing::{Packed, Packing};
 use super::source::Source;
 use crate::jobs::observer::path_of;
-use crate::log::append::load::{Load, Packer};
 use crate::log::backup::topics::LastBatch;
 use crate::log::gap::Gap;
 use crate::reader::following::{self, Follower};
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::rounds::{self, Receiver};
 use crate::units::{Offset, PartitionId, Timestamp};
+use crate::write::append::load::{Load, Packer};
 
 /// A load, and how far it leads in the source.
 #[derive(Default)]

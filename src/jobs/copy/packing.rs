@@ -11,15 +11,15 @@ use crate::format::batch::{Batch, Codec};
 use crate::format::new_batch::NewBatch;
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::append::appender::AppendError;
-use crate::log::append::config::LogConfig;
-use crate::log::append::load::Packer;
 use crate::log::backup::topics::LastBatch;
 use crate::reader::work::{InBatch, Order, Work};
 use crate::units::Timestamp;
 use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::visible::{BatchDamage, Visible};
+use crate::write::append::appender::AppendError;
+use crate::write::append::config::LogConfig;
+use crate::write::append::load::Packer;
 
 /// The size of a load. The next is made while one is stored.
 const LOAD_BYTES: usize = 16 << 20;

@@ -5,8 +5,6 @@ use anyhow::bail;
 use super::continuity;
 use super::state::{OpenRequests, Place, State};
 use super::writing::Transfer;
-use crate::log::append::now;
-use crate::log::append::topic_log::TopicLog;
 use crate::log::gap::Gap;
 use crate::reader::bounds::Bound;
 use crate::reader::piece::Piece;
@@ -15,6 +13,8 @@ use crate::units::{Offset, PartitionId};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
+use crate::write::append::now;
+use crate::write::append::topic_log::TopicLog;
 
 impl Transfer<'_> {
     /// Returns the state of a new copy, or of the earlier one as the destination shows it.

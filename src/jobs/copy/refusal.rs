@@ -2,9 +2,9 @@
 
 use super::loading::Step;
 use super::writing::Transfer;
-use crate::log::append::appender::AppendError;
-use crate::log::append::load::Stored;
-use crate::log::append::topic_producer::{code, is_content_refused};
+use crate::write::append::appender::AppendError;
+use crate::write::append::load::Stored;
+use crate::write::append::topic_producer::{code, is_content_refused};
 
 impl Transfer<'_> {
     /// Returns `None` unless a record itself is the cause of the failure.

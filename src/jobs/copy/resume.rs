@@ -4,7 +4,7 @@
 //! the source. If they differ, somebody else has written them, and the copy can't go on.
 //!
 //! A broker may also hold batches that nobody can read yet: in its queue of requests, or above the high watermark. Sequence
-//! numbers don't always keep it from storing them twice, see [`crate::log::append::repetition`]. The copy therefore waits until
+//! numbers don't always keep it from storing them twice, see [`crate::write::append::repetition`]. The copy therefore waits until
 //! the destination has come to rest.
 
 use std::collections::BTreeSet;
@@ -19,9 +19,6 @@ use super::writing::Transfer;
 use crate::client::ErrorKind;
 use crate::format::record::{Header, Record};
 use crate::jobs::alignment::hash_of;
-use crate::log::append::appender::AppendError;
-use crate::log::append::config::LogConfig;
-use crate::log::append::topic_log::TopicLog;
 use crate::log::backup::topics::LastBatch;
 use crate::log::partition::look_at_all;
 use crate::log::side_by_side::Crew;
@@ -29,6 +26,9 @@ use crate::log::source::on_demand::Detail;
 use crate::reader::stretch;
 use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::records::snapshot::Snapshot;
+use crate::write::append::appender::AppendError;
+use crate::write::append::config::LogConfig;
+use crate::write::append::topic_log::TopicLog;
 
 /// How many records are compared at once. Their hashes are kept in memory.
 const WINDOW: i64 = 1 << 17;

@@ -9,7 +9,6 @@ use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::path_of;
 use crate::jobs::status::{self, COULD_NOT_RUN, Reading};
-use crate::log::append::topics;
 use crate::log::gap::Gap;
 use crate::log::partition::look_at_all;
 use crate::reader::bounds::{Bound, TopicBounds};
@@ -19,6 +18,7 @@ use crate::view::condition::Condition;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
+use crate::write::append::topics;
 
 /// The records to copy.
 pub(crate) struct Source {

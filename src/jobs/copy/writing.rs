@@ -19,13 +19,13 @@ use crate::fs::options::topic_configs::TopicConfigs;
 use crate::fs::options::topic_options::TopicChoices;
 use crate::jobs::destination::{Destination, LazySource};
 use crate::jobs::observer::{Observer, with_causes};
-use crate::log::append::appender::AppendError;
-use crate::log::append::config::LogConfig;
-use crate::log::append::topic_log::TopicLog;
-use crate::log::append::topic_producer::{TopicProducer, code};
-use crate::log::append::{now, repetition};
 use crate::net::retry::Pauses;
 use crate::units::{Offset, ProducerId, Timestamp};
+use crate::write::append::appender::AppendError;
+use crate::write::append::config::LogConfig;
+use crate::write::append::topic_log::TopicLog;
+use crate::write::append::topic_producer::{TopicProducer, code};
+use crate::write::append::{now, repetition};
 
 /// The shortest time between two saves of the state.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);

@@ -10,10 +10,10 @@ use anyhow::ensure;
 use super::fillers::{Fillers, are_fillers};
 use super::plan::{CREW, Plan, Restore, TopicPlan};
 use crate::jobs::observer::path_of;
-use crate::log::append::load::Load;
-use crate::log::append::topic_producer::TopicProducer;
 use crate::reader::plan::count;
 use crate::units::{Offset, PartitionId, TopicPartition};
+use crate::write::append::load::Load;
+use crate::write::append::topic_producer::TopicProducer;
 
 /// The most batches and bytes of a topic between two deletions. A broker takes some seconds for them.
 const STEP_BATCHES: u64 = 200;

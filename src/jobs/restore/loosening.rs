@@ -9,8 +9,8 @@ use super::configs::{
 use super::plan::{Restore, TopicPlan};
 use super::scan::Scans;
 use crate::fs::options::topic_configs::CLEANUP_POLICY;
-use crate::log::append::config::LogConfig;
-use crate::log::append::now;
+use crate::write::append::config::LogConfig;
+use crate::write::append::now;
 
 const NO_LIMIT: &str = "9223372036854775807";
 /// A topic with one of these values may be in the middle of a load. The last is that of the first release with `restore`.

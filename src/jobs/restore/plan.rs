@@ -19,13 +19,13 @@ use crate::jobs::copy::state::{State, StateFile};
 use crate::jobs::destination::Destination;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
-use crate::log::append::remote::RemoteCluster;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::Description;
 use crate::log::side_by_side::Crew;
 use crate::reader::plan::count;
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
+use crate::write::append::remote::RemoteCluster;
 
 /// A client has as many connections to a broker. A large topic must not hold up those behind it.
 pub(super) const CREW: Crew = Crew { threads: 8, waiting: usize::MAX };

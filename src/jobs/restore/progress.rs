@@ -17,10 +17,10 @@ use crate::jobs::copy::continuity::check_not_truncated;
 use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::state::{OpenRequests, Place, RestoreState, Sequel, State};
 use crate::log::LogError;
-use crate::log::append::now;
 use crate::reader::stretch;
 use crate::units::{Offset, PartitionId, TopicPartition};
 use crate::view::error::ViewError;
+use crate::write::append::now;
 
 impl Restore<'_> {
     /// Reads the offsets and the saved states of the topics that exist.

@@ -16,9 +16,9 @@ use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::observer::counted;
 use crate::jobs::selection::some_of;
-use crate::log::append::now;
 use crate::reader::plan::count;
 use crate::units::{Offset, PartitionId};
+use crate::write::append::now;
 
 /// The longest retentions that services allow.
 const LIMITS_IN_DAYS: [u64; 8] = [36_500, 3650, 365, 90, 30, 14, 7, 1];

@@ -20,9 +20,6 @@ use crate::fs::options::topic_options::TopicChoices;
 use crate::jobs::copy::packing::{SMALL, may_exceed, payload_bytes};
 use crate::jobs::observer::Observer;
 use crate::log::LogError;
-use crate::log::append::config::LogConfig;
-use crate::log::append::load::Packer;
-use crate::log::append::now;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::{Layer, TopicInCluster};
 use crate::log::transactions::TransactionOutcomes;
@@ -32,6 +29,9 @@ use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::{InBatch, Order, Work};
 use crate::units::{Offset, PartitionId, Timestamp};
 use crate::view::records::visible::BatchDamage;
+use crate::write::append::config::LogConfig;
+use crate::write::append::load::Packer;
+use crate::write::append::now;
 
 /// A compressed record may grow by so much with another schema id.
 const NEW_ID_BYTES: usize = 64;

@@ -10,7 +10,7 @@
 //! | `described` | the files of a split, which are read without a listing |
 
 mod backup;
-pub(in crate::log) mod described;
+pub(crate) mod described;
 pub(in crate::log) mod object;
 mod prefix;
 mod sparse;

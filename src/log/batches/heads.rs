@@ -61,7 +61,7 @@ pub fn begins_within_set(file: &impl ReadAt, base: Offset, limits: Limits) -> Op
 ///
 /// # Errors
 /// If the file can't be read.
-pub(in crate::log) fn first_header(file: &impl ReadAt) -> io::Result<Option<Header>> {
+pub(crate) fn first_header(file: &impl ReadAt) -> io::Result<Option<Header>> {
     let mut bytes = [0; HEADER_V2_LEN];
     let read = files::read_full(file, &mut bytes, 0)?;
     Ok(Header::peek(&bytes[..read]).ok())

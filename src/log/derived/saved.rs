@@ -27,7 +27,7 @@ pub(in crate::log) fn snapshot_entries(directory: &Path, at: Offset) -> Option<V
 }
 
 /// Reads the producer snapshot at an offset; `None` if it is missing or invalid.
-pub(in crate::log) fn read_snapshot(directory: &Path, at: Offset) -> Option<Producers> {
+pub(crate) fn read_snapshot(directory: &Path, at: Offset) -> Option<Producers> {
     Some(Producers::from_snapshot(&snapshot_entries(directory, at)?))
 }
 

@@ -70,7 +70,7 @@ impl Access {
     ///
     /// # Errors
     /// If the metadata of one of the directories can't be read.
-    pub(in crate::log) fn of_copy(from: &Path, to: &Path) -> io::Result<Self> {
+    pub(crate) fn of_copy(from: &Path, to: &Path) -> io::Result<Self> {
         let (access, above_copy) = (Self::of(from)?, closed_above(to)?);
         let trusted = [0, sys::effective_uid(), access.uid];
         let is_matched = |closed: &Self| {
@@ -87,9 +87,7 @@ impl Access {
     ///
     /// # Errors
     /// If the metadata of one of them can't be read.
-    pub(in crate::log) fn of_all(
-        paths: impl IntoIterator<Item = impl AsRef<Path>>,
-    ) -> io::Result<Option<Self>> {
+    pub(crate) fn of_all(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> io::Result<Option<Self>> {
         let all: io::Result<Vec<Self>> = paths.into_iter().map(|path| Self::of(path.as_ref())).collect();
         Ok(all?.into_iter().reduce(Self::and))
     }
@@ -108,12 +106,12 @@ impl Access {
     }
 
     /// The access for a new file that is like this file or directory. Its owner can write to it.
-    pub(in crate::log) const fn for_new_file(self) -> Self {
+    pub(crate) const fn for_new_file(self) -> Self {
         Self { mode: self.mode & 0o666 | 0o600, default_acl: &[], ..self }
     }
 
     /// The access for a new directory that is like this one. Its owner can write to it.
-    pub(in crate::log) const fn for_new_directory(self) -> Self {
+    pub(crate) const fn for_new_directory(self) -> Self {
         Self { mode: self.mode | OF_OWNER, ..self }
     }
 

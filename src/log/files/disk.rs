@@ -222,7 +222,7 @@ fn longest_file() -> u64 {
 ///
 /// # Errors
 /// If the file can't be opened or created.
-pub(in crate::log) fn open_or_create(path: &Path) -> io::Result<File> {
+pub(crate) fn open_or_create(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).custom_flags(libc::O_NOFOLLOW);
     let file = match options.open(path) {
@@ -326,7 +326,7 @@ pub fn cut(disk: &dyn Disk, path: &Path, len: Option<u64>) -> Result<(), LogErro
 }
 
 /// Returns the name that a file has until it is complete.
-pub(in crate::log) fn temporary(path: &Path) -> PathBuf {
+pub(crate) fn temporary(path: &Path) -> PathBuf {
     let mut name = path.to_owned().into_os_string();
     name.push(TEMPORARY);
     PathBuf::from(name)

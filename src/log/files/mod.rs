@@ -104,7 +104,7 @@ pub(crate) fn canonical(path: &Path) -> std::io::Result<PathBuf> {
 }
 
 /// Whether another process holds the lock of a data directory, as a running broker does.
-pub(in crate::log) fn is_locked(data_directory: &Path) -> bool {
+pub(crate) fn is_locked(data_directory: &Path) -> bool {
     File::open(data_directory.join(names::LOCK)).is_ok_and(|file| sys::lock_on(&file).is_some())
 }
 

@@ -34,7 +34,7 @@ pub(super) fn access_for(path: &Path) -> io::Result<Option<Access>> {
 }
 
 /// Returns the newest log in a partition's directory; `None` if there is none, or the directory can't be listed.
-pub(in crate::log) fn newest_log(directory: &Path) -> Option<PathBuf> {
+pub(crate) fn newest_log(directory: &Path) -> Option<PathBuf> {
     newest(directory, &segment_files(directory).ok()?, FileType::Log)
 }
 

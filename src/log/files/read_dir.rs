@@ -102,7 +102,7 @@ impl Entry {
     }
 
     /// Parses the name; `None` if the entry is no file of a segment.
-    pub(in crate::log) fn segment_file(&self) -> Option<SegmentFile> {
+    pub(crate) fn segment_file(&self) -> Option<SegmentFile> {
         SegmentFile::parse(self.path.file_name()?.to_str()?)
     }
 

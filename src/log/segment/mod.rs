@@ -288,7 +288,7 @@ impl Segment {
     }
 
     /// The entries of the transaction index; none if it doesn't exist, or can't be read.
-    pub(in crate::log) fn aborted_transactions(&self) -> Vec<AbortedTxn> {
+    pub(crate) fn aborted_transactions(&self) -> Vec<AbortedTxn> {
         let bytes = self.read_beside(FileType::TxnIndex, beside::MAX_INDEX_BYTES).unwrap_or_default();
         TxnIndex::new(&bytes).entries().collect()
     }
@@ -490,7 +490,7 @@ impl Segment {
     }
 
     /// Where a scan continues that has ended at `at`, if there was one. A broker may have sealed the segment since.
-    pub(in crate::log) fn resume(&self, at: Option<Start>) -> Start {
+    pub(crate) fn resume(&self, at: Option<Start>) -> Start {
         at.map_or_else(|| self.start(), |at| Start { next_segment_offset: self.next_segment_offset(), ..at })
     }
 

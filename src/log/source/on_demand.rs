@@ -116,6 +116,6 @@ pub(crate) fn set_caller(caller: u32) {
 }
 
 /// Returns the id of the program's thread that the current thread works for. It is 0 without a mount.
-pub(in crate::log) fn caller() -> u32 {
+pub(crate) fn caller() -> u32 {
     CALLER.get()
 }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::append::routing::KeySample;
 use crate::log::partition::{announce, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::PartitionId;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
+use crate::write::append::routing::KeySample;
 
 /// A live cluster sends a whole batch of each partition, so only a few are read.
 const PARTITIONS: usize = 8;

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::log::append::appender::AppendError;
 use crate::view::lines::LineFormat;
 use crate::view::lines::error::LineError;
+use crate::write::append::appender::AppendError;
 
 /// The reason why a line wasn't appended.
 #[derive(Debug, thiserror::Error)]

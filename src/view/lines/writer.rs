@@ -11,10 +11,6 @@ pub use crate::view::lines::refusal::WriteError;
 use crate::decode::Encoder;
 use crate::format::batch::Codec;
 use crate::format::batch_builder::BatchBuilder;
-use crate::log::append::appender::AppendError;
-use crate::log::append::config::{fits_alone, largest_record};
-use crate::log::append::routing::Origin;
-use crate::log::append::sink::{Sink, SinkAppending};
 use crate::units::Timestamp;
 use crate::view::lines::LineFormat;
 use crate::view::lines::assembler::{LineAssembler, LineEnd, PendingWrite};
@@ -22,6 +18,10 @@ use crate::view::lines::csv::Table;
 use crate::view::lines::error::LineError;
 use crate::view::lines::input::{self, LineWarning};
 use crate::view::lines::reader::{LineOptions, LineReader};
+use crate::write::append::appender::AppendError;
+use crate::write::append::config::{fits_alone, largest_record};
+use crate::write::append::routing::Origin;
+use crate::write::append::sink::{Sink, SinkAppending};
 
 /// A line of `.tsv`, `.csv` or `.jsonl` may be this many times as long as the largest batch, because an escape can
 /// have six bytes for one.

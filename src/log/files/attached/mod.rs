@@ -30,7 +30,7 @@ pub(in crate::log) struct Archive {
     /// The root without symbolic links.
     pub(in crate::log) real_root: PathBuf,
     /// The path below the root that the user has named. A few files around it are known too.
-    pub(in crate::log) scope: PathBuf,
+    pub(crate) scope: PathBuf,
     /// Identifies the bucket that has the bytes. `None` if they are on this machine.
     pub(in crate::log) bucket: Option<u64>,
     pub(in crate::log) is_backup: bool,
@@ -40,7 +40,7 @@ pub(in crate::log) struct Archive {
 
 /// A path in an attached archive. The file need not exist.
 #[derive(Debug)]
-pub(in crate::log) struct Place<'a> {
+pub(crate) struct Place<'a> {
     pub(crate) archive: Arc<Archive>,
     /// The path below the archive's root.
     name: &'a Path,
@@ -57,7 +57,7 @@ pub(in crate::log) fn locate(path: &Path) -> Option<Place<'_>> {
 }
 
 /// Whether reading the file at `path` takes requests to a bucket.
-pub(in crate::log) fn is_far(path: &Path) -> bool {
+pub(crate) fn is_far(path: &Path) -> bool {
     locate(path).is_some_and(|place| place.archive.bucket.is_some())
 }
 
