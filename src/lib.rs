@@ -21,6 +21,7 @@
 //! main -> cli -> reader -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> net -> format -> units
 //! ```
 
+mod catalog;
 pub mod cli;
 pub mod client;
 pub mod config;

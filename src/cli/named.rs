@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use anyhow::{anyhow, ensure};
 
+use crate::catalog::Catalog;
 use crate::format::names::{INTERNAL_TOPICS, PartitionDir};
 pub(super) use crate::jobs::observer::path_of as text;
-use crate::log::catalog::Catalog;
 use crate::log::partition::Partition;
 use crate::log::pattern::{Pattern, has_wildcards};
 use crate::units::TopicPartition;

@@ -10,13 +10,13 @@ use super::args::PrintArgs;
 use super::choice::PARQUET_ADVICE;
 use super::local_time;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG, missing_path, report_path_error};
+use crate::catalog::Tree;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::walk::ExistingPath;
-use crate::log::catalog::Tree;
 use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
 use crate::view::formats::format::Format;
 

@@ -20,9 +20,9 @@ use crate::fs::names::node::{AllKey, Node, PartitionKey};
 use crate::fs::names::time_names::Clock;
 use crate::fs::options::{Listing, Options};
 
+use crate::catalog::coordinators::Coordinators;
+use crate::catalog::{Catalog, Tree};
 use crate::fs::views::{OfTopic, Views};
-use crate::log::catalog::{Catalog, Tree};
-use crate::log::coordinators::Coordinators;
 use crate::log::metadata::Cluster;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::signal::Signal;

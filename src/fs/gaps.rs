@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
+use crate::catalog::coordinators::spread::Spread;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metadata;
@@ -12,7 +13,6 @@ use crate::fs::names::node::{
 use crate::fs::names::time_names::Unit;
 use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
-use crate::log::coordinators::spread::Spread;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::Cluster;
 use crate::log::partition::ALL_OFFSETS;

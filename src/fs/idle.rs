@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use crate::catalog::Tree;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
-use crate::log::catalog::Tree;
 
 /// How long a file may be unused before it is closed.
 const IDLE: Duration = Duration::from_secs(2);

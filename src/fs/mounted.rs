@@ -25,11 +25,11 @@ use crate::fs::open_files::watches::Watches;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
 
+use crate::catalog::Catalog;
+use crate::catalog::coordinators::Coordinators;
 use crate::fs::silence::Silences;
 use crate::fs::views::{OfTopic, Views};
 use crate::log::LogError;
-use crate::log::catalog::Catalog;
-use crate::log::coordinators::Coordinators;
 use crate::log::files::page_cache::PageCache;
 use crate::log::metadata::Cluster;
 use crate::log::partition::Partition;

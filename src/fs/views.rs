@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::catalog::Tree;
 use crate::decode::places::Places;
 use crate::decode::{Style, TopicSchemas};
 use crate::fs::error::FsError;
@@ -14,7 +15,6 @@ use crate::fs::options::{ByTime, From, OnDamage, Options, UpTo};
 use crate::fs::remarks::Remarks;
 use crate::fs::sampling::LastSample;
 use crate::log::archive::SavedTransactions;
-use crate::log::catalog::Tree;
 use crate::log::partition::Partition;
 use crate::view::caches::shared::Shared;
 use crate::view::formats::encoding::Encodings;

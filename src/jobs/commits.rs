@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use crate::catalog::coordinators::OFFSETS_TOPIC;
+use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::client::ErrorKind;
 use crate::fs::coordinators::answers::all_groups;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::jobs::selection::some_of;
 use crate::log::backup::topics::{Commit, Commits};
-use crate::log::coordinators::OFFSETS_TOPIC;
-use crate::log::coordinators::groups::{Group, GroupType};
 use crate::net::retry::Pauses;
 use crate::units::Offset;
 use crate::view::reports::coordinators::gaps;

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
+use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::client::{At, BrokerId, ClientError, Cluster, Committed, ErrorKind};
 use crate::fs::mounted::Fs;
 use crate::jobs::commits::{self, ANY_GROUP, GroupOffsets, HANDOVER_TIME};
 use crate::log::backup::topics::Commit;
-use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::log::side_by_side::Crew;
 use crate::net::retry::Pauses;
 use crate::units::{LeaderEpoch, TopicPartition};

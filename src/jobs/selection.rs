@@ -2,8 +2,8 @@
 
 use anyhow::ensure;
 
+use crate::catalog::Tree;
 use crate::format::names::INTERNAL_TOPICS;
-use crate::log::catalog::Tree;
 use crate::log::pattern::Pattern;
 
 /// The beginnings of the names of topics that a service or an operator fills for one cluster. Other names with underscores, such

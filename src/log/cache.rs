@@ -89,7 +89,7 @@ impl DiskCache {
     }
 
     /// Keeps entries in this room from now on.
-    pub(in crate::log) fn move_to(&self, room: Room) {
+    pub(crate) fn move_to(&self, room: Room) {
         *self.room.lock() = room;
     }
 

@@ -9,10 +9,7 @@
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
 //! | [`archive`] | opens tar files, buckets and backups |
 //! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
-//! | [`catalog`] | the topics and partitions of all sources that the user named |
 //! | `pattern` | the names and patterns that choose among them |
-//! | `replicas` | chooses among several copies of a partition |
-//! | `known_partitions` | finds the partitions that were added to a topic while it is read |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
 //! | [`listed`] | caches a partition's segments in bounded memory |
@@ -22,7 +19,6 @@
 //! | [`problem`] | the kinds of problems that a source can have |
 //! | `gap` | a place at which an answer lacks records |
 //! | [`keys`] | the index by key |
-//! | [`coordinators`] | reads consumer groups and transactions from Kafka's internal topics |
 //! | [`transactions`] | finds the records that `read_committed` hides |
 //! | [`bounded`] | caches with a limit |
 //! | [`watch`], [`signal`] | notice changes of a source, and wake readers |
@@ -42,15 +38,12 @@ pub(crate) mod backup;
 pub mod batches;
 pub mod bounded;
 pub(crate) mod cache;
-pub mod catalog;
-pub mod coordinators;
 pub mod counter;
 pub mod derived;
 pub mod error;
 pub mod files;
 pub(crate) mod gap;
 pub mod keys;
-pub(crate) mod known_partitions;
 pub mod listed;
 pub mod metadata;
 pub(crate) mod notes;
@@ -59,7 +52,6 @@ pub(crate) mod pattern;
 pub mod problem;
 pub mod quick_summary;
 mod released;
-mod replicas;
 pub mod segment;
 pub mod side_by_side;
 pub mod side_threads;

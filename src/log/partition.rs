@@ -366,7 +366,7 @@ impl Partition {
         Ok((!self.is_within(&segments, stored)?).then_some(stored))
     }
 
-    pub(in crate::log) fn stored_log_start(&self) -> Option<Offset> {
+    pub(crate) fn stored_log_start(&self) -> Option<Offset> {
         self.shared.source.bound(&self.info, Bound::LogStart)?.offset
     }
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::catalog::coordinators::groups::Group;
 use crate::fs::coordinators::answers;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -11,7 +12,6 @@ use crate::fs::names::time_names::{Clock, end_of_range};
 use crate::fs::names::typed_times::{argument, as_name};
 use crate::fs::options::Options;
 use crate::log::LogError;
-use crate::log::coordinators::groups::Group;
 use crate::log::source::on_demand::Detail;
 use crate::reader::error::Error;
 use crate::units::{Offset, Timestamp, TopicPartition};

@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use crate::catalog::Tree;
 use crate::format::key_hash::KeyHash;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
-use crate::log::catalog::Tree;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::{Pattern, warning_of_copies};

@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::catalog::Catalog;
 use crate::config::{Config, directories};
 use crate::fs::mounted::Fs;
 use crate::fs::options::{Cache, Options};
 use crate::log::LogError;
 use crate::log::archive::Access;
-use crate::log::catalog::Catalog;
 
 pub(crate) fn open(source: &str, config: &Config) -> Result<Arc<Fs>, LogError> {
     let mut config = config.clone();

@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::catalog::Tree;
 use crate::fs::mounted::Fs;
 use crate::log::LogError;
-use crate::log::catalog::Tree;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::side_by_side::Crew;

@@ -2,14 +2,14 @@
 
 use anyhow::bail;
 
+use crate::catalog::coordinators::OFFSETS_TOPIC;
+use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::cli::args::GroupsArgs;
 use crate::fs::coordinators::GroupsNow;
 use crate::fs::coordinators::answers::{Depth, why_unknown};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::{CoordinatorNode, Node};
-use crate::log::coordinators::OFFSETS_TOPIC;
-use crate::log::coordinators::groups::{Group, GroupType};
 use crate::view::reports::coordinators::gaps;
 use crate::view::reports::coordinators::lag::GroupLag;
 

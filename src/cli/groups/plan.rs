@@ -6,13 +6,13 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use serde::Serialize;
 
 use super::offsets_file::{self, Row};
+use crate::catalog::coordinators::next_records::{Next, NextRecords};
+use crate::catalog::coordinators::state_topic::copies;
 use crate::cli::args::ResetArgs;
 use crate::cli::named::{self, Named};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::time_names::Clock;
-use crate::log::coordinators::next_records::{Next, NextRecords};
-use crate::log::coordinators::state_topic::copies;
 use crate::log::partition::look_at_all;
 use crate::log::pattern::has_wildcards;
 use crate::reader::bounds::Bound;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail, ensure};
 
 use super::plan::{self, Change, NO_COMMIT};
+use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::cli::args::GroupsArgs;
 use crate::cli::columns::{self, cell};
 use crate::cli::messages::{counted, result_bytes};
@@ -14,7 +15,6 @@ use crate::cli::output::Stdout;
 use crate::cli::status::COULD_NOT_RUN;
 use crate::client::{BrokerId, Cluster, ErrorCode};
 use crate::fs::mounted::Fs;
-use crate::log::coordinators::groups::{Group, GroupType};
 use crate::units::Offset;
 use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::reports::coordinators::lag::GroupLag;

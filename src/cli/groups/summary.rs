@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::look::{look, print_gaps};
 use super::rates::{Progress, Rates};
+use crate::catalog::coordinators::next_records::NextRecords;
 use crate::cli::args::GroupsArgs;
 use crate::cli::columns::{cell, duration, table};
 use crate::cli::messages::{counted, result_bytes, with_causes};
@@ -17,7 +18,6 @@ use crate::fs::coordinators::GroupsNow;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::mounted::Fs;
 use crate::jobs::selection::some_of;
-use crate::log::coordinators::next_records::NextRecords;
 use crate::view::formats::record_json::iso;
 use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::reports::coordinators::lag::GroupLag;

@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
+use crate::catalog::Tree;
 use crate::client::{BrokerId, Cluster, Metadata};
 use crate::fs::mounted::Fs;
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
 use crate::fs::options::topic_options::TopicChoices;
-use crate::log::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::PartitionId;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use crate::catalog::Tree;
 use crate::decode::ids::{IdKind, SchemaId};
 use crate::decode::json::parse_uuid;
 use crate::decode::places::Question;
@@ -22,7 +23,6 @@ use crate::format::batch::{Batch, Decoder};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
-use crate::log::catalog::Tree;
 use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::units::Offset;

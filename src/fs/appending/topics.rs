@@ -4,13 +4,13 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::catalog::Tree;
 use crate::format::names;
 use crate::format::properties::MetaProperties;
 use crate::fs::appending::{Writing, cluster};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
-use crate::log::catalog::Tree;
 use crate::log::files;
 use crate::log::partition::Partition;
 use crate::units::TopicPartition;

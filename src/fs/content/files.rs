@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::catalog::Tree;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::ControlFile;
 use crate::fs::options::Access;
 use crate::fs::{metadata, metrics};
 use crate::inspect::verify;
-use crate::log::catalog::Tree;
 use crate::log::problem::{Kind, Problem};
 use crate::log::side_threads::SideThread;
 use crate::view::records::partition_view::PartitionView;

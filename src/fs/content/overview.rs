@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::catalog::Tree;
 use crate::fs::attributes::rights::{Origin, Rights, disclosure};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::metadata::{self, CHEAP_PARTITIONS, STAT_TIMEOUT, TIMEOUT};
 use crate::fs::names::node::Node;
-use crate::log::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::side_threads::SideThread;
 use crate::log::source::on_demand::Detail;

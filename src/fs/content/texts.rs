@@ -1,5 +1,6 @@
 //! The small text files, which are made anew at each open.
 
+use crate::catalog::coordinators::TRANSACTIONS_TOPIC;
 use crate::fs::attributes::rights::{Origin, disclosure};
 use crate::fs::call::Call;
 use crate::fs::content::{files, overview, readmes};
@@ -9,7 +10,6 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, Item, Node};
 use crate::fs::names::{grammar, offsets};
 use crate::fs::schemas;
-use crate::log::coordinators::TRANSACTIONS_TOPIC;
 use crate::view::formats::format::Format;
 use crate::view::reports::configs::TopicDetails;
 use crate::view::reports::info;

@@ -3,6 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use crate::catalog::coordinators::groups::Group;
+use crate::catalog::coordinators::spread::Spread;
+use crate::catalog::coordinators::{CoordinatorEntries, OFFSETS_TOPIC};
 use crate::client::ErrorKind;
 use crate::fs::call::Call;
 use crate::fs::coordinators::look_ups::{LookUps, cluster_now, partition_count};
@@ -12,9 +15,6 @@ use crate::fs::gaps;
 use crate::fs::metadata::CHEAP_PARTITIONS;
 use crate::fs::names::key_names::{self, NamedKey};
 use crate::fs::names::node::{CoordinatorNode, GroupFile};
-use crate::log::coordinators::groups::Group;
-use crate::log::coordinators::spread::Spread;
-use crate::log::coordinators::{CoordinatorEntries, OFFSETS_TOPIC};
 use crate::units::TopicPartition;
 use crate::view::reports::coordinators::files;
 use crate::view::reports::coordinators::lag::{GroupContext, GroupLag};

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::catalog::Tree;
+use crate::catalog::coordinators;
+use crate::catalog::coordinators::state_topic::copies;
 use crate::format::uuid::Uuid;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::metadata::{self, TIMEOUT};
-use crate::log::catalog::Tree;
-use crate::log::coordinators;
-use crate::log::coordinators::state_topic::copies;
 use crate::log::gap::Gap;
 use crate::log::metadata::{Cluster, ClusterConfigs};
 use crate::log::partition::{Partition, look_at_all};

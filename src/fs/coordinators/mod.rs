@@ -20,12 +20,12 @@ pub(super) mod transactions;
 use std::ffi::OsString;
 use std::sync::Arc;
 
+use crate::catalog::Tree;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::grammar::find_name;
 use crate::fs::names::key_names;
 use crate::fs::names::node::Node;
-use crate::log::catalog::Tree;
 
 #[doc(hidden)]
 pub use crate::fs::names::node::{CoordinatorNode, GroupFile};

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use crate::catalog::coordinators::OFFSETS_TOPIC;
+use crate::catalog::coordinators::next_records::{Next, NextRecords, Positions};
+use crate::catalog::coordinators::state_topic::copies;
 use crate::client;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
-use crate::log::coordinators::OFFSETS_TOPIC;
-use crate::log::coordinators::next_records::{Next, NextRecords, Positions};
-use crate::log::coordinators::state_topic::copies;
 use crate::log::partition::{announce, look_at_all};
 use crate::units::{Offset, TopicPartition};
 use crate::view::find::cursor::Cursor;

@@ -1,12 +1,12 @@
 //! Says why a file about groups or records is missing or empty. A mount can only answer `ENOENT`, so this is for commands.
 
+use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::fs::coordinators::answers;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::{ByOffset, OffsetExpr, with_groups_replaced};
 use crate::fs::names::node::{AllItem, CoordinatorNode, GroupFile, Item, Node};
 use crate::fs::names::suggest::in_history;
 use crate::fs::names::table;
-use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 impl Fs {
     /// Returns the reason why `path` doesn't exist, if there is more to say than that.

@@ -9,11 +9,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use parking_lot::Mutex;
 
+use crate::catalog::Tree;
 use crate::fs::names::grammar::ViewName;
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::{Node, ROOT_INO};
 use crate::fs::views::PartitionName;
-use crate::log::catalog::Tree;
 use crate::log::files::page_cache::PageCache;
 
 /// Something that the kernel should drop from its caches.

@@ -13,6 +13,7 @@ use crate::fs::content::content_cache::ContentCache;
 use crate::fs::coordinators::{self, answers};
 use crate::fs::error::{BY_OFFSET, FsError};
 
+use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::fs::names::grammar::{
     self, ByOffset, HeadOrTail, OffsetExpr, README, RangeEnd, RecordForm, ViewName, append_format, find_name,
 };
@@ -25,7 +26,6 @@ use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{Names, all, by_key, by_time, dumps, source_files, table};
 use crate::fs::open_files::handles::Handles;
 use crate::fs::schemas::{self, SCHEMAS};
-use crate::log::coordinators::OFFSETS_TOPIC;
 use crate::units::{Offset, Period};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;

@@ -48,13 +48,13 @@ pub mod walk;
 use std::ffi::OsStr;
 use std::sync::mpsc::Receiver;
 
+use crate::catalog::Tree;
 use crate::fs::names::deferred::Deferred;
 use crate::fs::names::forgetting::{Forget, Forgetting};
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::Node;
 use crate::fs::names::tails::Tails;
 use crate::fs::views::PartitionName;
-use crate::log::catalog::Tree;
 
 #[doc(hidden)]
 pub use grammar::{

@@ -19,11 +19,11 @@ use crate::fs::call::Call;
 use crate::fs::content::merging::stamp;
 use crate::fs::error::FsError;
 
+use crate::catalog::Tree;
 use crate::fs::names::node::{
     AT_OPENING, AllItem, AllKey, AllKind, Item, Node, PartitionKey, Records, RecordsKind,
 };
 use crate::fs::open_files::handles::{Content, Handle, Handles, PinnedSegments};
-use crate::log::catalog::Tree;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::scope::{CHEAP_BYTES, Effort};

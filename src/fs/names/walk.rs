@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::ops::Range;
 
+use crate::catalog::coordinators::next_records::NextRecords;
 use crate::decode::places::without_waiting;
 use crate::fs::attributes::{Attributes, estimates, stat};
 use crate::fs::call::Call;
@@ -20,7 +21,6 @@ use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::schemas;
-use crate::log::coordinators::next_records::NextRecords;
 use crate::log::pattern::has_wildcards;
 use crate::units::Offset;
 use crate::units::TopicPartition;

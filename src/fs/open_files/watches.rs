@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::catalog::known_partitions::KnownPartitions;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
-use crate::log::known_partitions::KnownPartitions;
 use crate::log::watch::Watched;
 use crate::view::records::partition_view::PartitionView;
 

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::catalog::{Catalog, SourceOptions};
 use crate::client::{ClientOptions, Settings};
 use crate::format::batch::Limits;
 use crate::fs::names::time_names::Clock;
@@ -21,7 +22,6 @@ use crate::fs::options::topic_options::{TopicChoices, TopicOptions, TopicRule};
 use crate::log::LogError;
 use crate::log::archive::{self, ArchiveOptions};
 use crate::log::cache::contents;
-use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::page_cache;
 use crate::log::files::unpacked::Room;
 use crate::log::keys::KeySpace;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::catalog::Catalog;
 use crate::decode::AS_WRITTEN;
 use crate::decode::places::{Folder, Places, RegistryPlace, SavedPlace, SchemasTopic};
 use crate::fs::options::Options;
 use crate::log::LogError;
-use crate::log::catalog::Catalog;
 use crate::log::sidecar::Sidecars;
 use crate::log::source::cluster::registry_of;
 

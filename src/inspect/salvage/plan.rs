@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::catalog::Catalog;
 use crate::format::checkpoint;
 use crate::format::names::{self, PartitionDir};
 use crate::format::properties::MetaProperties;
 use crate::inspect::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
 use crate::inspect::salvage::{Options, Writing};
 use crate::log::LogError;
-use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::access::{self, Access};
 use crate::log::files::{disk, durable};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::catalog::Tree;
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8};
 use crate::inspect::verify::small;
-use crate::log::catalog::Tree;
 use crate::log::files;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};

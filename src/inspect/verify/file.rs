@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use crate::catalog::{Catalog, SourceOptions};
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::inspect::verify::file_kind::FileKind;
 use crate::inspect::verify::index_file::{IndexFile, log_beside};
 use crate::inspect::verify::plan::Plan;
 use crate::inspect::verify::report::{Counts, Report};
 use crate::inspect::verify::{kraft, offset_index, small, time_index, txn_index};
-use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files;
 use crate::log::problem::{Kind, Problem};
 

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
+use crate::catalog::Catalog;
 use crate::inspect::verify::data_directory::{self, DataDirectory};
 use crate::inspect::verify::partition::Job;
 use crate::inspect::verify::report::{Progress, Report};
@@ -16,7 +17,6 @@ use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
 use crate::log::backup::check;
 use crate::log::backup::opening::OpenRun;
-use crate::log::catalog::Catalog;
 use crate::log::files;
 use crate::log::files::real;
 use crate::log::problem::Problem;

@@ -8,11 +8,11 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::catalog::{Catalog, SourceOptions};
 use crate::format::names::{self, Kind as DirKind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
 use crate::inspect::verify::small;
-use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files;
 use crate::log::metadata::Cluster;
 use crate::log::partition::Partition;

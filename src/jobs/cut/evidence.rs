@@ -7,8 +7,8 @@ use super::clocks::Leader;
 use super::commit_log::CommitLog;
 use super::journal::Journal;
 use super::trail::Trail;
+use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::jobs::observer::path_of;
-use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 
 /// The largest clock skew between brokers that the cut of disks allows for. A live cluster may have any skew.

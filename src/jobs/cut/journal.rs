@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
 use super::clocks::Stamp;
-use crate::log::coordinators::transactional_ids::TransactionalId;
+use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 
 #[derive(Debug, Default)]

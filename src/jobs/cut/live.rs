@@ -18,9 +18,9 @@ use super::evidence::{Doubt, Evidence, internal};
 use super::reading::{self, MARGINS, Reading};
 use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions, Trail};
+use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::client::{At, Cluster};
 use crate::fs::mounted::Fs;
-use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::reader::plan::Plan;
 use crate::units::TopicPartition;
 

@@ -11,8 +11,8 @@ use super::clocks::{Leader, Skew, Skews, Stamp};
 use super::evidence::{Evidence, MAX_SKEW_MS, internal};
 use super::journal::{Chain, Journal, Transaction};
 use super::trail::{Marker, Trail};
+use crate::catalog::coordinators::TRANSACTIONS_TOPIC;
 use crate::client::BrokerId;
-use crate::log::coordinators::TRANSACTIONS_TOPIC;
 use crate::units::{PartitionId, ProducerId, Timestamp, TopicPartition};
 
 /// The number of a transaction in its chain, from 1 on.

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::clocks::{Leader, Stamp};
 use super::evidence::internal;
-use crate::log::coordinators::transactional_ids::TransactionalId;
-use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::catalog::coordinators::transactional_ids::TransactionalId;
+use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
 

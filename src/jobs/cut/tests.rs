@@ -10,8 +10,8 @@ use super::journal::Journal;
 use super::model::{Model, START_MS, home_of};
 use super::rules::{self, Cut};
 use super::trail::{Earlier, Positions, Trail};
+use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::backup::topics::{Commit, Commits, change_commits};
-use crate::log::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::transactions::events::TxnEventKind;
 use crate::units::{Offset, Timestamp, TopicPartition};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::disks;
+use crate::catalog::coordinators::TRANSACTIONS_TOPIC;
 use crate::fs::mounted::Fs;
 use crate::log::backup::manifest::Verdict;
-use crate::log::coordinators::TRANSACTIONS_TOPIC;
 
 /// The facts that a job has found by reading its topics.
 pub(in crate::jobs) struct Findings<'a> {

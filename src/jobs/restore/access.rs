@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use super::plan::{Plan, Restore};
+use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::client::{Operation, Rights};
 use crate::jobs::commits::{self, GroupOffsets};
 use crate::jobs::handover;
 use crate::jobs::observer::counted;
 use crate::jobs::selection::some_of;
-use crate::log::coordinators::OFFSETS_TOPIC;
 
 impl Restore<'_> {
     /// Call this before the ends of a live source are read, so that no commit lies beyond them.

@@ -22,7 +22,7 @@ use crate::net::s3::{ListedObject, SCHEME};
 const CHECKED_END_BYTES: u64 = 4096;
 
 /// Collects files that lie in buckets and tar files.
-pub(in crate::log) struct Attaching<'a> {
+pub(crate) struct Attaching<'a> {
     access: &'a Access,
     remotes: BTreeMap<String, Arc<Remote>>,
     /// By their roots, each with its bucket.

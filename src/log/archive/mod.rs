@@ -11,7 +11,7 @@
 
 mod backup;
 pub(crate) mod described;
-pub(in crate::log) mod object;
+pub(crate) mod object;
 mod prefix;
 mod sparse;
 mod tar;
@@ -257,7 +257,7 @@ impl Archives {
     }
 
     /// Closes the files of the cache if none was opened for `idle`.
-    pub(in crate::log) fn close_idle(&self, idle: Duration) {
+    pub(crate) fn close_idle(&self, idle: Duration) {
         self.buckets.iter().for_each(|(_, remote)| remote.cache.close_after(idle));
     }
 

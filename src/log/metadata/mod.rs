@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     /// Asks the source for configurations, if it knows them.
-    pub(in crate::log) fn reported_by(self, source: Option<Arc<dyn TopicConfigs>>) -> Self {
+    pub(crate) fn reported_by(self, source: Option<Arc<dyn TopicConfigs>>) -> Self {
         Self { reported: source.map(ReportedConfigs::new), ..self }
     }
 

@@ -62,7 +62,7 @@ pub(crate) struct StoredSegment {
 }
 
 #[derive(Debug)]
-pub(in crate::log) struct ExcerptSource {
+pub(crate) struct ExcerptSource {
     excerpt: Excerpt,
     list: Arc<PartitionList>,
     checkpoints: Checkpoints,

@@ -13,12 +13,14 @@
 //! | `spec` | splits SOURCE into paths |
 //! | [`local`], [`cluster`] | the two sources: directories, and a live cluster |
 //! | `excerpt` | the segments of a split |
+//! | `released` | the paths that earlier releases had |
 
 pub mod cluster;
 pub(crate) mod excerpt;
 mod listing;
 pub mod local;
 pub(crate) mod on_demand;
+mod released;
 pub mod services;
 pub(crate) mod spec;
 
@@ -29,7 +31,7 @@ pub use spec::{CLUSTER_HAS_NO_FILES, SourceOptions};
 
 pub use crate::log::files::{FileState, OpenFile, SegmentId};
 #[doc(hidden)]
-pub use crate::log::{catalog::Tree, listed::SharedSource};
+pub use released::*;
 
 use std::fmt::Debug;
 use std::path::Path;

@@ -29,10 +29,10 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
 
+use crate::catalog::Tree;
+use crate::catalog::known_partitions::KnownPartitions;
 use crate::log::LogError;
-use crate::log::catalog::Tree;
 use crate::log::files::memory;
-use crate::log::known_partitions::KnownPartitions;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::Offset;

@@ -42,7 +42,7 @@ pub(crate) struct Tree {
     /// By path. The root's is empty.
     folders: HashMap<PathBuf, Folder>,
     count: usize,
-    pub(in crate::log) faults: Vec<Fault>,
+    pub(crate) faults: Vec<Fault>,
 }
 
 /// Damage of the archive, or a member that is left out.
@@ -63,7 +63,7 @@ struct Folder {
 
 /// An entry of a directory.
 #[derive(Debug, Clone)]
-pub(in crate::log) enum Member {
+pub(crate) enum Member {
     Folder,
     File(File),
     /// A symbolic link, a device or a FIFO. It is listed, and never opened.

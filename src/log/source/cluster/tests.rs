@@ -15,11 +15,11 @@ use kafka_protocol::messages::{
 use parking_lot::RwLock;
 use proptest::prelude::*;
 
+use crate::catalog::{Catalog, SourceOptions};
 use crate::client::fake_broker::{FakeBroker, Received, Reply, all_versions, metadata};
 use crate::format::batch::{Codec, Limits};
 use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
-use crate::log::catalog::{Catalog, SourceOptions};
 use crate::log::files::read_full;
 use crate::log::files::unpacked::Room;
 use crate::log::partition::Partition;

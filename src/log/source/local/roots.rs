@@ -30,7 +30,7 @@ use crate::units::TopicPartition;
 
 /// The kind of one part of SOURCE.
 #[derive(Debug)]
-pub(in crate::log) enum Root {
+pub(crate) enum Root {
     DataDirectory(PathBuf, Checkpoints),
     /// A partition directory, or a segment.
     Partition(PartitionInfo, Checkpoints),

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::log::coordinators::OFFSETS_TOPIC;
-use crate::log::coordinators::spread::Spread;
+use crate::catalog::coordinators::OFFSETS_TOPIC;
+use crate::catalog::coordinators::spread::Spread;
 use crate::units::PartitionId;
 use crate::units::printable::escape_json;
 use crate::view::reports::coordinators::lag::{GroupLag, GroupPartition, last_commit, total_lag};

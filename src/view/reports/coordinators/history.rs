@@ -5,10 +5,10 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
+use crate::catalog::coordinators::last_records::is_commit_of;
 use crate::format::batch::Header;
 use crate::format::record::Record;
 use crate::format::schema::{InternalTopic, decode_key, decode_value};
-use crate::log::coordinators::last_records::is_commit_of;
 use crate::log::transactions::TransactionOutcomes;
 use crate::units::{Offset, ProducerId, Timestamp};
 use crate::view::error::ViewError;

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
+use crate::catalog::coordinators::groups::{Committed, Group, GroupType};
+use crate::catalog::coordinators::members::AssignedTopic;
 use crate::format::uuid::Uuid;
-use crate::log::coordinators::groups::{Committed, Group, GroupType};
-use crate::log::coordinators::members::AssignedTopic;
 use crate::units::PartitionId;
 
 /// The bounds of a log; `None` if unknown.
@@ -189,7 +189,7 @@ fn partitions(group: &Group, context: &GroupContext<'_>) -> Vec<GroupPartition> 
 /// Returns the topics and partitions that a member reads, sorted.
 fn assigned(
     group: &Group,
-    member: &crate::log::coordinators::members::Member,
+    member: &crate::catalog::coordinators::members::Member,
     context: &GroupContext<'_>,
 ) -> Vec<(String, PartitionId)> {
     let assignment = group.assignment(member).into_iter();

@@ -17,7 +17,7 @@ pub(crate) mod standing;
 pub mod table;
 pub mod transactions;
 
-use crate::log::coordinators::spread::Spread;
+use crate::catalog::coordinators::spread::Spread;
 use crate::units::PartitionId;
 use crate::units::printable::{Printable, is_printable};
 use crate::view::formats::encoding::Encoding;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::log::coordinators::next_records::{Next, NextRecords};
+use crate::catalog::coordinators::next_records::{Next, NextRecords};
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::reports::coordinators::lag::{GroupLag, GroupPartition};

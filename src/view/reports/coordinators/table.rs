@@ -1,7 +1,7 @@
 //! The tables of `kafka-consumer-groups --describe`, `kafka-share-groups --describe` and `kafka-streams-groups --describe --verbose`: the same
 //! columns in the same order and widths.
 
-use crate::log::coordinators::groups::GroupType;
+use crate::catalog::coordinators::groups::GroupType;
 use crate::units::printable::Printable;
 use crate::view::reports::coordinators::lag::{GroupLag, GroupPartition};
 

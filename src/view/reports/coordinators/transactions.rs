@@ -4,9 +4,9 @@
 //! A transaction hangs if a partition waits for its marker, and no coordinator will write one (KIP-664). Then the
 //! partition's last stable offset doesn't advance, and consumers with `read_committed` get no more records.
 
-use crate::log::coordinators::TRANSACTIONS_TOPIC;
-use crate::log::coordinators::spread::Spread;
-use crate::log::coordinators::transactional_ids::TransactionalId;
+use crate::catalog::coordinators::TRANSACTIONS_TOPIC;
+use crate::catalog::coordinators::spread::Spread;
+use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::log::transactions::OpenTxn;
 use crate::units::TopicPartition;
 use crate::view::reports::coordinators::{push_gaps, push_number, push_text, push_time};

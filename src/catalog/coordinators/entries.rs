@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use crate::log::coordinators::spread::Spread;
+use crate::catalog::coordinators::spread::Spread;
 use crate::units::{Offset, PartitionId};
 
 /// The topic with groups and committed offsets.

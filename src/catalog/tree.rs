@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::catalog::replicas::labels::FIRST_COPY;
+use crate::catalog::replicas::{self, Choices};
 use crate::format::names::{Kind, PartitionDir};
 use crate::log::LogError;
 use crate::log::files::name_of;
@@ -12,8 +14,6 @@ use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::{Cluster, TopicInCluster};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
-use crate::log::replicas::labels::FIRST_COPY;
-use crate::log::replicas::{self, Choices};
 use crate::log::source::PartitionList;
 use crate::units::PartitionId;
 

@@ -4,9 +4,9 @@
 
 use std::collections::HashMap;
 
+use crate::catalog::coordinators::last_records::OwnerRecords;
 use crate::format::schema::{InternalTopic, decode_key, decode_value};
 use crate::format::uuid::Uuid;
-use crate::log::coordinators::last_records::OwnerRecords;
 use crate::units::Offset;
 
 /// The progress of a share group in one partition.

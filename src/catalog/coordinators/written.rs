@@ -4,17 +4,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::log::LogError;
-use crate::log::catalog::Tree;
-use crate::log::coordinators::entries::{
+use crate::catalog::Tree;
+use crate::catalog::coordinators::entries::{
     CoordinatorEntries, OFFSETS_TOPIC, PartitionCount, SHARE_TOPIC, TRANSACTIONS_TOPIC,
 };
-use crate::log::coordinators::groups::{Group, GroupType};
-use crate::log::coordinators::last_records::Table;
-use crate::log::coordinators::share_state::{self, ShareOffsets};
-use crate::log::coordinators::spread::KnownNames;
-use crate::log::coordinators::state_topic::{StateTopic, Unreadable};
-use crate::log::coordinators::transactional_ids::TransactionalId;
+use crate::catalog::coordinators::groups::{Group, GroupType};
+use crate::catalog::coordinators::last_records::Table;
+use crate::catalog::coordinators::share_state::{self, ShareOffsets};
+use crate::catalog::coordinators::spread::KnownNames;
+use crate::catalog::coordinators::state_topic::{StateTopic, Unreadable};
+use crate::catalog::coordinators::transactional_ids::TransactionalId;
+use crate::log::LogError;
 use crate::units::PartitionId;
 
 /// The internal topics of a source. They are read at the first request.

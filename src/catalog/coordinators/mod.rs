@@ -38,17 +38,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::catalog::coordinators::groups::{Group, GroupType};
+use crate::catalog::coordinators::next_records::{NextRecords, Positions};
+use crate::catalog::coordinators::open_transactions::OpenTransactions;
+use crate::catalog::coordinators::reported::Reporters;
+use crate::catalog::coordinators::spread::Spread;
+use crate::catalog::coordinators::transactional_ids::TransactionalId;
+use crate::catalog::coordinators::written::StateTopics;
+use crate::catalog::{Catalog, Tree};
 use crate::format::batch::Limits;
 use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
-use crate::log::catalog::{Catalog, Tree};
-use crate::log::coordinators::groups::{Group, GroupType};
-use crate::log::coordinators::next_records::{NextRecords, Positions};
-use crate::log::coordinators::open_transactions::OpenTransactions;
-use crate::log::coordinators::reported::Reporters;
-use crate::log::coordinators::spread::Spread;
-use crate::log::coordinators::transactional_ids::TransactionalId;
-use crate::log::coordinators::written::StateTopics;
 use crate::log::partition::Partition;
 
 /// How long the offsets of a group in a live cluster are used for names.

@@ -8,15 +8,15 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::log::replicas::{Choices, is_replica};
+use crate::catalog::replicas::{Choices, is_replica};
 use crate::log::source::PartitionInfo;
 use crate::units::printable::is_printable;
 
-pub(in crate::log) const FIRST_COPY: &str = ".source-1";
+pub(in crate::catalog) const FIRST_COPY: &str = ".source-1";
 
 /// The labels that were given so far.
 #[derive(Default)]
-pub(in crate::log) struct Labels {
+pub(in crate::catalog) struct Labels {
     /// The last N of `.source-N`, by topic and listed label.
     counts: HashMap<(String, String), usize>,
     with_id: HashSet<(String, String)>,
@@ -24,7 +24,7 @@ pub(in crate::log) struct Labels {
 
 impl Labels {
     /// Returns the label of a source's next partition. The chosen one of several copies also gets a second label.
-    pub(in crate::log) fn assign(
+    pub(in crate::catalog) fn assign(
         &mut self,
         source: usize,
         info: &PartitionInfo,

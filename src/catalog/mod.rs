@@ -1,6 +1,17 @@
 //! The topics and partitions of all sources that the user has named.
+//!
+//! | module | content |
+//! |---|---|
+//! | `replicas` | chooses among several copies of a partition |
+//! | `known_partitions` | finds the partitions that were added to a topic while it is read |
+//! | [`coordinators`] | reads consumer groups and transactions from Kafka's internal topics |
+//! | `tree` | all topics and partitions at one moment |
+//! | `excerpts` | the catalog of a split |
 
+pub mod coordinators;
 pub(crate) mod excerpts;
+pub(crate) mod known_partitions;
+mod replicas;
 mod tree;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -12,6 +23,8 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 
+use crate::catalog::replicas::labels::Labels;
+use crate::catalog::replicas::{Choices, Sources};
 use crate::client::Cluster;
 use crate::client::Settings;
 use crate::format::batch::Limits;
@@ -28,8 +41,6 @@ use crate::log::listed::{Listings, SharedSource};
 use crate::log::metadata;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
-use crate::log::replicas::labels::Labels;
-use crate::log::replicas::{Choices, Sources};
 use crate::log::segment::SegmentUid;
 use crate::log::source::cluster::{ClusterSource, settings_of};
 use crate::log::source::local::directory::cluster_id;
@@ -286,7 +297,7 @@ impl Catalog {
     }
 
     /// Returns the client that reaches the coordinators, with the name of its source for messages.
-    pub(in crate::log) fn coordinators(&self) -> Option<(&Cluster, &Arc<Path>)> {
+    pub(in crate::catalog) fn coordinators(&self) -> Option<(&Cluster, &Arc<Path>)> {
         self.sources.iter().find_map(|shared| Some((shared.source.services().coordinators?, &shared.name)))
     }
 

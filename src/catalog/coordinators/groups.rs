@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::catalog::coordinators::last_records::{LastRecord, OFFSET_COMMITS, OwnerRecords};
+use crate::catalog::coordinators::members::{
+    AssignedTopic, CurrentAssignment, Member, Topology, numbers, text, text_of,
+};
+use crate::catalog::coordinators::share_state::ShareOffsets;
 use crate::client::{self, BrokerId};
 use crate::format::schema::{Decoded, InternalTopic, Value, decode_key, decode_value};
 use crate::format::uuid::Uuid;
-use crate::log::coordinators::last_records::{LastRecord, OFFSET_COMMITS, OwnerRecords};
-use crate::log::coordinators::members::{
-    AssignedTopic, CurrentAssignment, Member, Topology, numbers, text, text_of,
-};
-use crate::log::coordinators::share_state::ShareOffsets;
 use crate::units::{Offset, PartitionId, TopicPartition};
 
 /// The protocol that a group's members speak.

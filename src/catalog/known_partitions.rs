@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::log::catalog::Tree;
+use crate::catalog::Tree;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::PartitionId;

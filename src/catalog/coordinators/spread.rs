@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::catalog::coordinators::last_records::Table;
 use crate::client::ClientError;
-use crate::log::coordinators::last_records::Table;
 use crate::units::PartitionId;
 
 /// Kafka's default for `offsets.topic.num.partitions` and `transaction.state.log.num.partitions`.

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::catalog::Tree;
+use crate::catalog::coordinators::last_records::{LastRecords, Table};
 use crate::log::LogError;
-use crate::log::catalog::Tree;
-use crate::log::coordinators::last_records::{LastRecords, Table};
 use crate::log::gap::Gap;
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;

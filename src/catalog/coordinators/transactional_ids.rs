@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::catalog::coordinators::last_records::OwnerRecords;
+use crate::catalog::coordinators::members::{numbers, text, text_of};
 use crate::format::schema::{InternalTopic, Value, decode_key, decode_value};
-use crate::log::coordinators::last_records::OwnerRecords;
-use crate::log::coordinators::members::{numbers, text, text_of};
 use crate::units::ProducerId;
 
 /// The last transaction of a transactional id.
