@@ -32,6 +32,7 @@ pub mod fs;
 pub mod fuse;
 mod inspect;
 mod jobs;
+mod live;
 pub mod log;
 pub mod mount;
 mod net;

@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 17] = [
+const LAYERS: [&str; 18] = [
     "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "view", "decode", "inspect", "write",
-    "catalog", "log", "client", "net", "format", "units",
+    "catalog", "live", "log", "client", "net", "format", "units",
 ];
 
 /// Layers at the same level, which may not import from each other.

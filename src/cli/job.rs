@@ -11,7 +11,7 @@ use super::args::OptionArgs;
 use super::{own, progress};
 use crate::config::Config;
 use crate::jobs::observer::{Event, Observer};
-use crate::log::source::cluster::names_cluster;
+use crate::live::names_cluster;
 use crate::mount::sys::{self, SignalSet};
 
 /// How long a job may take to end in order after a signal. It can be resumed in any case.

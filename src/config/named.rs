@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 
 use super::client::{anchored, home};
 use super::{Config, ConfigError, suggestion, text, yaml};
+use crate::live::CLUSTER_SCHEME;
 use crate::log::archive::is_bucket;
-use crate::log::source::cluster::CLUSTER_SCHEME;
 
 const DEFAULT_VARIABLE: &str = "TOPICFS_SOURCE";
 

@@ -55,7 +55,7 @@ const SPOOL_BYTES: u64 = 16 << 30;
 
 /// The cache of one process. By default it holds batches.
 #[derive(Debug, Default)]
-pub(in crate::log) struct DiskCache {
+pub(crate) struct DiskCache {
     content: Content,
     room: Mutex<Room>,
     /// The limit after the last look at the free space; 0 before the first one.
@@ -94,12 +94,12 @@ impl DiskCache {
     }
 
     /// Names the source of the entries for `topicfs cache`. Their paths have `id`.
-    pub(in crate::log) fn set_source(&self, id: &str, name: String) {
+    pub(crate) fn set_source(&self, id: &str, name: String) {
         self.source.get_or_init(|| Label::new(id, name));
     }
 
     /// Notes that an evicted entry was needed again. While the cache is off, new entries then go to the temporary file, which holds more.
-    pub(in crate::log) fn expect_rereading(&self) {
+    pub(crate) fn expect_rereading(&self) {
         if self.is_off() && self.spool_limit.get().is_none() {
             let is_on_disk = |file: &File| fstatfs(file).is_ok_and(|system| system.f_type != TMPFS);
             let file = self.create_nameless().ok().filter(is_on_disk);
@@ -127,18 +127,18 @@ impl DiskCache {
 
     /// Limits this process to a share of the cache, which [`Self::take_share`] counts. So a long scan evicts few entries of others, and its
     /// repetition finds the first ones. Loaded entries count too, or each repetition would add a share.
-    pub(in crate::log) fn limit_to_share(&self) {
+    pub(crate) fn limit_to_share(&self) {
         self.used_share.get_or_init(AtomicU64::default);
     }
 
     /// Neither finds nor leaves named entries from now on.
-    pub(in crate::log) fn bypass(&self) {
+    pub(crate) fn bypass(&self) {
         self.is_bypassed.store(true, Ordering::Relaxed);
         self.trim();
     }
 
     /// Counts an entry towards the share. Returns whether there is room to save it under a name.
-    pub(in crate::log) fn take_share(&self, len: u64) -> bool {
+    pub(crate) fn take_share(&self, len: u64) -> bool {
         let add = |used: &AtomicU64| used.fetch_add(len.max(MIN_SHARE_BYTES), Ordering::Relaxed) + len;
         !self.is_bypassed.load(Ordering::Relaxed)
             && self.used_share.get().is_none_or(|used| add(used) <= self.capacity() / SCAN_SHARE)
@@ -372,7 +372,7 @@ impl DiskCache {
     }
 
     /// Closes the files of named entries if none was opened for this long, so that deleted ones free their disk space.
-    pub(in crate::log) fn close_after(&self, idle: Duration) {
+    pub(crate) fn close_after(&self, idle: Duration) {
         let mut open = self.open.lock();
         if open.last_added.is_some_and(|added| added.elapsed() >= idle) {
             *open = Places::default();
@@ -413,7 +413,7 @@ impl Entry {
     }
 
     /// Whether later processes can find the entry. Such an entry never grows.
-    pub(in crate::log) const fn has_name(&self) -> bool {
+    pub(crate) const fn has_name(&self) -> bool {
         self.path.is_some()
     }
 

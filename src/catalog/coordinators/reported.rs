@@ -19,10 +19,10 @@ use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::client::{self, At, Broker, BrokerId, ClientError, ErrorCode, FetchOptions, Partial};
 use crate::format::batch::Header;
 use crate::format::uuid::Uuid;
+use crate::live::failure;
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::side_by_side::Crew;
-use crate::log::source::cluster::failure;
 use crate::log::transactions::OpenTxn;
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 

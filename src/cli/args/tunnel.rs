@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Once;
 
 use crate::config::Config;
+use crate::live::names_cluster;
 use crate::log::archive::is_bucket;
-use crate::log::source::cluster::names_cluster;
 use crate::units::printable::Printable;
 
 /// Whether a tunnel can lead to this SOURCE or DESTINATION.

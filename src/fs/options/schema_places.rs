@@ -8,9 +8,9 @@ use crate::catalog::Catalog;
 use crate::decode::AS_WRITTEN;
 use crate::decode::places::{Folder, Places, RegistryPlace, SavedPlace, SchemasTopic};
 use crate::fs::options::Options;
+use crate::live::registry_of;
 use crate::log::LogError;
 use crate::log::sidecar::Sidecars;
-use crate::log::source::cluster::registry_of;
 
 /// The time limit of a request to a registry, unless `cluster_timeout` is set. During an outage, `.jsonl` waits this long once.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use crate::log::files;
 use crate::log::metadata::image::Configs;
 use crate::log::metadata::synonyms;
 use crate::log::problem::{Kind, Problem};
-use crate::log::source::cluster::CLUSTER_SCHEME;
+use crate::log::source::spec::CLUSTER_SCHEME;
 use crate::log::source::spec::{MAX_PROPERTIES_BYTES, data_directories_of, properties_of, split_spec};
 
 #[doc(hidden)]

@@ -11,11 +11,10 @@
 //! | `listing` | partitions and segments, as a source lists them |
 //! | `on_demand`, [`services`] | optional parts: fetching records; configurations, coordinators and traffic |
 //! | `spec` | splits SOURCE into paths |
-//! | [`local`], [`cluster`] | the two sources: directories, and a live cluster |
+//! | [`local`] | the source for directories; `live` has the one for a cluster |
 //! | `excerpt` | the segments of a split |
 //! | `released` | the paths that earlier releases had |
 
-pub mod cluster;
 pub(crate) mod excerpt;
 mod listing;
 pub mod local;

@@ -11,7 +11,7 @@ use crate::log::{LogError, archive, files};
 /// The beginning of a cluster's address: `kafka://HOST:PORT`.
 pub const CLUSTER_SCHEME: &str = "kafka://";
 /// The largest properties file that is read.
-pub(in crate::log) const MAX_PROPERTIES_BYTES: u64 = 1024 * 1024;
+pub(crate) const MAX_PROPERTIES_BYTES: u64 = 1024 * 1024;
 /// The reason why commands such as `clean` refuse a cluster.
 pub const CLUSTER_HAS_NO_FILES: &str =
     "a live cluster has no files, and this command works on a broker's files";

@@ -11,12 +11,12 @@ use bytes::Bytes;
 
 use crate::client::{BrokerId, FetchPosition};
 use crate::format::batch::Batch;
-use crate::log::source::cluster::check::{entries, fingerprint};
-use crate::log::source::cluster::partition::{ClusterPartition, Term};
-use crate::log::source::cluster::queues::Work;
-use crate::log::source::cluster::runs::{Run, Stored};
-use crate::log::source::cluster::shared::Shared;
-use crate::log::source::cluster::sweep::PAUSE;
+use crate::live::check::{entries, fingerprint};
+use crate::live::partition::{ClusterPartition, Term};
+use crate::live::queues::Work;
+use crate::live::runs::{Run, Stored};
+use crate::live::shared::Shared;
+use crate::live::sweep::PAUSE;
 use crate::units::{Offset, Timestamp};
 
 /// Each miss in a row may fetch this many times the bytes of the one before.

@@ -8,7 +8,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use crate::client::BrokerId;
-use crate::log::source::cluster::partition::ClusterPartition;
+use crate::live::partition::ClusterPartition;
 use crate::log::watch::Watched;
 
 #[derive(Debug, Default)]

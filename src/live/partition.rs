@@ -11,12 +11,12 @@ use parking_lot::{Condvar, Mutex};
 use crate::client::{BrokerId, Cluster, EpochEnd, Metadata, Target};
 use crate::format::names::{FileType, SegmentFile};
 use crate::format::uuid::Uuid;
-use crate::log::source::cluster::answers::{Age, Answers, Need, Question, Questions};
-use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::readers::Readers;
-use crate::log::source::cluster::runs::{Run, Runs};
-use crate::log::source::cluster::topics::{ClusterTopic, is_older_than_a_cleaning};
-use crate::log::source::cluster::wants::{Want, Wants};
+use crate::live::answers::{Age, Answers, Need, Question, Questions};
+use crate::live::failures::Failure;
+use crate::live::readers::Readers;
+use crate::live::runs::{Run, Runs};
+use crate::live::topics::{ClusterTopic, is_older_than_a_cleaning};
+use crate::live::wants::{Want, Wants};
 use crate::log::source::{Cost, PartitionInfo, SegmentId, SegmentInfo, TimeAnswer};
 use crate::units::{LeaderEpoch, Offset};
 

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use crate::log::source::cluster::check::Doubt;
-use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::runs::Runs;
+use crate::live::check::Doubt;
+use crate::live::failures::Failure;
+use crate::live::runs::Runs;
 use crate::units::Offset;
 
 /// Records that no reader waits for are given up after this many pauses.

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use crate::client::{At, BrokerId, ClientError, EpochEnd, FetchPosition, Fetched};
 use crate::format::batch::{Batch, Header};
-use crate::log::source::cluster::check::{LastBatch, entries, fingerprint};
-use crate::log::source::cluster::failures::{Failure, is_out_of_range};
-use crate::log::source::cluster::offsets::Asked;
-use crate::log::source::cluster::partition::{ClusterPartition, Term};
-use crate::log::source::cluster::runs::Run;
-use crate::log::source::cluster::shared::Shared;
+use crate::live::check::{LastBatch, entries, fingerprint};
+use crate::live::failures::{Failure, is_out_of_range};
+use crate::live::offsets::Asked;
+use crate::live::partition::{ClusterPartition, Term};
+use crate::live::runs::Run;
+use crate::live::shared::Shared;
 use crate::units::{LeaderEpoch, Offset};
 
 /// Offsets that were seen, and that the log of `term` may lack.

@@ -10,8 +10,8 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::live::runs::{Run, Runs, Stored};
 use crate::log::cache::DiskCache;
-use crate::log::source::cluster::runs::{Run, Runs, Stored};
 use crate::units::Offset;
 
 /// The bytes that are fetched ahead of such a command, and the largest answer. Short round trips need no more.

@@ -7,7 +7,7 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use crate::log::source::cluster::answers::Need;
+use crate::live::answers::Need;
 use crate::units::{PartitionId, Timestamp};
 
 /// A sweep ends after a pause of this length.

@@ -10,18 +10,18 @@ use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
-use crate::log::source::cluster::answers::{Need, Question};
-use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::held;
-use crate::log::source::cluster::offsets::Patience;
-use crate::log::source::cluster::outages::CHECK_INTERVAL;
-use crate::log::source::cluster::partition::{ClusterPartition, State};
-use crate::log::source::cluster::queues::Work;
-use crate::log::source::cluster::readers::Reader;
-use crate::log::source::cluster::runs::Stored;
-use crate::log::source::cluster::shared::Shared;
-use crate::log::source::cluster::sweep::{PAUSE, Progress, Start};
-use crate::log::source::cluster::wants::{Want, Wants};
+use crate::live::answers::{Need, Question};
+use crate::live::failures::Failure;
+use crate::live::held;
+use crate::live::offsets::Patience;
+use crate::live::outages::CHECK_INTERVAL;
+use crate::live::partition::{ClusterPartition, State};
+use crate::live::queues::Work;
+use crate::live::readers::Reader;
+use crate::live::runs::Stored;
+use crate::live::shared::Shared;
+use crate::live::sweep::{PAUSE, Progress, Start};
+use crate::live::wants::{Want, Wants};
 use crate::net::retry;
 use crate::units::Offset;
 

@@ -9,15 +9,15 @@ use std::time::SystemTime;
 use bytes::Bytes;
 
 use crate::client::BrokerId;
+use crate::live::check::{Expected, check, fingerprint};
+use crate::live::fetcher::Job;
+use crate::live::intake::Position;
+use crate::live::partition::ClusterPartition;
+use crate::live::runs::{Extent, Run, Stored};
+use crate::live::shared::Shared;
+use crate::live::store::SavedRun;
+use crate::live::validation::{Claim, Evidence};
 use crate::log::cache::Entry;
-use crate::log::source::cluster::check::{Expected, check, fingerprint};
-use crate::log::source::cluster::fetcher::Job;
-use crate::log::source::cluster::intake::Position;
-use crate::log::source::cluster::partition::ClusterPartition;
-use crate::log::source::cluster::runs::{Extent, Run, Stored};
-use crate::log::source::cluster::shared::Shared;
-use crate::log::source::cluster::store::SavedRun;
-use crate::log::source::cluster::validation::{Claim, Evidence};
 
 /// No answer of a broker is longer.
 const MAX_FILE_BYTES: u64 = 256 << 20;

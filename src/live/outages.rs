@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::{BrokerId, Cluster};
-use crate::log::source::cluster::failures::Failure;
-use crate::log::source::cluster::partition::{ClusterPartition, State};
+use crate::live::failures::Failure;
+use crate::live::partition::{ClusterPartition, State};
 
 /// How long other calls fail at once after one has waited the whole time limit.
 const GIVEN_UP_FOR: Duration = Duration::from_secs(2);

@@ -10,10 +10,10 @@ use bytes::Bytes;
 
 use crate::format::batch::Batch;
 use crate::format::recut;
-use crate::log::source::cluster::check::{Expected, entries};
-use crate::log::source::cluster::partition::ClusterPartition;
-use crate::log::source::cluster::runs::Run;
-use crate::log::source::cluster::shared::Shared;
+use crate::live::check::{Expected, entries};
+use crate::live::partition::ClusterPartition;
+use crate::live::runs::Run;
+use crate::live::shared::Shared;
 use crate::units::Offset;
 
 impl Shared {

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use crate::live::failures::Failure;
 use crate::log::source::TimeAnswer;
-use crate::log::source::cluster::failures::Failure;
 use crate::units::{Offset, Timestamp};
 
 /// Answers that are younger than this are not requested again.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use crate::log::source::cluster::wants::Want;
+use crate::live::wants::Want;
 use crate::units::Offset;
 
 /// The number of readers of one partition whose place is remembered.

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use crate::client::{BrokerId, reuse_buffers};
-use crate::log::source::cluster::partition::ClusterPartition;
-use crate::log::source::cluster::shared::Shared;
+use crate::live::partition::ClusterPartition;
+use crate::live::shared::Shared;
 use crate::net::retry::Pauses;
 
 /// How long a thread waits for more work before it ends.

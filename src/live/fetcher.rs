@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::client::{BrokerId, ClientError, FetchOptions, FetchPosition, Fetched, accept_buffers_up_to};
-use crate::log::source::cluster::answers::Need;
-use crate::log::source::cluster::check::Doubt;
-use crate::log::source::cluster::failures::{Failure, is_out_of_range};
-use crate::log::source::cluster::held;
-use crate::log::source::cluster::intake::{Keep, Position};
-use crate::log::source::cluster::log_end::SilentEnd;
-use crate::log::source::cluster::partition::{ClusterPartition, State};
-use crate::log::source::cluster::queues::Work;
-use crate::log::source::cluster::shared::Shared;
-use crate::log::source::cluster::wants::{Silence, Want};
+use crate::live::answers::Need;
+use crate::live::check::Doubt;
+use crate::live::failures::{Failure, is_out_of_range};
+use crate::live::held;
+use crate::live::intake::{Keep, Position};
+use crate::live::log_end::SilentEnd;
+use crate::live::partition::{ClusterPartition, State};
+use crate::live::queues::Work;
+use crate::live::shared::Shared;
+use crate::live::wants::{Silence, Want};
 use crate::units::Offset;
 
 /// The largest size of an answer.

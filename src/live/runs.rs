@@ -12,8 +12,8 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use crate::live::check::{Checked, LastBatch, fingerprint};
 use crate::log::cache::{DiskCache, Entry};
-use crate::log::source::cluster::check::{Checked, LastBatch, fingerprint};
 use crate::units::Offset;
 
 /// The guess for the bytes of one offset, until a batch of the partition was seen.

@@ -6,11 +6,11 @@ use std::time::SystemTime;
 use bytes::Bytes;
 
 use crate::client::{BrokerId, FetchPosition, Fetched};
-use crate::log::source::cluster::answers::Need;
-use crate::log::source::cluster::check::{Checked, Doubt, Expected, check};
-use crate::log::source::cluster::partition::{Bounds, ClusterPartition, State, Term};
-use crate::log::source::cluster::runs::{Extent, Run, Stored};
-use crate::log::source::cluster::shared::Shared;
+use crate::live::answers::Need;
+use crate::live::check::{Checked, Doubt, Expected, check};
+use crate::live::partition::{Bounds, ClusterPartition, State, Term};
+use crate::live::runs::{Extent, Run, Stored};
+use crate::live::shared::Shared;
 use crate::units::Offset;
 
 /// The size up to which new records are added to the last run of a followed partition.

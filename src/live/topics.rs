@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 
 use crate::client::{BrokerId, Cluster, Metadata};
 use crate::format::uuid::Uuid;
+use crate::live::check::Checked;
+use crate::live::store::TopicStore;
+use crate::live::sweep::Sweep;
 use crate::log::problem::{Kind, Problem};
-use crate::log::source::cluster::check::Checked;
-use crate::log::source::cluster::store::TopicStore;
-use crate::log::source::cluster::sweep::Sweep;
 use crate::log::source::{Origin, PartitionInfo, PartitionList, SegmentId};
 use crate::units::{PartitionId, TopicPartition};
 

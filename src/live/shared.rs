@@ -9,15 +9,15 @@ use parking_lot::{Condvar, Mutex, RwLock};
 
 use crate::client::Cluster;
 use crate::format::batch::Limits;
+use crate::live::followed::Followed;
+use crate::live::held::Held;
+use crate::live::outages::Outages;
+use crate::live::partition::{ClusterPartition, Term};
+use crate::live::queues::Queues;
+use crate::live::sizes::Sizes;
+use crate::live::topics::{self, ClusterTopic, Topics};
+use crate::live::walks::Walks;
 use crate::log::cache::DiskCache;
-use crate::log::source::cluster::followed::Followed;
-use crate::log::source::cluster::held::Held;
-use crate::log::source::cluster::outages::Outages;
-use crate::log::source::cluster::partition::{ClusterPartition, Term};
-use crate::log::source::cluster::queues::Queues;
-use crate::log::source::cluster::sizes::Sizes;
-use crate::log::source::cluster::topics::{self, ClusterTopic, Topics};
-use crate::log::source::cluster::walks::Walks;
 use crate::log::source::{PartitionInfo, PartitionList, SegmentId};
 use crate::units::{PartitionId, TopicPartition};
 

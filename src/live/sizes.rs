@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::client::{BrokerId, Cluster};
-use crate::log::source::cluster::walks::Walk;
+use crate::live::walks::Walk;
 use crate::units::TopicPartition;
 
 /// Sizes that are older than this are requested again.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use crate::client::{At, Cluster, ErrorKind, FetchOptions};
 use crate::format::batch::{Batch, Header};
-use crate::log::source::cluster::check::entries;
+use crate::live::check::entries;
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// The size of a fetch, beyond a batch that is known to come first.
