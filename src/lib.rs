@@ -41,6 +41,7 @@ mod reader;
 #[expect(dead_code, reason = "the integration tests use more of it")]
 #[path = "../tests/common/skipping.rs"]
 mod skipping;
+mod storage;
 pub mod units;
 pub mod view;
 mod write;

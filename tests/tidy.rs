@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 18] = [
+const LAYERS: [&str; 19] = [
     "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "view", "decode", "inspect", "write",
-    "catalog", "live", "log", "client", "net", "format", "units",
+    "catalog", "live", "log", "storage", "client", "net", "format", "units",
 ];
 
 /// Layers at the same level, which may not import from each other.
@@ -40,7 +40,7 @@ const MAX_IN_CIRCLES: usize = 60;
 const UNSAFE_FILES: [&str; 6] = [
     "net/kerberos/sys.rs",
     "decode/json_string.rs",
-    "log/files/sys.rs",
+    "storage/files/sys.rs",
     "log/sidecar.rs",
     "mount/sys.rs",
     "net/sys.rs",
@@ -225,13 +225,11 @@ fn what_is_above_the_log_reads_any_source() {
             }
         }
         if name.starts_with("log/batches/") {
-            let imports = text.split("crate::log::").skip(1);
-            for import in imports.filter(|import| !import.starts_with("batches::")) {
-                assert!(
-                    import.starts_with("files::"),
-                    "{name} uses log::{}",
-                    import.lines().next().unwrap_or_default()
-                );
+            for (layer, allowed) in [("crate::log::", "batches::"), ("crate::storage::", "files::")] {
+                for import in text.split(layer).skip(1) {
+                    let import = import.lines().next().unwrap_or_default();
+                    assert!(import.starts_with(allowed), "{name} uses {layer}{import}");
+                }
             }
         }
     }

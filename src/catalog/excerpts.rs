@@ -13,13 +13,13 @@ use crate::log::archive::described::Attaching;
 use crate::log::archive::object::Use;
 use crate::log::backup::manifest::Document;
 use crate::log::backup::store::Store;
-use crate::log::files::attached::stored::StoredFile;
-use crate::log::files::pool::FilePool;
 use crate::log::source::Source;
 use crate::log::source::excerpt::{Excerpt, ExcerptSource, StoredSegment};
 use crate::log::source::local::LocalSource;
 use crate::log::source::local::roots::Root;
 use crate::log::source::spec::SourceOptions;
+use crate::storage::files::attached::stored::StoredFile;
+use crate::storage::files::pool::FilePool;
 use crate::units::TopicPartition;
 
 /// The files in which a source has its schemas. They are read only if a record is decoded.
@@ -71,7 +71,7 @@ impl Catalog {
             Some(SchemaFiles::Backup { file, crc32c }) => {
                 attaching.add(&file, Use::Any)?;
                 let store = Store::new(file.path.parent().map(PathBuf::from).unwrap_or_default(), None);
-                let path = crate::log::files::name_of(&file.path).to_owned();
+                let path = crate::storage::files::name_of(&file.path).to_owned();
                 saved_schemas = Some((Arc::new(store), Document { path, bytes: file.bytes, crc32c }));
             }
             _ => {}

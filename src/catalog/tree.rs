@@ -9,12 +9,12 @@ use crate::catalog::replicas::labels::FIRST_COPY;
 use crate::catalog::replicas::{self, Choices};
 use crate::format::names::{Kind, PartitionDir};
 use crate::log::LogError;
-use crate::log::files::name_of;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::{Cluster, TopicInCluster};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind as ProblemKind, Problem};
 use crate::log::source::PartitionList;
+use crate::storage::files::name_of;
 use crate::units::PartitionId;
 
 /// All topics at one moment.

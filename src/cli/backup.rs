@@ -27,10 +27,10 @@ use crate::log::backup::manifest::{Run, Summary};
 use crate::log::backup::names::{RunNumber, shown_run};
 use crate::log::backup::store::Store;
 use crate::log::backup::survey::ranges_of;
-use crate::log::files;
 use crate::mount::sys;
 use crate::net::s3::writing::Encryption;
 use crate::reader::opening::{archive_access, open_uncached};
+use crate::storage::files;
 use crate::view::formats::record_json::iso;
 use crate::view::reports::coordinators::files::push_json_line;
 

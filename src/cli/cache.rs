@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use super::args::CacheArgs;
 use super::columns::{cell, duration, table};
 use crate::config::{Caller, Config};
-use crate::log::cache::contents::{self, Contents, Usage};
 use crate::reader::opening::cache_dir;
+use crate::storage::cache::contents::{self, Contents, Usage};
 use crate::units::printable::Printable;
 
 pub(super) fn run(args: &CacheArgs) -> anyhow::Result<ExitCode> {

@@ -10,9 +10,9 @@ use super::status::FOUND_WRONG;
 use crate::config::Caller;
 use crate::inspect::manifest::{self, Entry, Examination, Item, Links};
 use crate::log::archive::Archives;
-use crate::log::files::tiered::keys::Keys;
-use crate::log::files::unpacked::UnpackedFiles;
 use crate::reader::opening::archive_access;
+use crate::storage::files::tiered::keys::Keys;
+use crate::storage::files::unpacked::UnpackedFiles;
 use crate::units::printable::escape_lines;
 use crate::view::reports::manifest::Form;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::fs::attributes::rights::{Readers, User};
 use crate::fs::mounted::Fs;
-use crate::log::files::attached;
+use crate::storage::files::attached;
 
 /// The options that decide who can read a mount.
 #[derive(Debug, Clone, Copy)]

@@ -27,7 +27,7 @@ use crate::log::metadata::Cluster;
 use crate::log::partition::{Partition, look_at_all};
 use crate::log::signal::Signal;
 use crate::log::source::on_demand::{Detail, Visit};
-use crate::log::watch::Watch;
+use crate::storage::watch::Watch;
 use crate::view::formats::format::{Format, Formats};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
@@ -300,7 +300,7 @@ impl Call<'_> {
 mod tests {
     use super::*;
     use crate::fs::mounted::Fs;
-    use crate::log::files::wait_until_settled;
+    use crate::storage::files::wait_until_settled;
 
     fn add_segment(partition: &Path, base: i64) {
         std::fs::write(partition.join(format!("{base:020}.log")), "").unwrap();

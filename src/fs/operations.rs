@@ -23,8 +23,8 @@ use crate::fs::names::{Names, current, lookup, unreadable};
 use crate::fs::open_files::follow::{FollowFile, FollowRead};
 use crate::fs::open_files::handles::{Content, Handle, Read};
 use crate::fs::open_files::waiting::IsWanted;
-use crate::log::files::page_cache::PageCache;
 use crate::log::source::on_demand::{Visit, set_caller};
+use crate::storage::files::page_cache::PageCache;
 use crate::view::files::ahead::Reader;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::replies::open_flags;
 use crate::fs::attributes::caching::ReadMode;
-use crate::log::files::SourceFile;
+use crate::storage::files::SourceFile;
 
 /// The open source files.
 #[derive(Debug, Default)]

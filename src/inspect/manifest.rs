@@ -17,14 +17,14 @@ use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
 use crate::log::batches::heads;
 use crate::log::batches::scan::{Damage, Scanner, Start, Step, Tail};
-use crate::log::files::hashing::{HashedFile, Sum};
-use crate::log::files::memory;
-use crate::log::files::unpacked::UnpackedFiles;
-use crate::log::files::{self, OpenFile, ReadAt, name_of};
 use crate::log::segment::file_state::may_be_written;
 use crate::log::source::SegmentId;
 use crate::log::source::local::layouts;
 use crate::log::source::spec;
+use crate::storage::files::hashing::{HashedFile, Sum};
+use crate::storage::files::memory;
+use crate::storage::files::unpacked::UnpackedFiles;
+use crate::storage::files::{self, OpenFile, ReadAt, name_of};
 use crate::units::{LeaderEpoch, Offset, Position, ProducerId, Timestamp};
 
 /// The number of distinct producer ids and leader epochs that are collected for one file.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::client::{BrokerId, ClientOptions, Registry, Settings, SettingsError, is_client_file};
 use crate::format::properties::has_utf16_mark;
 use crate::log::LogError;
-use crate::log::files;
 use crate::log::source::spec::{CLUSTER_SCHEME, MAX_PROPERTIES_BYTES, not_a_source};
+use crate::storage::files;
 
 /// Stands between a cluster and the number of the broker whose replicas are read.
 const BROKER_SUFFIX: &str = "/broker-";

@@ -16,9 +16,9 @@ use crate::live::fetcher::FETCH_WAIT;
 use crate::live::partition::ClusterPartition;
 use crate::live::runs::{Extent, Run, Stored, copy_from};
 use crate::live::shared::Shared;
-use crate::log::files::ReadAt;
 use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::net::retry::Pauses;
+use crate::storage::files::ReadAt;
 use crate::units::{Offset, Timestamp};
 
 /// Returns the state of a file whose newest record has this time.

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::client::BrokerId;
 use crate::live::partition::ClusterPartition;
-use crate::log::watch::Watched;
+use crate::storage::watch::Watched;
 
 #[derive(Debug, Default)]
 pub(super) struct Followed {

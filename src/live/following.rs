@@ -19,8 +19,8 @@ use crate::live::intake::{Keep, Position};
 use crate::live::partition::ClusterPartition;
 use crate::live::queues::Work;
 use crate::live::shared::Shared;
-use crate::log::watch::{Watch, Watched};
 use crate::net::retry::Pauses;
+use crate::storage::watch::{Watch, Watched};
 use crate::units::Offset;
 
 /// How long a broker may hold back its answer. A partition that is followed later joins after at most this long.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::live::runs::{Run, Runs, Stored};
-use crate::log::cache::DiskCache;
+use crate::storage::cache::DiskCache;
 use crate::units::Offset;
 
 /// The bytes that are fetched ahead of such a command, and the largest answer. Short round trips need no more.

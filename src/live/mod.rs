@@ -81,7 +81,6 @@ use crate::live::partition::{Bounds, ClusterPartition, Listed};
 use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::LogError;
-use crate::log::files::unpacked::Room;
 use crate::log::source::on_demand::{Detail, OnDemand, Reads, Visit};
 use crate::log::source::services::Services;
 use crate::log::source::spec::not_a_source;
@@ -89,7 +88,8 @@ use crate::log::source::{
     Bound, FileState, KnownBound, OpenFile, PartitionInfo, PartitionList, ReadCost, SegmentInfo, Source,
     TimeAnswer, TimeQuery, Version,
 };
-use crate::log::watch::{Watch, Watched};
+use crate::storage::files::unpacked::Room;
+use crate::storage::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// A live cluster, or the replicas on one of its brokers.

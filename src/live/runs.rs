@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::live::check::{Checked, LastBatch, fingerprint};
-use crate::log::cache::{DiskCache, Entry};
+use crate::storage::cache::{DiskCache, Entry};
 use crate::units::Offset;
 
 /// The guess for the bytes of one offset, until a batch of the partition was seen.

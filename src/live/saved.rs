@@ -17,7 +17,7 @@ use crate::live::runs::{Extent, Run, Stored};
 use crate::live::shared::Shared;
 use crate::live::store::SavedRun;
 use crate::live::validation::{Claim, Evidence};
-use crate::log::cache::Entry;
+use crate::storage::cache::Entry;
 
 /// No answer of a broker is longer.
 const MAX_FILE_BYTES: u64 = 256 << 20;

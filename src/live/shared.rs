@@ -17,8 +17,8 @@ use crate::live::queues::Queues;
 use crate::live::sizes::Sizes;
 use crate::live::topics::{self, ClusterTopic, Topics};
 use crate::live::walks::Walks;
-use crate::log::cache::DiskCache;
 use crate::log::source::{PartitionInfo, PartitionList, SegmentId};
+use crate::storage::cache::DiskCache;
 use crate::units::{PartitionId, TopicPartition};
 
 /// The state that readers share with the threads of the brokers.

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 
-use crate::log::cache::DiskCache;
+use crate::storage::cache::DiskCache;
 use crate::units::{Offset, PartitionId};
 
 /// Runs of different processes may overlap, so this many before an offset are tried.

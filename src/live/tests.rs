@@ -21,9 +21,9 @@ use crate::format::batch::{Codec, Limits};
 use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
 use crate::live::check::{Expected, check};
-use crate::log::files::read_full;
-use crate::log::files::unpacked::Room;
 use crate::log::partition::Partition;
+use crate::storage::files::read_full;
+use crate::storage::files::unpacked::Room;
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 const NOT_LEADER: i16 = 6;

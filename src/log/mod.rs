@@ -15,18 +15,14 @@
 //! | [`listed`] | caches a partition's segments in bounded memory |
 //! | [`batches`] | reads the batches of a log, past damage |
 //! | [`segment`] | reads one `.log`, with its index as a hint |
-//! | [`files`] | opens, identifies, reads and caches files |
 //! | [`problem`] | the kinds of problems that a source can have |
 //! | `gap` | a place at which an answer lacks records |
 //! | [`keys`] | the index by key |
 //! | [`transactions`] | finds the records that `read_committed` hides |
-//! | [`bounded`] | caches with a limit |
-//! | [`watch`], [`signal`] | notice changes of a source, and wake readers |
-//! | [`touches`] | finds the logs that were written to |
+//! | [`signal`] | wakes threads that wait |
 //! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
-//! | `cache` | keeps fetched bytes and measurements on disk, within a limit |
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
@@ -36,12 +32,8 @@ pub mod archive;
 pub(crate) mod background;
 pub(crate) mod backup;
 pub mod batches;
-pub mod bounded;
-pub(crate) mod cache;
 pub mod counter;
 pub mod derived;
-pub mod error;
-pub mod files;
 pub(crate) mod gap;
 pub mod keys;
 pub mod listed;
@@ -58,10 +50,8 @@ pub mod side_threads;
 pub mod sidecar;
 pub mod signal;
 pub mod source;
-pub mod touches;
 pub mod transactions;
-pub mod watch;
 
-pub use error::LogError;
+pub use crate::storage::error::LogError;
 #[doc(hidden)]
 pub use released::*;

@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::names;
 use crate::log::LogError;
-use crate::log::files::disk::{self, SystemDisk};
-use crate::log::files::{self, FileId, FileState};
 use crate::log::source::services::{Layer, TopicInCluster};
+use crate::storage::files::disk::{self, SystemDisk};
+use crate::storage::files::{self, FileId, FileState};
 use crate::units::{Offset, PartitionId};
 
 const VERSION: u64 = 1;

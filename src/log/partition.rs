@@ -21,14 +21,14 @@ use parking_lot::Mutex;
 use crate::format::batch::Header;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
-use crate::log::files::{self, TIME_GRAIN, memory, text};
 use crate::log::listed::{InPlaceCheck, LastListing, SegmentListing, SharedSource, is_cheap_to_check};
 use crate::log::partition::witnesses::Witnesses;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::source::{Bound, PartitionInfo, ReadCost, SegmentId, TimeAnswer, TimeQuery, Version};
-use crate::log::touches::{Touched, Touches};
-use crate::log::watch::{Watch, Watched};
+use crate::storage::files::{self, TIME_GRAIN, memory, text};
+use crate::storage::touches::{Touched, Touches};
+use crate::storage::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Position};
 
 #[doc(hidden)]
@@ -581,7 +581,7 @@ mod tests {
         }
         let name = TopicPartition { topic: "t".to_owned(), partition: 0 };
         let partition = partition_at(directory, name, NonZeroUsize::new(8).unwrap(), Limits::default());
-        crate::log::files::wait_until_settled(directory);
+        crate::storage::files::wait_until_settled(directory);
         for segment in partition.segments().unwrap().iter() {
             read(segment);
         }

@@ -5,6 +5,7 @@
 pub use crate::catalog::coordinators;
 pub use crate::inspect::{diff, manifest, salvage, verify};
 pub use crate::log::{metadata as cluster, quick_summary as glance};
+pub use crate::storage::{bounded, error, files, touches, watch};
 pub use crate::write::{append, upkeep};
 
 pub mod catalog {

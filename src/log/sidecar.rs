@@ -31,10 +31,10 @@ use zerocopy::byteorder::big_endian::{I64, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::format::crc32c::crc32c;
-use crate::log::cache::{DiskCache, open_file};
-use crate::log::files;
 use crate::log::segment::{LogFile, Segment};
 use crate::log::source::{OpenFile, SegmentId};
+use crate::storage::cache::{DiskCache, open_file};
+use crate::storage::files;
 
 const MAGIC: [u8; 8] = *b"topicfs\x02";
 /// Measurements of smaller local files aren't saved, since reading these files takes little time.
@@ -156,7 +156,9 @@ impl Sidecars {
     fn make_directory(&self) -> io::Result<()> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
         let meta = fs::symlink_metadata(&self.directory)?;
-        if !meta.is_dir() || meta.uid() != crate::log::files::sys::effective_uid() || meta.mode() & 0o022 != 0
+        if !meta.is_dir()
+            || meta.uid() != crate::storage::files::sys::effective_uid()
+            || meta.mode() & 0o022 != 0
         {
             let message = "the cache directory must be yours and writable by nobody else";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));

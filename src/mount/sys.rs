@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
-pub use crate::log::files::sys::effective_uid;
+pub use crate::storage::files::sys::effective_uid;
 
 #[doc(hidden)]
 pub use {request_attributes as ask, return_large_buffers as give_large_buffers_back};

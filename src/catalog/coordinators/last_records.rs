@@ -16,10 +16,10 @@ use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
-use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::transactions::events::{TxnEvent, TxnEventKind};
+use crate::storage::files::memory;
 use crate::units::{Offset, ProducerId};
 
 /// The types of keys for committed offsets in `__consumer_offsets`.

@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 
 use crate::format::batch::Header;
 use crate::format::uuid::Uuid;
+use crate::log::LogError;
 use crate::log::batches::scan::Tail;
 use crate::log::derived::saved::read_epochs;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::log::source::PartitionInfo;
-use crate::log::{LogError, files};
+use crate::storage::files;
 use crate::units::{LeaderEpoch, Offset};
 
 pub(super) const HOW_TO_CHOOSE: &str =

@@ -24,7 +24,7 @@ use crate::decode::protobuf;
 use crate::decode::schema::{Definition, Language};
 use crate::decode::shapes::{ROOT, Shapes, last_word};
 use crate::format::properties::has_utf16_mark;
-use crate::log::files::read_small;
+use crate::storage::files::read_small;
 
 /// The most files and folders that are listed. It ends the listing of a home directory that was named by mistake.
 const MAX_ENTRIES: usize = 200_000;

@@ -23,8 +23,8 @@ use crate::format::batch::{Batch, Decoder};
 use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
-use crate::log::files::memory;
 use crate::log::partition::Partition;
+use crate::storage::files::memory;
 use crate::units::Offset;
 
 /// A listing reads a local topic of at most this size.

@@ -19,7 +19,7 @@ use crate::fs::attributes::callers::is_same_process;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
 use crate::fs::open_files::handles::Handle;
-use crate::log::bounded;
+use crate::storage::bounded;
 use crate::view::scope::Effort;
 
 /// A program may list many files before it opens the first one.

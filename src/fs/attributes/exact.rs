@@ -18,7 +18,7 @@ use crate::fs::names::{current, unreadable};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::measuring::Measurable;
 use crate::fs::open_files::waiting::IsWanted;
-use crate::log::files::OpenFile;
+use crate::storage::files::OpenFile;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// How much more of a file is downloaded after its caller has gone, at most.

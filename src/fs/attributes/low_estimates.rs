@@ -10,7 +10,7 @@ use crate::fs::attributes::Attributes;
 use crate::fs::attributes::callers::numbers_in_command;
 use crate::fs::attributes::cut_copies::{KEPT_ESTIMATES, KEPT_FILES, file_id};
 use crate::fs::names::node::Node;
-use crate::log::bounded;
+use crate::storage::bounded;
 
 /// The latest estimates of each file since its last warning.
 #[derive(Debug)]

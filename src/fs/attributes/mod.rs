@@ -23,7 +23,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::fs::attributes::caching::Validity;
-use crate::log::files;
+use crate::storage::files;
 use crate::units::Timestamp;
 
 /// The answer to `stat` for a node.

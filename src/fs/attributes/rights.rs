@@ -32,10 +32,10 @@ use crate::fs::call::Call;
 use crate::fs::names::node::{ControlFile, DumpOf, Item, Node, PartitionKey};
 use crate::fs::names::source_files;
 use crate::fs::options::Access;
-use crate::log::files::access::rules::Rules;
-use crate::log::files::attached;
 use crate::log::metadata::broker_files::BrokerFiles;
 use crate::log::partition::Partition;
+use crate::storage::files::access::rules::Rules;
+use crate::storage::files::attached;
 use crate::view::records::snapshot::Snapshot;
 
 pub(crate) use self::permission_cache::Origin;

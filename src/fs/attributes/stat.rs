@@ -19,7 +19,7 @@ use crate::fs::names::{offsets, source_files};
 use crate::fs::open_files::handles::Content;
 use crate::fs::options::Passthrough;
 use crate::fs::schemas;
-use crate::log::files::{self, SourceFile};
+use crate::storage::files::{self, SourceFile};
 use crate::units::Offset;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 

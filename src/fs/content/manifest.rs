@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::format::batch::Limits;
 use crate::fs::call::Call;
 use crate::inspect::manifest::{self, Examination, Item, Links};
-use crate::log::files::pool::FilePool;
+use crate::storage::files::pool::FilePool;
 use crate::view::reports::manifest::Form;
 
 /// An open manifest.

@@ -19,8 +19,8 @@ use crate::fs::names::{current, listing, source_files, unreadable};
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::handles::{Content, Handles, PinnedSegments};
 use crate::log::LogError;
-use crate::log::files;
 use crate::log::segment::Segment;
+use crate::storage::files;
 
 /// Makes the content of a node.
 pub(crate) fn content(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Result<Content, FsError> {

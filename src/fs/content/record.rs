@@ -11,7 +11,7 @@ use crate::fs::attributes::xattrs::Xattrs;
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::node::PartitionKey;
 use crate::log::LogError;
-use crate::log::files::memory;
+use crate::storage::files::memory;
 use crate::view::dump;
 use crate::view::dump::entry::Tools;
 use crate::view::formats::format::Format;

@@ -23,10 +23,10 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use crate::fs::mounted::Fs;
-use crate::log::files::page_cache::PageCache;
-use crate::log::files::{self, disk};
 use crate::log::problem::Kind;
 use crate::net::s3::BucketTraffic;
+use crate::storage::files::page_cache::PageCache;
+use crate::storage::files::{self, disk};
 use exposition::{Exposition, Family};
 use process::Status;
 use requests::Requests;

@@ -9,8 +9,8 @@ use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{DumpOf, Item, Node, PartitionKey};
 use crate::fs::names::source_files;
-use crate::log::files::FileId;
 use crate::log::segment::beside::WholeFile;
+use crate::storage::files::FileId;
 use crate::view::dump::entry::Level;
 use crate::view::dump::kind::Kind;
 

@@ -14,7 +14,7 @@ use crate::fs::names::grammar::ViewName;
 use crate::fs::names::inodes::Inodes;
 use crate::fs::names::node::{Node, ROOT_INO};
 use crate::fs::views::PartitionName;
-use crate::log::files::page_cache::PageCache;
+use crate::storage::files::page_cache::PageCache;
 
 /// Something that the kernel should drop from its caches.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::fs::names::grammar::RecordForm;
 use crate::fs::names::time_names::Unit;
-use crate::log::files::FileId;
+use crate::storage::files::FileId;
 use crate::units::{LeaderEpoch, Offset, Period, Timestamp};
 use crate::view::dump::entry::Level;
 use crate::view::find::shown_key::ShownKey;

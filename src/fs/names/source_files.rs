@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::PartitionKey;
-use crate::log::files;
 use crate::log::source::Origin;
+use crate::storage::files;
 
 pub(crate) fn path_of(call: &Call<'_>, key: &PartitionKey, name: &OsStr) -> Result<PathBuf, FsError> {
     let view = call.view(key)?;

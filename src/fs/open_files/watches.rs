@@ -8,7 +8,7 @@ use crate::catalog::known_partitions::KnownPartitions;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::Node;
-use crate::log::watch::Watched;
+use crate::storage::watch::Watched;
 use crate::view::records::partition_view::PartitionView;
 
 /// The watches for one file. They end when this is dropped.

@@ -8,9 +8,9 @@ use crate::format::batch::{Batch, Decoder, Header, Limits};
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Step};
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
-use crate::log::files::memory;
 use crate::log::partition::{Partition, SegmentsIn};
 use crate::log::segment::{LogFile, Segment};
+use crate::storage::files::memory;
 use crate::units::{LeaderEpoch, Offset};
 
 /// One record, or several records of one batch.

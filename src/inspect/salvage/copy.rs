@@ -18,12 +18,12 @@ use crate::log::batches::scan::{Damage, Fault, Scanner, Start, Step, Tail};
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::{Contents, Producers};
-use crate::log::files::ReadAt;
-use crate::log::files::access;
-use crate::log::files::durable;
-use crate::log::files::tolerant::{Stretch, Tolerant};
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
+use crate::storage::files::ReadAt;
+use crate::storage::files::access;
+use crate::storage::files::durable;
+use crate::storage::files::tolerant::{Stretch, Tolerant};
 use crate::units::{LeaderEpoch, Offset, Position};
 
 /// The number of lost pieces per partition that the report lists. Others are only counted.

@@ -15,9 +15,9 @@ use crate::log::batches::scan::{Scanner, Start, Step, Tail};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::Producers;
 use crate::log::derived::saved::snapshots;
-use crate::log::files;
-use crate::log::files::durable::{self, NewFile};
 use crate::log::partition::Partition;
+use crate::storage::files;
+use crate::storage::files::durable::{self, NewFile};
 use crate::units::Offset;
 
 /// Bytes per read when a KRaft snapshot is copied.

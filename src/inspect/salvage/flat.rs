@@ -15,7 +15,7 @@ use crate::inspect::salvage::{Options, Writing};
 use crate::log::LogError;
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::derived::indexing::IndexBuilder;
-use crate::log::files::{access, durable};
+use crate::storage::files::{access, durable};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Retention deletes whole segments, so they should not be too large.

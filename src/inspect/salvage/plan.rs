@@ -11,13 +11,13 @@ use crate::format::properties::MetaProperties;
 use crate::inspect::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
 use crate::inspect::salvage::{Options, Writing};
 use crate::log::LogError;
-use crate::log::files;
-use crate::log::files::access::{self, Access};
-use crate::log::files::{disk, durable};
 use crate::log::gap::Gap;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::pattern::{Pattern, PatternError};
 use crate::log::problem::{Kind, Problem};
+use crate::storage::files;
+use crate::storage::files::access::{self, Access};
+use crate::storage::files::{disk, durable};
 use crate::units::{Offset, TopicPartition};
 use crate::write::upkeep::destination::{self, DestinationError, UNFINISHED};
 

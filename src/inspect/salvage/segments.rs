@@ -9,8 +9,8 @@ use crate::format::snapshot;
 use crate::log::LogError;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes, MAX_SEGMENT_BYTES};
 use crate::log::derived::producers::Producers;
-use crate::log::files::durable::{self, NewFile};
 use crate::log::segment::beside::live_path as path;
+use crate::storage::files::durable::{self, NewFile};
 use crate::units::{Offset, Position, Timestamp};
 
 /// A batch to write.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use crate::catalog::Tree;
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8};
 use crate::inspect::verify::small;
-use crate::log::files;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
+use crate::storage::files;
 use crate::units::{Offset, TopicPartition};
 
 /// Internal topics, which every cluster compacts.
@@ -153,7 +153,8 @@ impl DataDirectory {
                 _ => "first offset to compact: a broker begins anew",
             };
             let cause = format!("{partition}: {offset}, the log ends at {end}; this is the {means}");
-            let (position, len) = crate::log::files::text::place_of_partition(&checkpoint.bytes, partition);
+            let (position, len) =
+                crate::storage::files::text::place_of_partition(&checkpoint.bytes, partition);
             let problem = Problem::of_file(&checkpoint.path, Kind::Checkpoint, cause);
             problems.push(problem.at(position, len).about(*offset));
         }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use crate::format::names::{
     self, FileState, FileType, KraftSnapshot, PackedSegment, SegmentFile, TieredFile,
 };
-use crate::log::files;
 use crate::log::problem::{Kind, Problem};
+use crate::storage::files;
 use crate::units::{Offset, Position};
 
 /// The files of a partition directory.

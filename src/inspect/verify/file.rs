@@ -9,8 +9,8 @@ use crate::inspect::verify::index_file::{IndexFile, log_beside};
 use crate::inspect::verify::plan::Plan;
 use crate::inspect::verify::report::{Counts, Report};
 use crate::inspect::verify::{kraft, offset_index, small, time_index, txn_index};
-use crate::log::files;
 use crate::log::problem::{Kind, Problem};
+use crate::storage::files;
 
 /// Checks one file. An index is compared with the log beside it. Without a log, only the order of its entries is checked.
 pub fn single_file(path: &Path, options: SourceOptions) -> Report {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::format::names::{self, FileType, KraftSnapshot, SegmentFile};
-use crate::log::files;
+use crate::storage::files;
 
 /// The kind of a file, by its name.
 pub(super) enum FileKind {

@@ -10,9 +10,9 @@ use crate::format::index::{
 use crate::format::names::{FileState, FileType, SegmentFile, TieredType};
 use crate::inspect::verify::offset_index::WrongEntries;
 use crate::inspect::verify::txn_index::WrongTxn;
-use crate::log::files::{self, ReadAt};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::file_state::may_be_written;
+use crate::storage::files::{self, ReadAt};
 use crate::units::{Offset, Position};
 
 /// The largest index that is read. It has room for an entry per batch of 64 bytes in a segment of 2 GiB.

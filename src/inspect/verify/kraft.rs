@@ -6,8 +6,8 @@ use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::control::ControlType;
 use crate::format::names::KraftSnapshot;
 use crate::log::batches::scan::{Fault, Scanner, Start, Step};
-use crate::log::files;
 use crate::log::problem::{Kind, Problem};
+use crate::storage::files;
 use crate::units::{Offset, Position};
 
 /// Returns a problem if a metadata log begins at `start` and no snapshot reaches that offset. A part of the cluster's metadata is

@@ -14,13 +14,13 @@ use crate::inspect::verify::segment::{self, Gap, SegmentContext, SegmentReport};
 use crate::inspect::verify::txn_index::OpenTxns;
 use crate::inspect::verify::{kraft, small};
 use crate::log::LogError;
-use crate::log::files;
-use crate::log::files::name_of;
 use crate::log::gap::{self, Cause};
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::beside;
+use crate::storage::files;
+use crate::storage::files::name_of;
 use crate::units::{Offset, Position};
 
 /// A partition with more gaps was compacted. A missing segment makes one gap.

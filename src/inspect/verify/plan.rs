@@ -17,10 +17,10 @@ use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
 use crate::log::backup::check;
 use crate::log::backup::opening::OpenRun;
-use crate::log::files;
-use crate::log::files::real;
 use crate::log::problem::Problem;
 use crate::log::side_by_side::Crew;
+use crate::storage::files;
+use crate::storage::files::real;
 
 /// How many results may wait for a segment before them that takes longer.
 const WAITING: usize = 1024;

@@ -15,10 +15,10 @@ use crate::inspect::verify::time_index::{BatchTimes, TimeIndexCheck};
 use crate::inspect::verify::txn_index::{CarriedTxns, TxnIndexCheck};
 use crate::log::LogError;
 use crate::log::batches::scan::{Damage, Scanner, Step, Tail};
-use crate::log::files::tolerant::Tolerant;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::segment::file_state::may_be_written;
+use crate::storage::files::tolerant::Tolerant;
 use crate::units::{Offset, Position, ProducerId, Timestamp};
 
 /// Gaps that are reported for one segment. A segment with more was compacted.

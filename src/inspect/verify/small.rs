@@ -11,10 +11,10 @@ use crate::format::names::{self, SegmentFile};
 use crate::format::properties::{MetaProperties, PropertiesError};
 use crate::format::{partition_metadata, snapshot};
 use crate::inspect::verify::epochs;
-use crate::log::files;
-use crate::log::files::text::position_of_line;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::file_state::may_be_written;
+use crate::storage::files;
+use crate::storage::files::text::position_of_line;
 use crate::units::{Offset, Position, TopicPartition};
 
 /// Reads a small file; `None` if it doesn't exist.

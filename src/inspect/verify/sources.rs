@@ -12,11 +12,11 @@ use crate::client::Settings;
 use crate::inspect::verify::file_kind::is_single_file;
 use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
-use crate::log::files::real;
 use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;
 use crate::log::source::spec::split_spec;
+use crate::storage::files::real;
 
 /// The things that the arguments name.
 #[derive(Debug, Default)]

@@ -13,12 +13,12 @@ use crate::format::names::{self, Kind as DirKind, PartitionDir};
 use crate::format::partition_metadata;
 use crate::format::uuid::Uuid;
 use crate::inspect::verify::small;
-use crate::log::files;
 use crate::log::metadata::Cluster;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::Origin;
 use crate::log::source::local::directory::cluster_id;
+use crate::storage::files;
 use crate::units::{Position, TopicPartition};
 
 /// A partition's `partition.metadata` with a readable id.

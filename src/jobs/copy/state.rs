@@ -17,8 +17,8 @@ use siphasher::sip::SipHasher13;
 
 use crate::jobs::observer::Observer;
 use crate::log::backup::topics::LastBatch;
-use crate::log::files::disk::{self, SystemDisk};
 use crate::log::gap::Gap;
+use crate::storage::files::disk::{self, SystemDisk};
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
 
 /// The state of a copy.

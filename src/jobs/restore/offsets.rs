@@ -15,8 +15,8 @@ use crate::jobs::commits::{self, GroupOffsets};
 use crate::jobs::copy::offset_map::{OffsetMap, Span};
 use crate::jobs::copy::state::{State, StateFile};
 use crate::jobs::observer::path_of;
-use crate::log::files::head_of;
 use crate::reader::plan::count;
+use crate::storage::files::head_of;
 use crate::units::{Offset, PartitionId, TopicPartition};
 
 const HEADER: &str = "topic,partition,old_offset,new_offset,count,new_topic";

@@ -19,13 +19,13 @@ use crate::log::backup::names::manifest;
 use crate::log::backup::opening::OpenRun;
 use crate::log::backup::shown::{ShownLogs, ShownSegment};
 use crate::log::backup::topics::{Log, SMALL_SEGMENT_BYTES, Topic};
-use crate::log::files::attached::stored::{InTar, StoredFile};
-use crate::log::files::attached::tree::{Content, File, Member, Tree, hash};
-use crate::log::files::attached::{self, Archive};
-use crate::log::files::{self, ReadAt};
 use crate::log::notes::{Loss, Notes, TopicNote};
 use crate::log::transactions::outcomes::TransactionOutcomes;
 use crate::net::s3::ListedObject;
+use crate::storage::files::attached::stored::{InTar, StoredFile};
+use crate::storage::files::attached::tree::{Content, File, Member, Tree, hash};
+use crate::storage::files::attached::{self, Archive};
+use crate::storage::files::{self, ReadAt};
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 
 /// The transactions that backups have saved, by the real path of the partition's directory.

@@ -12,11 +12,11 @@ use crate::log::archive::backup::MadeFile;
 use crate::log::archive::object::{Object, Remote, Use};
 use crate::log::archive::sparse::{Extents, SparseMap, TarFile};
 use crate::log::archive::{Access, Archives, cache_in, is_bucket, split_address};
-use crate::log::files::attached::stored::{InTar, StoredFile, Version, changed};
-use crate::log::files::attached::tree::{Content, File, Member, Tree, hash};
-use crate::log::files::attached::{self, Archive};
-use crate::log::files::{self, FileState, OpenFile as _, SourceFile, read_full};
 use crate::net::s3::{ListedObject, SCHEME};
+use crate::storage::files::attached::stored::{InTar, StoredFile, Version, changed};
+use crate::storage::files::attached::tree::{Content, File, Member, Tree, hash};
+use crate::storage::files::attached::{self, Archive};
+use crate::storage::files::{self, FileState, OpenFile as _, SourceFile, read_full};
 
 /// These bytes have the end of the last batch, which a truncation or a compaction would change or move.
 const CHECKED_END_BYTES: u64 = 4096;

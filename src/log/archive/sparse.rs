@@ -11,11 +11,11 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::log::files::FileState;
-use crate::log::files::SourceFile;
-use crate::log::files::attached::stored::{InTar, StoredFile};
-use crate::log::files::attached::tree::Content;
-use crate::log::files::{OpenFile, ReadAt, read_full};
+use crate::storage::files::FileState;
+use crate::storage::files::SourceFile;
+use crate::storage::files::attached::stored::{InTar, StoredFile};
+use crate::storage::files::attached::tree::Content;
+use crate::storage::files::{OpenFile, ReadAt, read_full};
 
 pub(super) const MALFORMED: &str = "the map of its holes is malformed";
 const MAX_PARTS: u64 = 1_000_000;

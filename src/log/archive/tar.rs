@@ -16,8 +16,8 @@ use rustix::fs::FileType;
 use tar::{EntryType, GnuExtSparseHeader, Header};
 
 use crate::log::archive::sparse::{self, Extents, Pax, SparseMap, TarFile};
-use crate::log::files::attached::tree::{File, Member, Tree};
-use crate::log::files::read_full;
+use crate::storage::files::attached::tree::{File, Member, Tree};
+use crate::storage::files::read_full;
 
 /// The size of a header. Members are padded to a multiple of it.
 pub(super) const BLOCK: u64 = 512;

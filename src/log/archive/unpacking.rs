@@ -10,11 +10,11 @@ use std::os::unix::fs::FileExt;
 use crate::format::names::Packing;
 use crate::log::archive::sparse::TarFile;
 use crate::log::archive::tar;
-use crate::log::cache::DiskCache;
-use crate::log::files::OpenFile;
-use crate::log::files::SourceFile;
-use crate::log::files::attached::tree::Tree;
-use crate::log::files::decompress::{Unpacked, Unpacking};
+use crate::storage::cache::DiskCache;
+use crate::storage::files::OpenFile;
+use crate::storage::files::SourceFile;
+use crate::storage::files::attached::tree::Tree;
+use crate::storage::files::decompress::{Unpacked, Unpacking};
 
 const PIECE: usize = 1024 * 1024;
 /// Zeros become a hole in units of this size.

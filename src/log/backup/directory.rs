@@ -10,7 +10,7 @@ use std::path::Path;
 use tempfile::TempPath;
 
 use crate::log::backup::names;
-use crate::log::files::disk::give_to_owner;
+use crate::storage::files::disk::give_to_owner;
 
 /// The end of each refusal of a store.
 pub(crate) const SINGLE_WRITER_ADVICE: &str =

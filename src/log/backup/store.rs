@@ -13,15 +13,16 @@ use parking_lot::Mutex;
 use tempfile::TempPath;
 
 use crate::format::crc32c::{Crc32c, crc32c};
+use crate::log::LogError;
 use crate::log::backup::directory::{Directory, SINGLE_WRITER_ADVICE, Writers};
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::{self, RunNumber};
-use crate::log::cache::room::nameless_in;
-use crate::log::files::attached::stored::StoredFile;
-use crate::log::files::disk::failed;
-use crate::log::{LogError, files};
 use crate::net::s3::writing::Encryption;
 use crate::net::s3::{Bucket, Depth};
+use crate::storage::cache::room::nameless_in;
+use crate::storage::files;
+use crate::storage::files::attached::stored::StoredFile;
+use crate::storage::files::disk::failed;
 
 /// The size of Kafka's largest segment. An inventory of this size has over ten million segments.
 const MAX_FILE_BYTES: u64 = 2 << 30;

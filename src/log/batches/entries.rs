@@ -8,7 +8,7 @@ use std::io;
 use crate::format::batch::{HEADER_V2_LEN, Limits, MIN_SIZE, PREFIX_LEN, Prefix, SIZE_OVERHEAD};
 use crate::log::batches::scan::{Scanner, Start, Step as ScanStep, Tail};
 use crate::log::batches::window::Window;
-use crate::log::files::ReadAt;
+use crate::storage::files::ReadAt;
 use crate::units::Position;
 
 /// One step through a file.

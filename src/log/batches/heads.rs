@@ -5,8 +5,8 @@ use std::io;
 use crate::format::batch::{Batch, Decoder, HEADER_V2_LEN, Header, Limits, PREFIX_LEN, Prefix};
 use crate::format::names::Packing;
 use crate::log::batches::scan::{Scanner, Start, Step};
-use crate::log::files::memory;
-use crate::log::files::{self, ReadAt};
+use crate::storage::files::memory;
+use crate::storage::files::{self, ReadAt};
 use crate::units::Offset;
 
 /// The number of bytes that are needed to recognise a file's type.

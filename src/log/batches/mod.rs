@@ -1,4 +1,4 @@
-//! Reads the batches of a log, whatever the log comes from: everything here needs only [`ReadAt`](crate::log::files::ReadAt).
+//! Reads the batches of a log, whatever the log comes from: everything here needs only [`ReadAt`](crate::storage::files::ReadAt).
 //!
 //! | module | content |
 //! |---|---|

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use crate::format::batch::{Batch, BatchError, Decoder, Header, Limits, PREFIX_LEN, Prefix};
 use crate::log::batches::resync::{BatchSpan, Lookahead};
 use crate::log::batches::window::{CHUNK, Window};
-use crate::log::files::ReadAt;
+use crate::storage::files::ReadAt;
 use crate::units::{Offset, Position};
 
 pub use crate::log::batches::start::{Context, Start};

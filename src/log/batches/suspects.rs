@@ -8,8 +8,8 @@ use std::io;
 use std::ops::Range;
 
 use crate::format::batch::{Batch, Decoder, Limits, PREFIX_LEN, Prefix, SIZE_OVERHEAD};
-use crate::log::files::memory;
-use crate::log::files::{ReadAt, read_full};
+use crate::storage::files::memory;
+use crate::storage::files::{ReadAt, read_full};
 use crate::units::{Offset, Position};
 
 /// The position of the size field in an entry.

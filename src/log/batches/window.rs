@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::format::crc32c::Crc32c;
-use crate::log::files::{ReadAt, memory, read_full};
+use crate::storage::files::{ReadAt, memory, read_full};
 
 /// The size of reads. This fits a core's second-level cache, so that checking and rendering read from there.
 pub(in crate::log) const CHUNK: usize = 256 * 1024;

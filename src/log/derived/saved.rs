@@ -7,8 +7,8 @@ use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::snapshot::{self, ProducerEntry};
 use crate::log::derived::epochs::Epochs;
 use crate::log::derived::producers::Producers;
-use crate::log::files;
 use crate::log::segment::beside::live_path;
+use crate::storage::files;
 use crate::units::Offset;
 
 /// Returns the offsets of a directory's producer snapshots, in order.

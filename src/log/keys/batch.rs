@@ -2,10 +2,10 @@
 
 use crate::format::batch::{Batch, PREFIX_LEN, Prefix};
 use crate::log::LogError;
-use crate::log::files::memory;
-use crate::log::files::read_full;
 use crate::log::keys::entry::Entry;
 use crate::log::partition::{LocatedBatch, Partition};
+use crate::storage::files::memory;
+use crate::storage::files::read_full;
 
 /// Bytes of the first read. Most batches are smaller.
 const FIRST_READ: usize = 16 * 1024;

@@ -44,10 +44,10 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 
 use crate::log::LogError;
-use crate::log::files::sys;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::Segment;
 use crate::log::sidecar::Sidecars;
+use crate::storage::files::sys;
 use crate::units::Offset;
 
 pub use batch::batch;

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::entry::{ENTRY_LEN, Entry, Order, order};
 use super::sorted_file::{BLOCK_ENTRIES, Block, SortedFile};
-use crate::log::cache::room::nameless_in;
 use crate::log::segment::{Segment, SegmentUid};
+use crate::storage::cache::room::nameless_in;
 use crate::units::Offset;
 
 /// The memory limit and the directories for files, shared by all key indexes of a mount.

@@ -15,10 +15,10 @@ use super::sorted_file::SortedFile;
 use crate::format::batch::{Batch, Decoder};
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
-use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
+use crate::storage::files::memory;
 use crate::units::{Offset, Position};
 
 /// Progress is reported after this many bytes.

@@ -13,12 +13,12 @@ use zerocopy::{FromBytes, IntoBytes};
 use super::entry::{ENTRY_LEN, Entry};
 use super::run::{CoveredSegment, KeySpace, Run};
 use super::sorted_file::{SortedFile, StoredSegment};
-use crate::log::cache::open_file;
-use crate::log::files;
 use crate::log::partition::Partition;
 use crate::log::segment::{LogFile, Segment};
 use crate::log::sidecar::{FileIdentity, Sidecars, open_if_final};
 use crate::log::source::SegmentId;
+use crate::storage::cache::open_file;
+use crate::storage::files;
 use crate::units::Offset;
 
 /// The file in which a run will be saved.

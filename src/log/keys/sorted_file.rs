@@ -25,8 +25,8 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use super::entry::{ENTRY_LEN, Entry, Order};
 use crate::format::crc32c::{Crc32c, crc32c};
-use crate::log::files::read_full;
 use crate::log::sidecar::FileIdentity;
+use crate::storage::files::read_full;
 
 const MAGIC: [u8; 8] = *b"topkeys\x03";
 const BLOCK_LEN: usize = 4096;

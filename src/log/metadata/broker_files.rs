@@ -6,12 +6,12 @@ use std::sync::OnceLock;
 
 use crate::format::names::{self, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir};
 use crate::format::properties::{MetaProperties, Properties};
-use crate::log::files;
 use crate::log::metadata::image::Configs;
 use crate::log::metadata::synonyms;
 use crate::log::problem::{Kind, Problem};
 use crate::log::source::spec::CLUSTER_SCHEME;
 use crate::log::source::spec::{MAX_PROPERTIES_BYTES, data_directories_of, properties_of, split_spec};
+use crate::storage::files;
 
 #[doc(hidden)]
 pub use BrokerFiles as Places;

@@ -17,12 +17,12 @@ use crate::format::names::{self, FileState, KraftSnapshot, METADATA_TOPIC};
 use crate::format::node_record::NodeRecord;
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
-use crate::log::files;
 use crate::log::metadata::image::{Metadata, Replay, Replicas};
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
 use crate::log::source::local::partition_at;
+use crate::storage::files;
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 /// The maximum number of open files.

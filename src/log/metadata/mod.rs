@@ -30,7 +30,6 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::format::uuid::Uuid;
-use crate::log::files::attached;
 use crate::log::metadata::broker_files::BrokerFiles;
 use crate::log::metadata::image::{Configs, Metadata, Replicas};
 use crate::log::metadata::metadata_log::MetadataLog;
@@ -38,6 +37,7 @@ use crate::log::metadata::reported::ReportedConfigs;
 use crate::log::problem::Problem;
 use crate::log::source::services::TopicConfigs;
 use crate::log::source::spec::SourceOptions;
+use crate::storage::files::attached;
 use crate::units::{PartitionId, Timestamp};
 
 /// The cluster to which a source belongs. Nothing is read before the first call.

@@ -10,12 +10,12 @@ use crate::format::index::TIME_ENTRY_LEN;
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
-use crate::log::files::memory;
 use crate::log::partition::Partition;
 use crate::log::segment::times::first_in;
 use crate::log::segment::{Segment, time_hint};
 use crate::log::side_by_side::Crew;
 use crate::log::source::{TimeAnswer, TimeQuery};
+use crate::storage::files::memory;
 use crate::units::{Offset, Timestamp};
 
 /// A log of this size takes one request, just as its index does.

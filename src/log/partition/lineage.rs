@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use crate::format::uuid::Uuid;
 use crate::format::{names, partition_metadata};
+use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::source::SegmentInfo;
 use crate::log::source::local::tiered;
-use crate::log::{LogError, files};
+use crate::storage::files;
 use crate::units::Offset;
 
 impl Partition {

@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::format::names;
+use crate::log::LogError;
 use crate::log::batches::scan::Tail;
 use crate::log::derived::saved::read_epochs;
-use crate::log::files::tiered::stated_end;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::broker_files::has_tiered_store;
 use crate::log::partition::Partition;
@@ -29,7 +29,8 @@ use crate::log::segment::facts::Density;
 use crate::log::source::Bound;
 use crate::log::source::local::checkpoints::{CheckpointFile, Checkpoints};
 use crate::log::source::local::tiered;
-use crate::log::{LogError, files};
+use crate::storage::files;
+use crate::storage::files::tiered::stated_end;
 use crate::units::{Offset, PartitionId};
 
 /// How long a broker may take from one renaming or deletion of a partition's files to the next.

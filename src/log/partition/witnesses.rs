@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::format::names::{FileState, FileType, PackedSegment, TieredFile, TieredType};
-use crate::log::files;
+use crate::storage::files;
 use crate::units::Offset;
 
 /// The names in a partition's directory that tell of other segments.

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use crate::log::batches::scan::BatchHead;
-use crate::log::files::{self, ReadAt};
+use crate::storage::files::{self, ReadAt};
 
 #[doc(hidden)]
 pub use crate::log::batches::scan::{BatchHead as Reached, LastBatchRead as Farthest};

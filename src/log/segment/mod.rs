@@ -43,12 +43,12 @@ use crate::log::LogError;
 #[doc(hidden)]
 pub use crate::log::batches::heads;
 use crate::log::batches::scan::{BatchHead, LastBatchRead, Scanner, Start, Step, Tail};
-use crate::log::files::{self, ReadAt};
 use crate::log::listed::SharedSource;
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::facts::Facts;
 use crate::log::segment::file_state::{LastFileState, may_be_written};
 use crate::log::source::{Cost, FileState, OpenFile, ReadCost, SegmentInfo};
+use crate::storage::files::{self, ReadAt};
 use crate::units::{Offset, Position, Timestamp};
 
 /// An open log, or a file beside it.

@@ -10,9 +10,9 @@ use crate::format::index::{OFFSET_ENTRY_LEN, StoredOffsetEntry};
 use crate::format::names::{FileType, TieredType};
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step};
-use crate::log::files::{self, ReadAt, tiered};
 use crate::log::segment::beside::beside;
 use crate::log::segment::{LogFile, Segment};
+use crate::storage::files::{self, ReadAt, tiered};
 use crate::units::{Offset, Position, Timestamp};
 
 /// Kafka's default of `index.interval.bytes`.

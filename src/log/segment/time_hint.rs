@@ -5,9 +5,9 @@
 use crate::format::index::{StoredTimeEntry, TIME_ENTRY_LEN};
 use crate::format::names::FileType;
 use crate::log::batches::heads::first_header;
-use crate::log::files::{self, ReadAt};
 use crate::log::segment::Segment;
 use crate::log::segment::times::LONGEST_BATCH_MS;
+use crate::storage::files::{self, ReadAt};
 use crate::units::Timestamp;
 use zerocopy::FromBytes;
 

@@ -22,8 +22,8 @@ use crate::format::batch::{Batch, Decoder, Header, Limits};
 use crate::format::record::TimestampType;
 use crate::log::LogError;
 use crate::log::batches::scan::{Context, Start, Step, Tail};
-use crate::log::files::memory;
 use crate::log::segment::{LogFile, Segment};
+use crate::storage::files::memory;
 use crate::units::{LeaderEpoch, Offset, Period, Position, Timestamp};
 
 #[doc(hidden)]

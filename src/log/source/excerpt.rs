@@ -12,8 +12,6 @@ use crate::format::names::{self, FileType, TieredType};
 use crate::log::LogError;
 use crate::log::archive::described::Attaching;
 use crate::log::archive::object::Use;
-use crate::log::files::attached::stored::StoredFile;
-use crate::log::files::{self, OpenFile, attached, tiered};
 use crate::log::partition::Partition;
 use crate::log::problem::Problem;
 use crate::log::segment::Segment;
@@ -25,7 +23,9 @@ use crate::log::source::{
     Bound, Cost, FileState, KnownBound, Origin, PartitionInfo, PartitionList, ReadCost, SegmentId,
     SegmentInfo, Source, Version,
 };
-use crate::log::watch::{Watch, Watched};
+use crate::storage::files::attached::stored::StoredFile;
+use crate::storage::files::{self, OpenFile, attached, tiered};
+use crate::storage::watch::{Watch, Watched};
 use crate::units::{Offset, TopicPartition};
 
 /// The directory of the files that exist only in this process.

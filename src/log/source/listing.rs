@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::log::files::SegmentId;
 use crate::log::problem::Problem;
+use crate::storage::files::SegmentId;
 use crate::units::{Offset, TopicPartition};
 
 /// The partitions of a source.

@@ -28,7 +28,7 @@ pub use listing::{Cost, Origin, PartitionInfo, PartitionList, SegmentInfo};
 pub use local::{checkpoints, data_directories, tiered};
 pub use spec::{CLUSTER_HAS_NO_FILES, SourceOptions};
 
-pub use crate::log::files::{FileState, OpenFile, SegmentId};
+pub use crate::storage::files::{FileState, OpenFile, SegmentId};
 #[doc(hidden)]
 pub use released::*;
 
@@ -40,12 +40,12 @@ use std::time::Duration;
 use crate::client::Cluster;
 use crate::format::names::FileType;
 use crate::log::LogError;
-use crate::log::files::unpacked::Room;
 use crate::log::problem::Problem;
 use crate::log::source::local::checkpoints::Checkpoints;
 use crate::log::source::on_demand::OnDemand;
 use crate::log::source::services::Services;
-use crate::log::watch::{Watch, Watched};
+use crate::storage::files::unpacked::Room;
+use crate::storage::watch::{Watch, Watched};
 use crate::units::{LeaderEpoch, Offset, Timestamp};
 
 /// Where partitions come from. Each call may block: it runs on the thread of the request that needs it.

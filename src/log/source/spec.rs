@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::client::{Settings, SettingsError};
 use crate::format::batch::Limits;
 use crate::format::properties::Properties;
-use crate::log::{LogError, archive, files};
+use crate::log::{LogError, archive};
+use crate::storage::files;
 
 /// The beginning of a cluster's address: `kafka://HOST:PORT`.
 pub const CLUSTER_SCHEME: &str = "kafka://";

@@ -10,11 +10,12 @@ use std::sync::Arc;
 use lru::LruCache;
 use parking_lot::Mutex;
 
+use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::log::transactions::{ScanState, TransactionOutcomes, apply, scanned};
-use crate::log::{LogError, bounded};
+use crate::storage::bounded;
 use crate::units::Offset;
 
 /// The number of segments in a partition whose results are kept.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use crate::log::bounded;
 use crate::log::segment::SegmentUid;
 use crate::log::segment::times::Times;
+use crate::storage::bounded;
 
 /// The memory for the times of all partitions. A segment of 1 GiB needs 250 KB.
 const KEPT_BYTES: usize = 32 * 1024 * 1024;

@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
 
-use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::segment::SegmentUid;
+use crate::storage::files::unpacked::UnpackedFiles;
 use crate::view::caches::buffers::{Buffer, Buffers};
 use crate::view::caches::reply_bytes::ReplyBytes;
 use crate::view::caches::spool::{HUGE_BYTES, Spool};
@@ -455,7 +455,7 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::log::files::unpacked::Room;
+    use crate::storage::files::unpacked::Room;
 
     const MIB: usize = 1024 * 1024;
     const LARGE: usize = 16 * MIB;

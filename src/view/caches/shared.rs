@@ -8,12 +8,12 @@ use lru::LruCache;
 use parking_lot::Mutex;
 
 use crate::format::batch::{Batch, Decoder, Limits};
-use crate::log::bounded;
-use crate::log::files::unpacked::UnpackedFiles;
 use crate::log::gap::Warnings;
 use crate::log::keys::KeySpace;
 use crate::log::segment::SegmentUid;
 use crate::log::sidecar::Sidecars;
+use crate::storage::bounded;
+use crate::storage::files::unpacked::UnpackedFiles;
 use crate::view::caches::ahead_queue::Ahead;
 use crate::view::caches::buffers::{Buffers, LARGEST};
 use crate::view::caches::counts::Counts;

@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::format::record::Record;
-use crate::log::files::memory;
-use crate::log::files::unpacked::{SetAside, UnpackedFiles};
+use crate::storage::files::memory;
+use crate::storage::files::unpacked::{SetAside, UnpackedFiles};
 use crate::view::formats::format::Format;
 use crate::view::formats::renderer::Renderer;
 
@@ -166,7 +166,7 @@ impl Spool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::files::unpacked::Room;
+    use crate::storage::files::unpacked::Room;
 
     #[test]
     fn every_part_is_the_same_however_much_room_the_file_has() {

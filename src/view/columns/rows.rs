@@ -15,7 +15,7 @@ use crate::decode::{
     ColumnType, FieldDecoder, FieldPath, FieldUse, LatestIds, Part, Purpose, TYPE_MEMBER, may_have_convention,
 };
 use crate::format::record::{Headers, Record, TimestampType};
-use crate::log::files::memory;
+use crate::storage::files::memory;
 use crate::view::formats::renderer::Renderer;
 
 /// The types of the columns `key` and `value`. Without one, a column has the stored bytes.

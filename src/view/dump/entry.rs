@@ -19,7 +19,7 @@ use crate::format::schema::InternalTopic;
 use crate::format::unchecked::{
     BatchHeader, MessageHeader, UncheckedHeader, UncheckedMessage, UncheckedRecord,
 };
-use crate::log::files::memory;
+use crate::storage::files::memory;
 use crate::view::dump::control::{self, ControlFault};
 use crate::view::dump::decoded;
 use crate::view::formats::json::push_integer;

@@ -12,7 +12,7 @@ use crate::format::index::{OFFSET_ENTRY_LEN, OffsetIndex, StoredOffsetEntry};
 use crate::format::unchecked::{MessageHeader, UncheckedHeader};
 use crate::log::batches::entries::{Entries, Entry, Step};
 use crate::log::batches::index_check::{Verdict, judge_offset};
-use crate::log::files::ReadAt;
+use crate::storage::files::ReadAt;
 use crate::units::{Offset, Position};
 use crate::view::dump::kind::{Base, stem};
 use crate::view::dump::output::{DumpOutput, push_dumping, push_mark};

@@ -8,7 +8,7 @@ use std::io;
 use crate::format::batch::{Decoder, Limits};
 use crate::log::batches::entries::{Entries, Resume, Step};
 use crate::log::batches::scan::Tail;
-use crate::log::files::{ReadAt, memory};
+use crate::storage::files::{ReadAt, memory};
 use crate::units::Position;
 use crate::units::printable::Printable;
 use crate::view::dump::entry::{self, EntryInFile, EntryProblems, ShownParts, Tools};

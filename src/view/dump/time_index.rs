@@ -12,7 +12,7 @@ use crate::format::index::{StoredOffsetEntry, StoredTimeEntry, TIME_ENTRY_LEN, T
 use crate::format::unchecked::UncheckedHeader;
 use crate::log::batches::entries::{Entries, Step};
 use crate::log::batches::index_check::{TimeFault, TimedBatch, judge_time};
-use crate::log::files::ReadAt;
+use crate::storage::files::ReadAt;
 use crate::units::{Offset, Position, Timestamp};
 use crate::view::dump::index::{IndexFile, LogBeside, Mode, check_sanity};
 use crate::view::dump::kind::stem;

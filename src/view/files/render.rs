@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::format::batch::{Batch, Decoder};
 use crate::format::record::Record;
 use crate::log::LogError;
-use crate::log::files::{self, memory};
+use crate::storage::files::{self, memory};
 use crate::units::{Offset, Position};
 use crate::view::caches::layout::Block;
 use crate::view::caches::rendered_blocks::RenderedKey;

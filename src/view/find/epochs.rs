@@ -2,9 +2,10 @@
 
 use crate::format::checkpoint::{self, EpochEntry};
 use crate::format::names;
+use crate::log::LogError;
 use crate::log::derived::epochs::{EpochRecovery, Epochs};
 use crate::log::partition::ALL_OFFSETS;
-use crate::log::{LogError, files};
+use crate::storage::files;
 use crate::units::{LeaderEpoch, Offset};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::CHEAP_BYTES;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::log::LogError;
-use crate::log::files::memory;
-use crate::log::watch::Watched;
+use crate::storage::files::memory;
+use crate::storage::watch::Watched;
 use crate::units::{Offset, Timestamp};
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::decode::Part;
 use crate::format::record::Record;
-use crate::log::files::memory;
+use crate::storage::files::memory;
 use crate::view::formats::encoding::Encoding;
 use crate::view::formats::format::Format;
 use crate::view::formats::json::{as_json, push_minified};

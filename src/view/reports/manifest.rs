@@ -26,7 +26,7 @@ use serde::Serialize;
 use crate::format::file_kind::FileKind;
 use crate::format::names::FileState;
 use crate::inspect::manifest::{Contents, DamageSummary, Depth, Distinct, Entry};
-use crate::log::files::hashing::Sum;
+use crate::storage::files::hashing::Sum;
 use crate::units::Timestamp;
 use crate::units::printable::{escape_json, is_printable};
 use crate::view::formats::record_json::{Bytes, iso};

@@ -11,10 +11,10 @@ use crate::format::index::{OFFSET_ENTRY_LEN, TIME_ENTRY_LEN};
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes};
-use crate::log::files::FileId;
-use crate::log::files::access::{self, Access};
-use crate::log::files::disk::{self, Disk, DiskFile};
 use crate::log::segment::beside::live_path as path;
+use crate::storage::files::FileId;
+use crate::storage::files::access::{self, Access};
+use crate::storage::files::disk::{self, Disk, DiskFile};
 use crate::units::{Offset, Position, Timestamp};
 
 /// How much of a log is written to disk at once in the background.

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use crate::format::names;
 use crate::log::LogError;
-use crate::log::files::disk::{self, Disk};
+use crate::storage::files::disk::{self, Disk};
 use crate::units::TopicPartition;
 use crate::write::append::appender::{AppendError, Appender};
 use crate::write::append::guarded::GuardedDisk;

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use crate::log::LogError;
-use crate::log::files;
-use crate::log::files::access::{self, Access};
-use crate::log::files::disk::{self, Disk};
+use crate::storage::files;
+use crate::storage::files::access::{self, Access};
+use crate::storage::files::disk::{self, Disk};
 use crate::units::Position;
 
 /// Bytes per read and write.

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::log::files::disk::{Disk, DiskFile};
+use crate::storage::files::disk::{Disk, DiskFile};
 use crate::write::append::lock::DirectoryLock;
 
 /// A [`Disk`] that refuses changes when the lock is lost.

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::format::names;
-use crate::log::files::{self, FileId, disk, sys};
+use crate::storage::files::{self, FileId, disk, sys};
 
 /// How often to try again if the lock file was unlinked just after it was locked.
 const TRIES: u32 = 100;

@@ -14,7 +14,7 @@ use crate::log::LogError;
 use crate::log::derived::indexing::IndexBuilder;
 use crate::log::derived::producers::Producers;
 use crate::log::derived::saved::read_epochs;
-use crate::log::files::disk::{self, Disk};
+use crate::storage::files::disk::{self, Disk};
 use crate::units::{Offset, TopicPartition};
 use crate::write::append::active::ActiveSegment;
 use crate::write::append::appender::{AppendError, Appender, OpenedLog};

@@ -16,7 +16,7 @@ use crate::format::batch::Codec;
 use crate::format::batch_builder::{BatchBuilder, NewRecord};
 use crate::format::compression::encoder::Compression;
 use crate::format::new_batch::NewBatch;
-use crate::log::files::disk;
+use crate::storage::files::disk;
 use crate::units::{Offset, Timestamp, TopicPartition};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::{LogConfig, fits_alone, most_uncompressed};

@@ -8,9 +8,9 @@ use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::derived::indexing::{Appended, IndexBuilder};
-use crate::log::files;
 use crate::log::segment::Segment;
 use crate::log::segment::beside::{MAX_INDEX_BYTES, live_path as path};
+use crate::storage::files;
 use crate::units::{Offset, Position};
 use crate::write::append::active::SegmentEnd;
 

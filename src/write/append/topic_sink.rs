@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::format::batch_builder::NewRecord;
-use crate::log::files::disk;
+use crate::storage::files::disk;
 use crate::units::PartitionId;
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::fits_alone;

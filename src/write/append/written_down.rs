@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use crate::format::checkpoint::{self, CheckpointError};
 use crate::format::names::{self, Kind, PartitionDir};
-use crate::log::files::disk::{self, Disk};
+use crate::log::LogError;
 use crate::log::source::local::checkpoints;
-use crate::log::{LogError, files};
+use crate::storage::files;
+use crate::storage::files::disk::{self, Disk};
 use crate::units::{Offset, TopicPartition};
 use crate::write::append::bounds::Bounds;
 

@@ -9,7 +9,7 @@ use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
 use crate::format::names::{self, FileType, PartitionDir, SegmentFile};
-use crate::log::files;
+use crate::storage::files;
 
 /// Why a command can't write to a directory.
 #[derive(Debug, thiserror::Error)]

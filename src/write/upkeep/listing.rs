@@ -9,9 +9,9 @@ use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::batches::heads::first_header;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
-use crate::log::files::{self, SourceFile};
 use crate::log::segment::beside::{MAX_INDEX_BYTES, live_path};
 use crate::log::segment::time_hint::entry;
+use crate::storage::files::{self, SourceFile};
 use crate::units::{Offset, Position, Timestamp};
 
 #[doc(hidden)]

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
-use crate::log::files;
-use crate::log::files::disk::{self, Disk};
+use crate::storage::files;
+use crate::storage::files::disk::{self, Disk};
 use crate::units::Offset;
 
 /// The files of a segment. The log comes first, because loaders ignore the others without it.

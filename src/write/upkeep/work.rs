@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::log::LogError;
-use crate::log::files::disk;
+use crate::storage::files::disk;
 use crate::units::{Timestamp, TopicPartition};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::LogConfig;

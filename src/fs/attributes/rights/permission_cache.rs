@@ -21,10 +21,10 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::fs::attributes::rights::permissions::UNREADABLE_ACL;
 use crate::log::background::Kind;
-use crate::log::bounded;
-use crate::log::files::access::rules::Rules;
-use crate::log::files::access::{ACL, read_acl};
-use crate::log::files::{self, FileId};
+use crate::storage::bounded;
+use crate::storage::files::access::rules::Rules;
+use crate::storage::files::access::{ACL, read_acl};
+use crate::storage::files::{self, FileId};
 
 /// How long a cached answer is used.
 const LASTS: Duration = Duration::from_secs(1);

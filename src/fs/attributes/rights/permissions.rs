@@ -5,7 +5,7 @@
 //! gives access to fewer people than the source does, never to more.
 
 use crate::fs::attributes::Owner;
-use crate::log::files::access::rules::{ALL, Bits, Rules};
+use crate::storage::files::access::rules::{ALL, Bits, Rules};
 
 const READ: Bits = 4;
 const WRITE: Bits = 2;

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::format::batch::{Batch, PREFIX_LEN, Prefix};
 use crate::log::batches::scan::{Scanner, Start};
-use crate::log::files::ReadAt;
+use crate::storage::files::ReadAt;
 use crate::units::Position;
 
 impl<F: ReadAt> Scanner<F> {

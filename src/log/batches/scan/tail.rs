@@ -5,7 +5,7 @@ use std::io;
 use crate::format::batch::{PREFIX_LEN, Prefix};
 use crate::log::batches::scan::{Damage, Fault, Scanner, Tail};
 use crate::log::batches::window::CHUNK;
-use crate::log::files::ReadAt;
+use crate::storage::files::ReadAt;
 
 impl<F: ReadAt> Scanner<F> {
     pub(super) fn classify_tail(&mut self, position: u64, damage: Damage) -> io::Result<Tail> {

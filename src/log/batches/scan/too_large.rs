@@ -8,7 +8,7 @@ use std::io;
 
 use crate::format::batch::{BatchError, HEADER_V2_LEN, Header, PREFIX_LEN, Prefix};
 use crate::log::batches::scan::{Damage, Fault, NextStep, Scanner, Step, Tail};
-use crate::log::files::{ReadAt, read_full};
+use crate::storage::files::{ReadAt, read_full};
 use crate::units::Position;
 
 /// A batch whose checksum is right, and that a limit keeps from being read.

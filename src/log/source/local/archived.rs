@@ -16,11 +16,11 @@ use crate::format::batch::Limits;
 use crate::format::names::{FileType, PackedSegment, Packing, TieredFile, TieredType};
 use crate::log::LogError;
 use crate::log::batches::heads;
-use crate::log::files::pool::FilePool;
-use crate::log::files::{self, OpenFile, attached, tiered};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::{Cost, Origin, SegmentId, SegmentInfo};
+use crate::storage::files::pool::FilePool;
+use crate::storage::files::{self, OpenFile, attached, tiered};
 use crate::units::{Offset, Position};
 
 /// The archived segments of one directory, by base offset.

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::format::{checkpoint, names};
-use crate::log::files::{self, FileId, FileState, attached};
 use crate::log::notes::CachedNotes;
+use crate::storage::files::{self, FileId, FileState, attached};
 use crate::units::{Offset, TopicPartition};
 
 /// A bucket that has failed is asked again after this time. Every request needs the checkpoints, and must not wait each time.

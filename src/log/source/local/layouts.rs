@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use crate::format::names::{self, PartitionDir};
 use crate::log::LogError;
 use crate::log::archive;
-use crate::log::files::{self, name_of};
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
 use crate::log::source::local::{redpanda, tiered};
 use crate::log::source::spec::{not_a_source, not_openable};
+use crate::storage::files::{self, name_of};
 
 /// How many names are shown of the tar files in a prefix.
 const MOST_SHOWN: usize = 3;

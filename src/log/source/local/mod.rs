@@ -39,9 +39,6 @@ use crate::format::batch::Limits;
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::Tail;
-use crate::log::files::pool::FilePool;
-use crate::log::files::tiered::{UploadEnd, stated_end};
-use crate::log::files::{self, TIME_GRAIN, attached};
 use crate::log::listed::SharedSource;
 use crate::log::partition::Partition;
 use crate::log::problem::{Kind, Problem};
@@ -55,7 +52,10 @@ use crate::log::source::{
     Bound, Cost, FileState, KnownBound, OpenFile, Origin, PartitionInfo, PartitionList, ReadCost, SegmentId,
     SegmentInfo, Source, Version,
 };
-use crate::log::watch::{Watch, Watched};
+use crate::storage::files::pool::FilePool;
+use crate::storage::files::tiered::{UploadEnd, stated_end};
+use crate::storage::files::{self, TIME_GRAIN, attached};
+use crate::storage::watch::{Watch, Watched};
 use crate::units::{Offset, TopicPartition};
 
 /// A data directory, a partition or a segment.

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use crate::log::files;
+use crate::storage::files;
 
 pub(super) const REFUSAL: &str = "this is data of Redpanda, whose files have a format of their own. Read the running \
                                   cluster instead: kafka://HOST:PORT";

@@ -18,14 +18,14 @@ use crate::log::LogError;
 use crate::log::archive;
 use crate::log::backup::names::{DATA, RUNS};
 use crate::log::batches::heads::{self, HEAD_LEN, looks_like_text};
-use crate::log::files::unpacked;
-use crate::log::files::{self, FileId, attached, real};
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::local::archived::ArchivedName;
 use crate::log::source::local::checkpoints::Checkpoints;
 use crate::log::source::local::{redpanda, tiered};
 use crate::log::source::spec::{SourceOptions, expand, not_a_source, not_openable, split_spec};
 use crate::log::source::{Origin, PartitionInfo};
+use crate::storage::files::unpacked;
+use crate::storage::files::{self, FileId, attached, real};
 use crate::units::TopicPartition;
 
 /// The kind of one part of SOURCE.

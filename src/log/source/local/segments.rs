@@ -11,10 +11,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::format::names::{self, FileState, FileType};
 use crate::log::LogError;
-use crate::log::files::{self, Stat, TIME_GRAIN, attached};
 use crate::log::source::local::archived::{Archived, TakeSuperseded};
 use crate::log::source::local::swaps::Swaps;
 use crate::log::source::{Cost, SegmentInfo};
+use crate::storage::files::{self, Stat, TIME_GRAIN, attached};
 use crate::units::Offset;
 
 /// How long a listing is repeated before it fails.

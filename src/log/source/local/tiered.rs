@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::format::names::{TieredDir, TieredTopicDir};
 use crate::format::uuid::Uuid;
-use crate::log::files;
+use crate::storage::files;
 use crate::units::TopicPartition;
 
 /// A partition's directory in a store.

@@ -13,12 +13,13 @@ use serde::Serialize;
 
 use crate::format::checkpoint::EpochEntry;
 use crate::format::{names, partition_metadata};
+use crate::log::LogError;
 use crate::log::batches::scan::Tail;
 use crate::log::partition::Partition;
 use crate::log::source::Origin;
 use crate::log::source::local::tiered;
 use crate::log::transactions::{OpenTxn, TransactionOutcomes, open_at_end};
-use crate::log::{LogError, files};
+use crate::storage::files;
 use crate::units::printable::escape_json;
 use crate::units::{Offset, ProducerId};
 use crate::view::caches::summary::{CODECS, Summary};

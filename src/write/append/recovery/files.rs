@@ -10,11 +10,11 @@ use crate::format::names::{self, FileState, FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::derived::producers::Producers;
 use crate::log::derived::saved::read_snapshot;
-use crate::log::files;
-use crate::log::files::disk::TEMPORARY;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::source::local::partition_at;
+use crate::storage::files;
+use crate::storage::files::disk::TEMPORARY;
 use crate::units::{Offset, TopicPartition};
 
 /// The removals and renames that a partition directory needs.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::log::LogError;
-use crate::log::files::disk::{self, DiskFile};
+use crate::storage::files::disk::{self, DiskFile};
 
 /// All writes end at a multiple of this, except the last one of a log.
 const UNIT: usize = 64 * 1024;

@@ -8,8 +8,8 @@ use crate::format::index::{AbortedTxn, relative};
 use crate::format::names::{FileState, FileType, SegmentFile};
 use crate::log::LogError;
 use crate::log::derived::indexing::{Appended, IndexBuilder, IndexBytes, MAX_SEGMENT_BYTES};
-use crate::log::files::access::{self, Access};
-use crate::log::files::disk::{self, Disk};
+use crate::storage::files::access::{self, Access};
+use crate::storage::files::disk::{self, Disk};
 use crate::units::{Offset, Position, Timestamp};
 use crate::write::upkeep::compaction::aligned::LogFile;
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::format::batch::Limits;
 use crate::format::snapshot::ProducerEntry;
 use crate::log::LogError;
-use crate::log::files::disk::Disk;
+use crate::storage::files::disk::Disk;
 use crate::units::{Offset, Position, Timestamp, TopicPartition};
 use crate::write::append::config::LogConfig;
 use crate::write::upkeep::compaction::range::Cleanable;

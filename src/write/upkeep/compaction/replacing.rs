@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use crate::format::names::FileState;
 use crate::log::LogError;
-use crate::log::files::disk;
+use crate::storage::files::disk;
 use crate::units::{Offset, Timestamp};
 use crate::write::upkeep::compaction::aligned::{AlignedWrites, LogFile};
 use crate::write::upkeep::compaction::cleaned::{self, FILE_TYPES};

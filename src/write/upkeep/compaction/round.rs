@@ -7,9 +7,9 @@ use crate::format::batch::{BatchError, Decoder};
 use crate::format::batch_rewriter::BatchRewriter;
 use crate::log::LogError;
 use crate::log::batches::scan::too_large::TooLarge;
-use crate::log::files::disk;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
+use crate::storage::files::disk;
 use crate::units::{Offset, Timestamp};
 use crate::write::append::recovery::files::partition_of;
 use crate::write::upkeep::compaction::job::{

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use crate::format::names::FileState;
 use crate::log::LogError;
-use crate::log::files::disk::{self, Disk};
+use crate::storage::files::disk::{self, Disk};
 use crate::units::Offset;
 use crate::write::upkeep::compaction::cleaned::{FILE_TYPES, path};
 use crate::write::upkeep::removal;

@@ -4,7 +4,7 @@ use crate::format::batch::{Batch, Header};
 use crate::format::batch_rewriter::{self, BatchRewriter};
 use crate::format::index::AbortedTxn;
 use crate::log::LogError;
-use crate::log::files::disk::Disk;
+use crate::storage::files::disk::Disk;
 use crate::units::{Offset, Timestamp};
 use crate::write::upkeep::compaction::cleaned::{CleanedBatch, CleanedSegment};
 use crate::write::upkeep::compaction::job::{Compaction, CompactionError};

@@ -1,0 +1,19 @@
+//! Opens and reads files wherever they lie, notices their changes, and keeps the disk cache.
+//!
+//! This layer opens a source's files read-only, with `O_NOATIME` where that is allowed. It knows nothing of batches or partitions.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`files`] | opens, identifies, reads and caches files |
+//! | [`bounded`] | caches with a limit |
+//! | [`watch`] | notices changes of a source |
+//! | [`touches`] | finds the logs that were written to |
+//! | `cache` | keeps fetched bytes and measurements on disk, within a limit |
+//! | [`error`] | the error of all reading and writing |
+
+pub mod bounded;
+pub(crate) mod cache;
+pub mod error;
+pub mod files;
+pub mod touches;
+pub mod watch;
