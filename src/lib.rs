@@ -42,6 +42,7 @@ mod reader;
 #[path = "../tests/common/skipping.rs"]
 mod skipping;
 mod storage;
+mod threads;
 pub mod units;
 pub mod view;
 mod write;

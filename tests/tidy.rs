@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The layers from top to bottom. Each may only import from the ones after it.
-const LAYERS: [&str; 19] = [
+const LAYERS: [&str; 20] = [
     "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "view", "decode", "inspect", "write",
-    "catalog", "live", "log", "storage", "client", "net", "format", "units",
+    "catalog", "live", "log", "storage", "client", "net", "format", "threads", "units",
 ];
 
 /// Layers at the same level, which may not import from each other.
@@ -37,13 +37,14 @@ const MAX_CIRCLE: usize = 12;
 const MAX_IN_CIRCLES: usize = 60;
 
 /// The only files that may contain unsafe code.
-const UNSAFE_FILES: [&str; 6] = [
+const UNSAFE_FILES: [&str; 7] = [
     "net/kerberos/sys.rs",
     "decode/json_string.rs",
     "storage/files/sys.rs",
     "log/sidecar.rs",
     "mount/sys.rs",
     "net/sys.rs",
+    "threads/sys.rs",
 ];
 
 /// The maximum number of lines in a file, without its tests.

@@ -20,8 +20,8 @@ use crate::inspect::diff::{Comparison, Copy, Count, Divergence};
 use crate::log::LogError;
 use crate::log::derived::epochs::Epochs;
 use crate::log::partition::Partition;
-use crate::log::side_by_side::Crew;
 use crate::reader::opening;
+use crate::threads::side_by_side::Crew;
 use crate::units::LeaderEpoch;
 use crate::units::printable::{Printable, escape_json};
 

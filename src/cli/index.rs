@@ -14,8 +14,8 @@ use crate::fs::names::grammar;
 use crate::fs::names::node::Node;
 use crate::log::partition::look_at_all;
 use crate::log::segment::Segment;
-use crate::log::side_by_side::Crew;
 use crate::log::source::on_demand::Detail;
+use crate::threads::side_by_side::Crew;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
 /// Runs `topicfs index`. It measures the formats that listings show.

@@ -21,7 +21,7 @@ use crate::inspect::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::jobs::flatten;
 use crate::log::LogError;
 use crate::log::backup::manifest::Verdict;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::printable::{Printable, escape_json};
 
 /// Runs `topicfs salvage`, and prints what was copied and what was left out.

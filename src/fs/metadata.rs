@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::fs::call::Call;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::log::metadata::Cluster;
-use crate::log::side_threads::SideThread;
+use crate::threads::side_threads::SideThread;
 use crate::view::scope::CHEAP_BYTES;
 
 /// How long a file waits for a remote file system. After that it has `-` for unknown values.

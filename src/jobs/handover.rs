@@ -12,8 +12,8 @@ use crate::client::{At, BrokerId, ClientError, Cluster, Committed, ErrorKind};
 use crate::fs::mounted::Fs;
 use crate::jobs::commits::{self, ANY_GROUP, GroupOffsets, HANDOVER_TIME};
 use crate::log::backup::topics::Commit;
-use crate::log::side_by_side::Crew;
 use crate::net::retry::Pauses;
+use crate::threads::side_by_side::Crew;
 use crate::units::{LeaderEpoch, TopicPartition};
 
 /// How long the groups are read again while their coordinators change.

@@ -1,8 +1,7 @@
-//! Kafka's files on disk: reads, checks and writes them by the rules of Kafka's loader.
+//! Reads Kafka's logs by the rules of Kafka's loader: batches, segments and partitions, from directories, archives and backups.
 //!
-//! This layer does all I/O on the source. It opens files read-only (with `O_NOATIME` where allowed), reads past damage, looks up
-//! offsets, and notices when a broker appends, begins a segment, deletes or truncates. It knows nothing of FUSE, inodes, rendering or
-//! errno.
+//! This layer reads past damage, looks up offsets, and notices when a broker appends, begins a segment, deletes or truncates. It
+//! changes no log of a source, and knows nothing of FUSE, inodes, rendering or errno.
 //!
 //! | module | content |
 //! |---|---|
@@ -19,20 +18,14 @@
 //! | `gap` | a place at which an answer lacks records |
 //! | [`keys`] | the index by key |
 //! | [`transactions`] | finds the records that `read_committed` hides |
-//! | [`signal`] | wakes threads that wait |
-//! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
-//! | [`side_by_side`] | processes items on several threads, with results in order |
-//! | [`counter`] | counters for `.topicfs/metrics` |
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
 //! | `released` | the paths that earlier releases had |
 
 pub mod archive;
-pub(crate) mod background;
 pub(crate) mod backup;
 pub mod batches;
-pub mod counter;
 pub mod derived;
 pub(crate) mod gap;
 pub mod keys;
@@ -45,10 +38,7 @@ pub mod problem;
 pub mod quick_summary;
 mod released;
 pub mod segment;
-pub mod side_by_side;
-pub mod side_threads;
 pub mod sidecar;
-pub mod signal;
 pub mod source;
 pub mod transactions;
 

@@ -6,6 +6,7 @@ pub use crate::catalog::coordinators;
 pub use crate::inspect::{diff, manifest, salvage, verify};
 pub use crate::log::{metadata as cluster, quick_summary as glance};
 pub use crate::storage::{bounded, error, files, touches, watch};
+pub use crate::threads::{counter, side_by_side, side_threads, signal};
 pub use crate::write::{append, upkeep};
 
 pub mod catalog {

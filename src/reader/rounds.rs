@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::fs::mounted::Fs;
 use crate::log::partition::announce;
-use crate::log::side_by_side::Crew;
 use crate::reader::piece::{Piece, Turn};
 use crate::reader::work::{Order, Work};
+use crate::threads::side_by_side::Crew;
 
 /// Each thread has a turn's output in memory.
 const MAX_THREADS: usize = 8;

@@ -9,7 +9,7 @@ use crate::format::record::Record;
 use crate::log::LogError;
 use crate::log::gap::Gap;
 use crate::log::partition::announce;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
 use crate::view::error::ViewError;
 use crate::view::find::cursor::{Cursor, Taken};

@@ -17,8 +17,8 @@ use parking_lot::Mutex;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
-use crate::log::signal::Signal;
 use crate::storage::files::remote::FileSystem;
+use crate::threads::signal::Signal;
 
 /// How often a directory counts as changed if inotify isn't reliable there.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::client::{ClientError, Cluster, FetchPosition, Fetched, Isolation, Target};
 use crate::format::batch::{Batch, BatchError, Decoder, Header, Limits};
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 
 /// The memory for the answers of one wave, and the number of brokers that are asked at the same time.

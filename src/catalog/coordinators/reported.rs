@@ -22,8 +22,8 @@ use crate::format::uuid::Uuid;
 use crate::live::failure;
 use crate::log::LogError;
 use crate::log::partition::Partition;
-use crate::log::side_by_side::Crew;
 use crate::log::transactions::OpenTxn;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 
 /// How many brokers or partitions are queried at the same time.

@@ -13,7 +13,7 @@ use crate::catalog::coordinators::last_records::{LastRecords, Table};
 use crate::log::LogError;
 use crate::log::gap::Gap;
 use crate::log::partition::Partition;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::PartitionId;
 
 /// An internal topic. New records are read at each request.

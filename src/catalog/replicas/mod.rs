@@ -21,8 +21,8 @@ use crate::format::uuid::Uuid;
 use crate::log::gap::{Cause, Gap};
 use crate::log::listed::SharedSource;
 use crate::log::partition::Partition;
-use crate::log::side_by_side::Crew;
 use crate::log::source::{Origin, PartitionInfo, PartitionList};
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId};
 use standing::{HOW_TO_CHOOSE, Standing};
 

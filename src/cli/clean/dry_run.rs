@@ -14,7 +14,7 @@ use crate::cli::progress;
 use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::TopicPartition;
 use crate::units::printable::Printable;
 use crate::write::append::lock::DirectoryLock;

@@ -18,9 +18,9 @@ use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_poli
 use crate::fs::metrics::requests::Requests;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
-use crate::log::counter::Counter;
 use crate::log::metadata::Cluster;
-use crate::storage::files::sys;
+use crate::threads::counter::Counter;
+use crate::threads::sys;
 use crate::units::TopicPartition;
 use crate::units::printable::counted;
 use crate::write::append::owned::OwnedDirectory;

@@ -7,7 +7,7 @@ use crate::client::{Broker, ErrorKind};
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{Node, OverviewForm};
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::view::reports::brokers;
 
 pub(crate) fn names(call: &Call<'_>) -> impl Iterator<Item = (&'static str, Node)> {

@@ -12,7 +12,7 @@ use crate::fs::options::Access;
 use crate::fs::{metadata, metrics};
 use crate::inspect::verify;
 use crate::log::problem::{Kind, Problem};
-use crate::log::side_threads::SideThread;
+use crate::threads::side_threads::SideThread;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::reports::problems;
 

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::log::counter::Counter;
+use crate::threads::counter::Counter;
 
 /// Declares an enum whose variants have names in the metrics.
 macro_rules! kinds {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::log::counter::Counter;
+use crate::threads::counter::Counter;
 
 /// The largest number of topics that are counted separately. Later ones are counted as [`OTHER`].
 const MOST: usize = 1000;

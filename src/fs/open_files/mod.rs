@@ -27,8 +27,8 @@ use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::growing::Growing;
 use crate::fs::open_files::handles::{Content, Handles};
 use crate::fs::open_files::measuring::Measuring;
-use crate::log::signal::Signal;
 use crate::storage::files::SourceFile;
+use crate::threads::signal::Signal;
 
 /// The files that programs have open, and the background work for them.
 #[derive(Debug)]

@@ -18,9 +18,9 @@ use crate::log::LogError;
 use crate::log::backup::check;
 use crate::log::backup::opening::OpenRun;
 use crate::log::problem::Problem;
-use crate::log::side_by_side::Crew;
 use crate::storage::files;
 use crate::storage::files::real;
+use crate::threads::side_by_side::Crew;
 
 /// How many results may wait for a segment before them that takes longer.
 const WAITING: usize = 1024;

@@ -11,9 +11,9 @@ use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Log;
 use crate::log::backup::transactions::events_in;
-use crate::log::side_by_side::Crew;
 use crate::log::transactions::events::TxnEvents;
 use crate::reader::plan::count;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, TopicPartition};
 
 /// Each thread has one segment in memory.

@@ -21,7 +21,7 @@ use crate::log::backup::store::{Published, or_damage};
 use crate::log::backup::survey::{Replaceable, Survey};
 use crate::log::backup::topics::Topics;
 use crate::log::notes::Loss;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, Timestamp};
 
 /// Each run checks a backup up to these sizes, which takes well under a second.

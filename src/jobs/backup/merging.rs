@@ -8,7 +8,7 @@ use crate::log::LogError;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, Starts};
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::topics::Log;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 
 /// So many small segments fit into a full one.
 const MERGED_SEGMENTS: usize = 64;

@@ -16,7 +16,7 @@ use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::survey::Survey;
 use crate::log::backup::topics::Topics;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::Timestamp;
 
 /// The files that only removed runs need, and those of their failed attempts.

@@ -15,11 +15,11 @@ use super::segment::Publisher;
 use crate::fs::mounted::Fs;
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::gap::{Cause, Gap};
-use crate::log::side_by_side::Crew;
 use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted, count};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::stretch;
+use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
 use crate::view::scope::Isolation;
 

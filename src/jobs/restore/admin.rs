@@ -8,7 +8,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use crate::client::{ClientError, Cluster, ConfigChanges, GrantedTopic, Intent, WantedTopic};
 use crate::fs::options::topic_configs::CLEANUP_POLICY;
 use crate::jobs::refused_configs::is_refusal;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 
 /// Its threads mostly wait for one shared request.
 pub(super) const ADMIN_CREW: Crew = Crew { threads: 128, waiting: usize::MAX };

@@ -22,8 +22,8 @@ use crate::jobs::selection::Selection;
 use crate::log::backup::manifest::Verdict;
 use crate::log::backup::topics::Commits;
 use crate::log::notes::Description;
-use crate::log::side_by_side::Crew;
 use crate::reader::plan::count;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
 use crate::write::append::remote::RemoteCluster;
 

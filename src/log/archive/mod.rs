@@ -34,7 +34,6 @@ use crate::log::backup::opening::{OpenRun, Wanted};
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{RemoteStore, Store};
 use crate::log::problem::{Kind, Problem};
-use crate::log::side_by_side::Crew;
 use crate::net::route::Route;
 use crate::net::s3::{Bucket, BucketTraffic, S3Options, SCHEME};
 use crate::storage::cache::DiskCache;
@@ -43,6 +42,7 @@ use crate::storage::files::attached::stored::StoredFile;
 use crate::storage::files::attached::tree::{Fault, hash};
 use crate::storage::files::attached::{self, Archive, Place};
 use crate::storage::files::{self, OpenFile, SourceFile, decompress, read_full};
+use crate::threads::side_by_side::Crew;
 use crate::units::{Position, Timestamp};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -15,13 +15,13 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use crate::client::{reuse_buffers, share_buffer, take_buffer};
 use crate::format::crc32c::crc32c;
-use crate::log::background::Kind;
 use crate::net::s3::{Bucket, ListedObject};
 use crate::storage::cache::contents::OBJECTS;
 use crate::storage::cache::{DiskCache, Entry};
 use crate::storage::files::attached::stored::{StoredFile, Version};
 use crate::storage::files::attached::tree::{Content, hash};
 use crate::storage::files::{ReadAt, horizon};
+use crate::threads::background::Kind;
 
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;

@@ -15,9 +15,9 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::format::names::{PartitionDir, TieredFile};
 use crate::log::archive::object::{Object, Remote};
-use crate::log::background;
 use crate::net::s3::{Depth, ListedObject};
 use crate::storage::files::attached::tree::{File, Member, Tree, hash};
+use crate::threads::background;
 
 /// A large listing is renewed less often, so that it takes at most this share of the time.
 const LISTING_SHARE: u32 = 20;

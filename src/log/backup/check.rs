@@ -11,7 +11,7 @@ use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::Store;
 use crate::log::problem::{Kind, Problem};
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 
 /// Each thread has one file in memory.
 const CREW: Crew = Crew::of(8);

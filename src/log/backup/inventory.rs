@@ -12,8 +12,8 @@ use crate::log::backup::manifest::{Contents, Document, Run};
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::{Log, Topic, Topics};
-use crate::log::side_by_side::Crew;
 use crate::log::transactions::outcomes::Aborted;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId};
 
 /// A list of this size takes in no others. This bounds the memory of a run.

@@ -12,7 +12,7 @@ use crate::log::backup::manifest::Run;
 use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::store::{Published, Store, or_damage};
 use crate::log::backup::topics::Stamp;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 
 /// The content of [`BACKUP_MARK`].
 pub(crate) const MARK_TEXT: &str =

@@ -10,8 +10,8 @@ use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::{Store, or_damage};
 use crate::log::backup::topics::Topics;
-use crate::log::side_by_side::Crew;
 use crate::storage::files::attached::tree::hash;
+use crate::threads::side_by_side::Crew;
 use crate::units::Timestamp;
 
 /// The files that a backup lacks. A file with a wrong size counts as missing.

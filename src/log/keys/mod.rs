@@ -47,7 +47,7 @@ use crate::log::LogError;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::Segment;
 use crate::log::sidecar::Sidecars;
-use crate::storage::files::sys;
+use crate::threads::sys;
 use crate::units::Offset;
 
 pub use batch::batch;

@@ -13,9 +13,9 @@ use crate::log::batches::scan::Step;
 use crate::log::partition::Partition;
 use crate::log::segment::times::first_in;
 use crate::log::segment::{Segment, time_hint};
-use crate::log::side_by_side::Crew;
 use crate::log::source::{TimeAnswer, TimeQuery};
 use crate::storage::files::memory;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, Timestamp};
 
 /// A log of this size takes one request, just as its index does.

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
-use crate::log::side_by_side::Crew;
 use crate::log::source::on_demand::{Detail, OnDemand, Reads};
 use crate::storage::files::horizon::Horizon;
+use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
 
 /// The offsets of any log.

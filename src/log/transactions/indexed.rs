@@ -9,11 +9,11 @@ use crate::log::LogError;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::Segment;
 use crate::log::segment::beside::MAX_INDEX_BYTES;
-use crate::log::side_by_side::Crew;
 use crate::log::transactions::carried::{self, open_at_end};
 use crate::log::transactions::outcomes::{Aborted, OpenTxn, TransactionOutcomes};
 use crate::log::transactions::scanned;
 use crate::storage::files::MAX_SMALL_BYTES;
+use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
 
 /// Returns `None` if only a scan can tell: the indexes or the producer snapshots were not kept, or are malformed.

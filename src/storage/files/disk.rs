@@ -11,9 +11,9 @@ use std::time::{Duration, SystemTime};
 
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
-use crate::log::counter::Counter;
 use crate::storage::error::LogError;
 use crate::storage::files::{ReadAt, neighbours, sys};
+use crate::threads::counter::Counter;
 use crate::units::Timestamp;
 
 /// The suffix of a file that isn't complete yet. Kafka uses the same one for its checkpoints.

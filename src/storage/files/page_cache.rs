@@ -20,9 +20,9 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 
-use crate::log::side_threads::SideThread;
 use crate::storage::files::identity::FileId;
 use crate::storage::files::sys::{self, open_without_trace};
+use crate::threads::side_threads::SideThread;
 
 /// The default limit in bytes.
 pub const DEFAULT_LIMIT: u64 = 512 * 1024 * 1024;

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use crate::log::side_threads::SideThread;
 use crate::storage::bounded;
 use crate::storage::error::LogError;
 use crate::storage::files::remote;
 use crate::storage::files::unpacked::UnpackedFiles;
 use crate::storage::files::{SegmentId, SourceFile, open_with_stat};
+use crate::threads::side_threads::SideThread;
 
 /// A bounded number of open files. Idle ones are closed, since an open file keeps the disk space of a segment that a broker has
 /// deleted.

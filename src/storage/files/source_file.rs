@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use rustix::fs::{CWD, StatVfsMountFlags, fstatvfs};
 
-use crate::log::counter::Counter;
 use crate::storage::files::attached::{self, tree::Content};
 use crate::storage::files::identity::{FileId, FileState, SegmentId, Stat, state_of};
 use crate::storage::files::open_file::{OpenFile, ReadAt, read_full};
 use crate::storage::files::page_cache::ReadTracker;
 use crate::storage::files::sys::open_without_trace;
+use crate::threads::counter::Counter;
 
 /// The number of bytes that this process has read from sources.
 pub static BYTES_READ: Counter = Counter::new();

@@ -7,6 +7,9 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+#[doc(hidden)]
+pub use crate::threads::sys::lower_io_priority;
+
 /// Returns the position of the first byte at or after `position` that is not in a hole. `None` if only a hole
 /// is left.
 ///
@@ -22,15 +25,6 @@ pub fn next_data(file: &File, position: u64) -> io::Result<Option<u64>> {
     }
     let error = io::Error::last_os_error();
     if error.raw_os_error() == Some(libc::ENXIO) { Ok(None) } else { Err(error) }
-}
-
-/// Gives the calling thread idle I/O priority, so that background work doesn't slow down a broker. Errors are
-/// ignored.
-pub fn lower_io_priority() {
-    const IOPRIO_WHO_PROCESS: libc::c_int = 1;
-    const IOPRIO_CLASS_IDLE: libc::c_int = 3 << 13;
-    // SAFETY: ioprio_set takes three integers and touches no memory; 0 is the calling thread.
-    let _ = unsafe { libc::syscall(libc::SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, IOPRIO_CLASS_IDLE) };
 }
 
 /// Whether any page of a byte range is in the page cache. The range must start at a multiple of

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::log::background::{Kind, Queue};
+use crate::threads::background::{Kind, Queue};
 
 /// The memory for blocks that are rendered ahead of all readers.
 const MAX_BYTES: usize = 16 * 1024 * 1024;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::log::counter::Counter;
+use crate::threads::counter::Counter;
 
 /// The counters that all partitions of a mount share.
 #[derive(Debug, Default)]

@@ -16,7 +16,7 @@ use crate::log::gap::{Cause, Gap};
 use crate::log::keys::index_error;
 use crate::log::keys::latest::Updates;
 use crate::log::partition::announce;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::printable::counted;
 use crate::units::{Offset, Timestamp};
 use crate::view::error::ViewError;

@@ -10,7 +10,7 @@ use crate::format::batch::{Batch, Header};
 use crate::log::LogError;
 use crate::log::batches::scan::{Damage, Scanner, Start, Step, Tail};
 use crate::log::segment::LogFile;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::Position;
 use crate::view::caches::shared::Workspace;
 use crate::view::records::visible::BatchReader;

@@ -7,7 +7,7 @@ use crate::format::batch::Codec;
 use crate::format::batch_builder::BatchBuilder;
 use crate::format::compression::encoder::{Compression, Encoder};
 use crate::format::new_batch::NewBatch;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId};
 use crate::write::append::appender::AppendError;
 use crate::write::append::config::{LogConfig, most_uncompressed};

@@ -14,7 +14,7 @@ use crate::decode::places::miss::Miss;
 use crate::decode::places::registry::{Asking, MAX_PAGES, PAGE, RegistryPlace, escaped, with_language};
 use crate::decode::places::version::Version;
 use crate::decode::schema::Definition;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 
 const CREW: Crew = Crew::of(8);
 const ABOUT_ALL: Question<'static> =

@@ -20,11 +20,11 @@ use lru::LruCache;
 use parking_lot::{Condvar, Mutex};
 
 use crate::fs::attributes::rights::permissions::UNREADABLE_ACL;
-use crate::log::background::Kind;
 use crate::storage::bounded;
 use crate::storage::files::access::rules::Rules;
 use crate::storage::files::access::{ACL, read_acl};
 use crate::storage::files::{self, FileId};
+use crate::threads::background::Kind;
 
 /// How long a cached answer is used.
 const LASTS: Duration = Duration::from_secs(1);

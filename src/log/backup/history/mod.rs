@@ -20,7 +20,7 @@ use crate::log::backup::runs::Runs;
 use crate::log::backup::shown::ShownLogs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::Topics;
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::TopicPartition;
 use joining::Joined;
 use stretches::{Collected, Stretches};

@@ -11,7 +11,7 @@ use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{Log, Stamp, Succession, Topic, Topics};
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::printable::counted;
 use crate::units::{Offset, PartitionId, TopicPartition};
 

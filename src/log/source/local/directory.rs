@@ -19,13 +19,13 @@ use parking_lot::{Mutex, RwLock};
 use crate::format::names::{self, Kind, PartitionDir};
 use crate::format::properties::Properties;
 use crate::log::problem::{Kind as ProblemKind, Problem};
-use crate::log::side_threads::SideThread;
 use crate::log::source::local::roots::{Root, label_of, state_of};
 use crate::log::source::local::tiered::{self, TieredPartition};
 use crate::log::source::spec::MAX_PROPERTIES_BYTES;
 use crate::log::source::{Origin, PartitionInfo, PartitionList};
 use crate::storage::files::remote;
 use crate::storage::files::{self, FileId, TIME_GRAIN, attached};
+use crate::threads::side_threads::SideThread;
 
 /// From this number of names on, several threads examine a data directory, since they mostly wait for the disk.
 const WORTH_THREADS: usize = 512;

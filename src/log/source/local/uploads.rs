@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 
 use crate::format::batch::Limits;
 use crate::log::batches::scan::{Scanner, Start, Step, Tail};
-use crate::log::side_by_side::Crew;
 use crate::log::source::{Cost, SegmentId, SegmentInfo};
 use crate::storage::files::tiered::UploadEnd;
 use crate::storage::files::{self, OpenFile};
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, Position};
 
 /// The last batch is first searched in so many bytes. In a bucket, that costs less than the index.

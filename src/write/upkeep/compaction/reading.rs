@@ -10,7 +10,7 @@ use crate::format::batch::Batch;
 use crate::log::LogError;
 use crate::log::batches::scan::{Scanner, Start, Step};
 use crate::log::segment::{LogFile, Segment};
-use crate::log::side_by_side::Crew;
+use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, Position};
 use crate::write::upkeep::compaction::job::CompactionError;
 use crate::write::upkeep::compaction::progress::{TxnProgress, TxnVerdict};

@@ -5,7 +5,7 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-use crate::log::background::{Kind, Queue};
+use crate::threads::background::{Kind, Queue};
 
 /// Identifies a thread by its kind of work, and by the file system or directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

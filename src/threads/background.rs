@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use crate::storage::files::sys::lower_io_priority;
+use crate::threads::sys::lower_io_priority;
 
 /// A thread that needs longer for one task is probably waiting for its disk.
 const STUCK_AFTER: Duration = Duration::from_secs(1);

@@ -1,0 +1,16 @@
+//! Runs work on other threads, and lets threads wait for each other. This layer knows nothing of Kafka or files.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`signal`] | wakes threads that wait |
+//! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
+//! | [`side_by_side`] | processes items on several threads, with results in order |
+//! | [`counter`] | counters for `.topicfs/metrics` |
+//! | `sys` | lowers the I/O priority of a thread |
+
+pub(crate) mod background;
+pub mod counter;
+pub mod side_by_side;
+pub mod side_threads;
+pub mod signal;
+pub(crate) mod sys;
