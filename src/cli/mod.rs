@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`args`] | defines the commands and options, with their help texts |
 //! | [`mount`] | `mount`, `umount`, and `mount.topicfs`, which mount(8) calls |
+//! | `closed` | checks that an unmounted file system has stored all input, and has closed its logs cleanly |
 //! | [`demo`] | `demo` |
 //! | [`ls`], [`cat`], `head`, [`tail`], [`index`] | work on the same files without a mount |
 //! | `choice`, `stream` | obey the flags that choose and show records; `cat` and `tail` with these flags |
@@ -35,6 +36,7 @@
 //! | [`progress`] | progress bars |
 //! | `readers` | tells the user who can read a mount |
 //! | `output` | standard output, which remembers a failed write |
+//! | `report` | the two forms of a report: text for people, or lines of JSON |
 //! | `messages`, [`logging`] | print messages; send log messages of a mount to their destination |
 
 /// Prints one line of a command's result. This macro hides the standard one in all modules below, so that no

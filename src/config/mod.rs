@@ -10,6 +10,7 @@
 //! | `kind` | the kinds of values |
 //! | `client` | the options that say how a cluster is reached |
 //! | `archives` | the options for buckets and encrypted segments |
+//! | `schemas` | the options that say where schemas are |
 //! | `named` | `@prod` and `@`, from the user's own file |
 //! | `directories` | the user's directories for the cache and for state |
 //! | `text` | reads the text of a file, and recognizes files of other programs |

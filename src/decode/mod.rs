@@ -29,6 +29,23 @@
 //! | `migration` | finds the ids that a restore has to register, and rewrites them |
 //! | `trial` | one schema for the fuzz targets |
 //! | [`java`], [`jackson`] | text as Java prints it; values as Kafka's JSON |
+//!
+//! A decoder's result for a record must not change while it is in use. So each topic keeps the first answer for each schema id, and
+//! an open file keeps its bytes. Look-ups and listings run inside `without_waiting`: a schema that only a registry knows then gives
+//! an estimated size.
+//!
+//! The readers of Avro and Protobuf are our own, because they write JSON without building a tree. `prost-reflect` is the oracle in
+//! the tests of the Protobuf reader.
+//!
+//! With the option `reader_schema`, the answer for an id holds the reader's schema too, and `compiled` applies it. Avro's bytes are
+//! first converted to the reader's schema, so no output format knows of versions.
+//!
+//! `reading` alone decides which type or schema some bytes have. Files, `grep`, `by-key` and append files all ask it. Each type has
+//! its reverse beside it, and `typed` applies that to a line by the topic's options. The options don't say how a record names its
+//! schema, so a writer samples the topic's newest records (`usage`).
+//!
+//! `tests/schemas` checks two laws. An export that is appended again has its original bytes, or gives a warning. And all that is
+//! shown can be found.
 
 mod answers;
 mod avro;

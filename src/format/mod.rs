@@ -14,6 +14,8 @@
 //! | `recut` | compares and shortens batches by their records |
 //! | [`message_set`] | the differences of magic 0 and 1 (before KIP-98) |
 //! | [`record`] | one record and its headers |
+//! | `records`, `written_record` | iterates over the records of a batch; encodes a record |
+//! | `cursor`, `error` | reads numbers and slices from bytes; the errors of parsing a batch |
 //! | [`unchecked`] | reads entries and records without validation, for dumps of damaged logs |
 //! | `codec` | the names of the codecs, and the limits for decoding |
 //! | [`compression`] | gzip, snappy, lz4 and zstd in the framings that Kafka and its clients write |

@@ -26,6 +26,17 @@
 //! 7. Nodes, the grammar of names, options and errors.
 //!
 //! [`request`] only has wrappers for programs that were written against an earlier release.
+//!
+//! Each part of `Fs` takes what it needs from the others as arguments.
+//!
+//! | part | where | holds |
+//! |---|---|---|
+//! | `Names` | `names` | the inodes that the kernel knows, and where each `tail` begins |
+//! | `Views` | `views` | the options of each topic, and one `PartitionView` for each partition that was used |
+//! | `ContentCache` | `content` | the files of records, which all their readers share, and the logs that `dump/` reads |
+//! | `OpenFiles` | `open_files` | handles, growing files, and measurements in the background |
+//! | `Rights` | `attributes::rights` | the permissions of the source's files |
+//! | `Writing` | `appending` | the directories or the cluster that a mount appends to, and refused lines |
 
 pub mod appending;
 pub mod attributes;

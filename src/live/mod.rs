@@ -25,6 +25,8 @@
 //! | `log_end` | finds out whether a log ends in offsets without a batch |
 //! | `following` | waits for new records |
 //! | `saved`, `files` | runs in the disk cache, and as open files |
+//!
+//! `docs/development/internals-cluster.md` follows a fetch through these modules.
 
 mod address;
 mod ahead;

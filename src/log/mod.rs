@@ -8,7 +8,7 @@
 //! | [`source`] | where partitions come from: a trait, and local directories as its implementation |
 //! | [`archive`] | opens tar files, buckets and backups |
 //! | `backup`, `notes` | our own formats: the files of a backup; the notes of a copy |
-//! | `pattern` | the names and patterns that choose among them |
+//! | `pattern` | the names and patterns by which users choose partitions; all commands share this matcher |
 //! | [`metadata`] | ids and configurations of topics, from the cluster's metadata and `server.properties` |
 //! | [`partition`] | one replica: its segments, its offsets and its transactions |
 //! | [`listed`] | caches a partition's segments in bounded memory |
@@ -22,6 +22,9 @@
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
 //! | `released` | the paths that earlier releases had |
+//!
+//! `partition` lists a partition again when its source reports a change. Segments that have not changed stay the same objects.
+//! `segment` opens a segment through the source, and compares the last bytes that were read with those that are there now.
 
 pub mod archive;
 pub(crate) mod backup;

@@ -1,6 +1,7 @@
 //! Opens and reads files wherever they lie, notices their changes, and keeps the disk cache.
 //!
-//! This layer opens a source's files read-only, with `O_NOATIME` where that is allowed. It knows nothing of batches or partitions.
+//! This layer opens a source's files read-only, with `O_NOATIME` where that is allowed. It knows the names of Kafka's files, and
+//! the chunks of tiered segments. But it returns bytes: scanning them for batches is the job of `log`.
 //!
 //! | module | content |
 //! |---|---|

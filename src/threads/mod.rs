@@ -1,4 +1,4 @@
-//! Runs work on other threads, and lets threads wait for each other. This layer knows nothing of Kafka or files.
+//! Runs work on other threads, and lets threads wait for each other. This layer opens no files, and imports no other layer.
 //!
 //! | module | content |
 //! |---|---|

@@ -14,6 +14,11 @@
 //! | [`share_state`] | the progress of share groups |
 //! | [`transactional_ids`] | transactions as their coordinator knows them |
 //! | [`open_transactions`] | transactions that partitions wait for |
+//!
+//! For a directory, the last record of each key is kept in memory, and reading continues where the log ended last time.
+//!
+//! For a live cluster, the records at which groups stand may be hundreds of positions in the same partitions. So these fetches are
+//! pipelined, and bypass the cache.
 
 mod entries;
 pub mod groups;

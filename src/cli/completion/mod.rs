@@ -2,6 +2,8 @@
 //!
 //! Each line is one word. An empty line asks the shell for the names of files. Errors print nothing, since they would land in the
 //! middle of the user's line. `clap_complete` has a similar engine, but it is unstable and doesn't tell which SOURCE was typed.
+//!
+//! The unfinished line is parsed with clap. The command has a time limit, and starts no program that may prompt.
 
 mod names;
 

@@ -7,6 +7,8 @@
 //! | `report` | how far the search is, and what it has missed |
 //! | `session` | adds partitions to the search, and gives the reader its work |
 //! | `oldest_first`, `newest_first` | the two orders of a search; the first one can follow new records |
+//!
+//! A local log is divided into ranges for all cores. The partitions of a cluster take turns.
 
 mod newest_first;
 mod oldest_first;

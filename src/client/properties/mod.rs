@@ -11,6 +11,8 @@
 //! | `jaas` | the options of a login module |
 //! | `keys` | looks a setting up in the command line, the login module and the file |
 //! | `tls`, `sasl`, `oauth`, `kerberos`, `registry` | the settings of each subject |
+//!
+//! Such a file may come from somebody else. So it never starts a program: only the user's own options can do that.
 
 mod file;
 mod jaas;

@@ -8,6 +8,9 @@
 //! | `types` | the type of a column, and the merging of versions |
 //! | `scalars` | the text of a value as the bytes of its column |
 //! | `cells` | a shorter way than JSON, for Avro's usual types |
+//!
+//! Avro's usual types skip JSON: `decode::avro::cells` writes them as their columns store them. It leaves all conversions and
+//! faults to the way through JSON.
 
 pub(crate) mod cells;
 mod scalars;

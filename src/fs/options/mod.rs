@@ -2,6 +2,9 @@
 //!
 //! These are plain values. `config` fills them from a configuration file and from `-o`; the layers below only read
 //! them.
+//!
+//! For the configuration of a Kafka topic, the user's choice wins over the cluster's metadata and the broker's file
+//! (`topic_configs`).
 
 mod choices;
 pub(in crate::fs) mod config_value;

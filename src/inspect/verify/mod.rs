@@ -17,6 +17,8 @@
 //! | `file`, `file_kind` | a single file that was named as SOURCE |
 //! | `indexes`, `index_file` | read index files, and report about them |
 //! | `plan`, `report` | run all checks of a source; their results |
+//!
+//! Each segment is read once. Its indexes are read before its log, because a running broker writes the log first.
 
 use std::path::Path;
 

@@ -6,6 +6,9 @@
 //! |---|---|
 //! | `file` | the format, the lock, and atomic writes |
 //! | `resuming` | notices retention, truncation and a recreated topic |
+//!
+//! For `cat`, `tail` and `grep`, a bookmark plans the partitions in the reader's place. It gets each turn after its output is
+//! written.
 
 mod file;
 mod resuming;

@@ -11,6 +11,12 @@
 //! | `continuity` | checks that the source goes on from the saved state |
 //! | `packing`, `loading`, `writing` | make batches of the source's records; collect them into loads; store these |
 //! | `refusal` | explains why the destination refuses a record |
+//!
+//! A record's sequence number is its number in the copy, and the producer id is part of the saved state. So a broker that remembers
+//! the producer refuses a late request of a killed process, which would duplicate records.
+//!
+//! But brokers soon forget a producer of old records. So after any doubt, `resume` waits until the destination is at rest, and
+//! compares its last records with the source.
 
 pub(super) mod continuity;
 mod loading;

@@ -16,6 +16,8 @@
 //!
 //! An *anchor* orders a partition and `__transaction_state` without a clock: the partition had reached its offset before the
 //! coordinators went beyond its positions. A transaction is *settled* if it was complete before any of the logs ended.
+//!
+//! The rules do no I/O, so a seeded model tests them.
 
 mod clocks;
 mod commit_log;

@@ -20,6 +20,10 @@
 //! | `offsets` | the new offsets of groups, and `--offsets-file` |
 //! | `advice` | what the plan can't check, and the steps that are left for the operator |
 //! | `admin` | joins the requests about single topics |
+//!
+//! The plan also finds where an earlier attempt has ended, for which `jobs::alignment` pairs the records. The execution loads each
+//! topic with the transfer of `jobs::copy`. That writes a map from old to new offsets beside its state, and the groups' commits
+//! come from this map.
 
 mod access;
 mod acls;

@@ -6,6 +6,12 @@
 //! | `watch` | notices unlisted aborts and compaction while a split is read |
 //! | `planning` | plans the partitions, and reports their gaps |
 //! | `of_files`, `of_cluster` | divide a partition by its segments, or by its offsets |
+//!
+//! A split describes its segments. The process that reads it attaches just those files, and opens them as a source of their own
+//! (`log::source::excerpt`). So it lists nothing, and the code above the sources judges its gaps as usual.
+//!
+//! For a bucket, the line has the aborted transactions that the indexes list. Each other transaction is followed to its marker by
+//! the splits that it reaches, or after them by the plan (`log::transactions::unlisted`).
 
 mod of_cluster;
 mod of_files;

@@ -9,6 +9,11 @@
 //! | `merge` | puts the records of all partitions in order |
 //! | `last` | finds the last chosen records, for `tail -n` |
 //! | `verdict` | finds the faults of each turn |
+//!
+//! `fs` says which records a file has, and `reader` reads them. Without these flags, `cat` and `tail` read the files of `fs`
+//! instead.
+//!
+//! Arrow is a stream like the others. The schemas that count for its columns are found before the first record is written.
 
 pub(crate) mod column_types;
 mod lanes;

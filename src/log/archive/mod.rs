@@ -8,6 +8,17 @@
 //! | `object` | the bytes of an object: ranges, the cache and reading ahead |
 //! | `backup` | a run of a backup as a data directory |
 //! | `described` | the files of a split, which are read without a listing |
+//!
+//! An archive is not a `Source` of its own, because verifying, dumping and salvaging need all of Kafka's files. Instead, this
+//! module lists the members and attaches them at the archive's own path (see `storage::files::attached`). The source for
+//! directories then reads them.
+//!
+//! A directory in a bucket has the read cost `Range`, and its segments count as fetched. So a listing opens no segment, `stat`
+//! measures nothing, and times are found by the time index. An error of the network is always an error of the read, and is never
+//! reported as corruption.
+//!
+//! A run of a backup is attached as a data directory with Kafka's file names. Its configurations and losses are shown as notes (see
+//! `log::notes`). So the reading commands need no code for backups.
 
 mod backup;
 pub(crate) mod described;

@@ -25,6 +25,8 @@
 //! | `saved` | saves runs in the cache, and loads them |
 //! | `latest` | finds the latest record of all keys at once, for tables |
 //! | `run_set` | updates the runs of a partition |
+//!
+//! A second index has the hashes of decoded keys. `view::find::shown_key` uses it.
 
 mod batch;
 mod entry;

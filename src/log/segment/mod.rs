@@ -7,6 +7,7 @@
 //! | [`file_state`] | whether a file is unchanged, has grown, or was replaced |
 //! | [`times`], [`time_hint`] | the times of a segment's records: from the headers of all batches, or a cheap estimate for listings |
 //! | `density` | whether compaction has worked on a segment |
+//! | `indexed_end` | tells by its indexes that a log was cut |
 //! | `resting` | an unused segment in a fourth of the memory |
 //! | [`facts`] | results that stay true because a sealed segment doesn't change |
 //! | [`beside`] | the files of a segment that are compared with each other |

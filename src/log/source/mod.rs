@@ -3,8 +3,8 @@
 //! A [`Source`] must implement four calls: which partitions there are, which segments one of them has, open a segment, and watch for
 //! new records. The others have a default, which is right for a source on this machine whose segments only grow.
 //!
-//! Nothing above asks which kind of source it reads. It asks what a read costs ([`ReadCost`]), whether the source makes its own
-//! segments, or for an optional part.
+//! Code above the sources asks what a read costs ([`ReadCost`]), or for an optional part. Where that is not enough, it tells a live
+//! cluster from files by `makes_segments`.
 //!
 //! | module | content |
 //! |---|---|
@@ -14,6 +14,9 @@
 //! | [`local`] | the source for directories; `live` has the one for a cluster |
 //! | `excerpt` | the segments of a split |
 //! | `released` | the paths that earlier releases had |
+//!
+//! Features that need files, such as `segments/`, `dump/`, `clean` and `recover`, ask for the `Origin` of a partition. A partition
+//! without a directory doesn't have these features.
 
 pub(crate) mod excerpt;
 mod listing;

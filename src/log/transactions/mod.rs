@@ -10,6 +10,12 @@
 //! | `indexed` | the transactions of a log in a bucket by its indexes, for splits |
 //! | `unlisted` | follows the transactions that the indexes don't list to their markers |
 //! | `carried` | transactions that began before the log's first segment |
+//!
+//! The log decides. A transaction index stands in only where the log is corrupt. A live cluster reports the last stable offset, so
+//! only the segments that are read are scanned. A backup has saved the outcomes of its transactions.
+//!
+//! This is also the only place where readers obey a consistent cut: the transactions that `jobs::cut` leaves out are shown as
+//! aborted.
 
 mod carried;
 pub mod events;

@@ -10,6 +10,8 @@
 //! | `comparisons`, `scalars` | decides filters that only compare fields without jaq; reads these fields |
 //! | `hints`, `times` | notices fields that no record has, and times of another form |
 //! | `variables` | `--arg` and `--argjson` |
+//!
+//! Only the fields that a filter reads are parsed. Plain comparisons are decided here, and each doubtful record is left to jaq.
 
 mod builtins;
 mod choice;

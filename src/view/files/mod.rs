@@ -7,6 +7,11 @@
 //! | [`measuring`], `frontier`, `saved` | measures a segment; one step of that; saves and loads the result |
 //! | [`render`] | reads the blocks of a segment: renders them, or visits their records |
 //! | [`ahead`], `early_output` | renders blocks ahead of sequential readers: in other threads, or while measuring |
+//!
+//! A block is a few batches, about 144 KiB together, or one larger batch. Its bounds depend on the source alone, so all formats
+//! share them. A segment is measured only as far as a reader needs it, and complete measurements are saved in the cache.
+//!
+//! The saved measurements of decoded formats name their schemas. So a new schema renews only the segments that use it.
 
 pub mod ahead;
 mod early_output;

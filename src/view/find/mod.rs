@@ -14,6 +14,12 @@
 //! | `period_end` | decides where to stop reading a live cluster for a period |
 //! | [`merged`] | records of several partitions, merged by time |
 //! | [`following`], `follower` | new records for readers that wait |
+//!
+//! A search by time skips the parts of a segment whose batch headers rule the time out.
+//!
+//! For a reader of merged partitions that begins at the start of the log, other threads render the partitions ahead, and nothing is
+//! measured. Positions in the merged file are found again from checkpoints. A partition is checked for changes only when its
+//! records are rendered.
 
 mod by_offset;
 mod counting;

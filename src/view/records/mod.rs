@@ -7,6 +7,15 @@
 //! | [`visible`] | turns a batch into its visible records |
 //! | `gaps` | the verdict on whether a range of offsets is whole |
 //! | `scan` | goes through the batches of a range of offsets, on one core or on all |
+//!
+//! `BatchReader::visit` is the only function of `view` that turns a batch into records for a file. Dumps don't use it, because they
+//! show what a batch stores.
+//!
+//! Measuring and following use the scan. It runs on all cores when a user waits for a whole segment.
+//!
+//! A `BatchReader` collects the schema ids in a batch, and has the missing schemas prepared. That pass would slow down topics
+//! without schemas. So a block is first rendered without it, and again if a record names a schema. While the reader prepares
+//! schemas, it holds no memory permit, and no lock that other formats need. A failure gives `EIO`.
 
 pub mod damage;
 pub(crate) mod gaps;

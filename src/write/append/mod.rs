@@ -24,6 +24,8 @@
 //! | `resume` | finds the end of a log, where appending continues |
 //! | `replay` | rebuilds producer state and leader epochs from batches |
 //! | `cut_bytes` | copies bytes that recovery or truncation cuts from a log |
+//!
+//! `topic_producer` is the only idempotent producer. Appending to a single partition uses it too.
 
 pub(in crate::write) mod active;
 pub mod appender;

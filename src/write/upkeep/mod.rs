@@ -13,6 +13,8 @@
 //! | [`reindex`] | rebuilds indexes, snapshots and leader epochs from logs |
 //! | [`tiered`] | guesses whether a topic has segments in tiered storage |
 //! | [`truncation`] | cuts a log at an offset, as a follower does |
+//!
+//! Pure functions decide about retention and compaction from names, sizes and time indexes. So a dry run is cheap.
 
 pub mod compaction;
 pub mod destination;

@@ -12,6 +12,8 @@
 //! | `layouts` | finds the data directories in an archive |
 //! | `redpanda` | recognises Redpanda's files, which are refused |
 //! | `swaps` | resolves the files that an interrupted compaction left, as Kafka's loader does |
+//!
+//! A compressed segment is unpacked into a file without a name when it is first read, and never for a `stat`.
 
 pub(in crate::log) mod archived;
 pub mod checkpoints;
