@@ -9,7 +9,8 @@ use std::sync::OnceLock;
 use crate::common::events::Log;
 use crate::common::process::Run;
 use crate::common::salvaged::{all_batches, base_of, files, salvage, scratch, with_interval};
-use crate::common::{fixtures, mounted, shown};
+use crate::common::script::sh;
+use crate::common::{fixtures, mounted, sample, shown};
 use topicfs::format::index::{OffsetIndex, TimeIndex};
 use topicfs::format::names::{FileState, FileType, Kind, PartitionDir, SegmentFile};
 use topicfs::format::{checkpoint, snapshot};
@@ -570,5 +571,18 @@ fn data_directories_with_the_same_name_get_numbers() {
     mounted::topicfs().args(["salvage", &source, "-o"]).arg(&out).succeed();
     for partition in ["data/topic0-0", "data-2/topic1-0", "data-3/topic2-0"] {
         assert!(out.join(partition).is_dir(), "{partition}");
+    }
+}
+
+#[test]
+fn a_source_in_the_working_directory_needs_no_path() {
+    let segment = "00000000000000000000.log";
+    for (directory, source) in [("data", "orders-0"), ("data/orders-0", "."), ("data/orders-0", segment)] {
+        let data = sample::data();
+        sh(data.path(), &format!("out=$PWD/out; cd {directory} && topicfs salvage -o \"$out\" {source}"))
+            .succeed();
+        let [original, copy] =
+            ["data", "out"].map(|name| data.path().join(name).join("orders-0").join(segment));
+        assert!(fs::read(original).unwrap() == fs::read(copy).unwrap(), "{source}");
     }
 }

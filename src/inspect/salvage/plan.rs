@@ -189,7 +189,7 @@ fn directories(roots: &[PathBuf], partitions: &[Arc<Partition>], out: &Path) -> 
     let is_single = |root: &Path| partitions.iter().any(|partition| partition.origin.path() == root);
     let directory = |root: &PathBuf| DataDirectory {
         source: Some(root.clone()).filter(|root| !is_single(root)),
-        around: root.parent().filter(|_| is_single(root)).unwrap_or(root).to_owned(),
+        around: if is_single(root) { files::directory_of(root) } else { root }.to_owned(),
         path: if roots.len() == 1 { out.to_owned() } else { out.join(free(root)) },
     };
     roots.iter().map(directory).collect()

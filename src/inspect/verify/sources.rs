@@ -16,7 +16,7 @@ use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;
 use crate::log::source::spec::split_spec;
-use crate::storage::files::real;
+use crate::storage::files::{directory_of, real};
 
 /// The things that the arguments name.
 #[derive(Debug, Default)]
@@ -93,8 +93,7 @@ pub(super) fn data_directory_of(partition: &Partition) -> PathBuf {
     if partition.parent() == Some(source) {
         return source.to_path_buf();
     }
-    let spelled =
-        partition.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let spelled = directory_of(partition);
     let real_parent = real(partition).parent().map(Path::to_owned).unwrap_or_default();
     if real(spelled) == real_parent { spelled.to_owned() } else { real_parent }
 }

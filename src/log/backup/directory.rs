@@ -10,6 +10,7 @@ use std::path::Path;
 use tempfile::TempPath;
 
 use crate::log::backup::names;
+use crate::storage::files::directory_of;
 use crate::storage::files::disk::give_to_owner;
 
 /// The end of each refusal of a store.
@@ -46,7 +47,7 @@ impl Directory<'_> {
         file.sync_data()?;
         // A mounted bucket uploads a file when it is closed.
         drop(file);
-        self.create_all(parent(path))?;
+        self.create_all(directory_of(path))?;
         match self.writers {
             Writers::Many => draft.persist_noclobber(path).map_err(|failed| {
                 explain(failed.error, "has neither hard links nor a rename that refuses a taken name")
@@ -54,7 +55,7 @@ impl Directory<'_> {
             Writers::Single if fs::metadata(&draft)?.len() == bytes => draft.persist(path)?,
             Writers::Single => return Err(io::Error::other("the file system has not stored the whole file")),
         }
-        self.sync(parent(path))
+        self.sync(directory_of(path))
     }
 
     /// Creates a directory and those above it, each durably.
@@ -63,7 +64,7 @@ impl Directory<'_> {
             return Ok(());
         }
         if path.parent().is_some_and(|above| !above.as_os_str().is_empty()) {
-            self.create_all(parent(path))?;
+            self.create_all(directory_of(path))?;
         }
         match DirBuilder::new().recursive(true).mode(0o700).create(path) {
             // The caller would take this kind for a file that is published already.
@@ -75,7 +76,7 @@ impl Directory<'_> {
         if !self.root.starts_with(path) {
             give_to_owner(path);
         }
-        self.sync(parent(path))
+        self.sync(directory_of(path))
     }
 
     fn sync(self, directory: &Path) -> io::Result<()> {
@@ -97,8 +98,4 @@ fn explain(error: io::Error, lack: &str) -> io::Error {
         return error;
     }
     io::Error::other(format!("the file system {lack} ({error}). {SINGLE_WRITER_ADVICE}"))
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -23,6 +23,9 @@
 //! | [`durable`] | new files of a directory that is ours |
 //! | `text` | finds lines in small text files |
 //! | [`sys`] | the system calls that `std` lacks |
+//!
+//! Code that reads a source must use `stat`, `read_dir` and `open` of this module, and never `std::fs`. Otherwise it would not find
+//! the members of archives.
 
 pub mod access;
 pub(crate) mod attached;
@@ -106,6 +109,11 @@ pub(crate) fn canonical(path: &Path) -> std::io::Result<PathBuf> {
 /// Whether another process holds the lock of a data directory, as a running broker does.
 pub(crate) fn is_locked(data_directory: &Path) -> bool {
     File::open(data_directory.join(names::LOCK)).is_ok_and(|file| sys::lock_on(&file).is_some())
+}
+
+/// Returns the directory that holds a path. For a bare name that is `.`, since no system call takes an empty path.
+pub(crate) fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Returns the last part of a path; an empty name if there is none, or it isn't UTF-8.

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::format::names::{self, FileType, SegmentFile};
 use crate::storage::files::access::Access;
-use crate::storage::files::read_dir;
+use crate::storage::files::{directory_of, read_dir};
 
 /// Returns the access for a new file; `None` if it has no neighbours.
 ///
@@ -39,7 +39,7 @@ pub(crate) fn newest_log(directory: &Path) -> Option<PathBuf> {
 }
 
 fn models(path: &Path) -> io::Result<Vec<PathBuf>> {
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let directory = directory_of(path);
     let new = path.file_name().and_then(|name| SegmentFile::parse(name.to_str()?));
     let files = segment_files(directory)?;
     let own_log = new.map(|new| directory.join(SegmentFile::live(new.base, FileType::Log).to_string()));
