@@ -30,6 +30,7 @@ mod manual;
 mod metadata;
 mod mount;
 mod questions;
+mod released_paths;
 mod repair;
 mod schemas;
 mod search;

@@ -27,6 +27,7 @@ pub mod format {
 
 pub mod partition_view {
     pub use crate::view::error::ViewError;
+    pub use crate::view::formats::record_json::RecordPlace;
     pub use crate::view::records::partition_view::*;
     pub use crate::view::scope::{CHEAP_BYTES, Scope};
 }

@@ -22,6 +22,9 @@ use crate::format::record::Record;
 use crate::units::{Offset, Position, Timestamp};
 use crate::view::formats::format::Format;
 
+#[doc(hidden)]
+pub use OpenBlock as Building;
+
 /// The largest total weight of the batches in a block.
 ///
 /// A batch weighs as much as the keys and values of its records, plus [`RECORD_WEIGHT`] for each record, plus

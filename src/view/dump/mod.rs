@@ -15,6 +15,9 @@
 //! | [`index`], [`time_index`] | `.index` and `.timeindex`, compared with their log |
 //! | [`small`] | `.txnindex` and `.snapshot` |
 //! | [`text_files`] | checkpoints, `partition.metadata`, `quorum-state`, `meta.properties` |
+//!
+//! A dump shows what an entry says, right or not, as Kafka's tool does. So it reads with `log::batches::entries` and
+//! `format::unchecked`, and not with the scanner.
 
 pub mod control;
 mod decoded;
@@ -31,6 +34,8 @@ pub mod time_index;
 
 #[doc(hidden)]
 pub use crate::decode::{jackson as json, java};
+#[doc(hidden)]
+pub use output::DumpOutput as Dumped;
 pub use output::{DumpOutput, MARK, push_dumping};
 
 use std::io;

@@ -21,6 +21,9 @@ use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Isolation;
 
+#[doc(hidden)]
+pub use FollowResult as Found;
+
 /// The state of one reader.
 #[derive(Debug)]
 pub struct Following {

@@ -19,6 +19,9 @@ use crate::view::formats::renderer::Renderer;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
+#[doc(hidden)]
+pub use SearchedKey as Wanted;
+
 /// How often a look-up starts again if segments or index files are deleted meanwhile.
 const ATTEMPTS: u32 = 4;
 

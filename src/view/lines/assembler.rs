@@ -28,6 +28,9 @@ use crate::view::lines::LineFormat;
 use crate::view::lines::ends::{Ends, Place};
 use crate::view::lines::error::LineError;
 
+#[doc(hidden)]
+pub use PendingWrite as Pending;
+
 /// The largest buffer, in bytes, that is kept for later lines after a line is complete.
 const MAX_IDLE_BYTES: usize = 64 * 1024;
 
