@@ -15,10 +15,15 @@
 //!
 //! Missing records are an [`Error`], unless the program asks for [`Selection::skip_gaps`].
 //!
-//! The modules are the internal layers. Each imports only from those to its right, which `tests/tidy.rs` checks:
+//! The modules are the internal layers. Each imports only from those after it, which `tests/tidy.rs` checks:
 //!
 //! ```text
-//! main -> cli -> reader -> config, mount -> fuse -> fs -> view -> decode -> log -> client -> net -> format -> units
+//! commands   cli > jobs > reader > config
+//! mount      mount > fuse > fs
+//! records    view > decode
+//! Kafka      inspect > write > catalog > live > log
+//! access     storage > client > net
+//! basics     format > threads > units
 //! ```
 
 mod catalog;

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::cli::cookbook::document;
+
 /// The layers from top to bottom. Each may only import from the ones after it.
 const LAYERS: [&str; 20] = [
     "cli", "jobs", "reader", "config", "mount", "fuse", "fs", "view", "decode", "inspect", "write",
@@ -83,11 +85,63 @@ fn a_module_imports_only_from_modules_to_its_right() {
         for (number, line) in text.lines().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
             for (other, layer) in LAYERS.iter().enumerate() {
-                let named = code.contains(&format!("crate::{layer}::"));
+                let named = ["::", ";"].iter().any(|end| code.contains(&format!("crate::{layer}{end}")));
                 let beside = SAME_LEVEL.contains(&(LAYERS[own], layer));
                 if named && (other < own || beside) {
                     wrong.push(format!("{}:{}: {} imports {layer}", path.display(), number + 1, LAYERS[own]));
                 }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_documents_and_the_folders_have_the_same_layers() {
+    for name in ["src/lib.rs", "ARCHITECTURE.md"] {
+        let text = document(name).replace("//! ", "");
+        let (_, rest) = text.split_once("```text\ncommands ").expect("the block of layers");
+        let (block, _) = rest.split_once("```").expect("its end");
+        let block = format!("commands {block}");
+        let words = block.lines().flat_map(|row| row.split_whitespace().skip(1));
+        assert_eq!(words.filter(|word| *word != ">").collect::<Vec<_>>(), LAYERS, "{name}");
+    }
+    for (path, _) in sources() {
+        let is_root = path == Path::new("lib.rs") || path == Path::new("main.rs");
+        assert!(is_root || layer_of(&path).is_some(), "{} is in no layer", path.display());
+    }
+}
+
+/// Returns the paths that the files `released.rs` keep, such as `crate::log::append`.
+fn released_paths() -> Vec<String> {
+    let mut paths = Vec::new();
+    for (path, text) in sources().iter().filter(|(path, _)| path.ends_with("released.rs")) {
+        let module = path.parent().expect("a folder").to_string_lossy().replace('/', "::");
+        let exports = text.split("\npub use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0));
+        let modules = text.split("\npub mod ").skip(1).filter_map(|rest| Some(rest.split_once(' ')?.0));
+        for item in exports.chain(modules).flat_map(expand) {
+            let name = item.rsplit([':', ' ']).next().expect("a name");
+            paths.push(format!("crate::{module}::{name}"));
+        }
+    }
+    paths
+}
+
+#[test]
+fn the_library_uses_no_path_that_is_kept_for_released_programs() {
+    let released = released_paths();
+    assert!(released.iter().any(|path| path == "crate::log::source::cluster"), "{released:?}");
+    let mut wrong = Vec::new();
+    for (path, text) in sources() {
+        let trees = text.split("use ").filter(|rest| rest.starts_with("crate::"));
+        let imported = trees.filter_map(|rest| rest.split_once(';')).flat_map(|(tree, _)| expand(tree));
+        let words = text.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
+        for used in imported.chain(words.filter(|word| word.starts_with("crate::")).map(str::to_owned)) {
+            let is_below = |old: &String| {
+                used.strip_prefix(old).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', ' ']))
+            };
+            if released.iter().any(is_below) {
+                wrong.push(format!("{} uses {used}", path.display()));
             }
         }
     }
