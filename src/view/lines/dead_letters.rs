@@ -25,8 +25,7 @@ pub(super) fn check(record: &LineRecord<'_>, topic: &str, warnings: &Warnings) {
     }
     if record.value.as_deref().is_none_or(<[u8]>::is_empty) {
         warnings.add(Part::Value, Concern::OnlyHeaders, || {
-            "a dead letter has only headers, and no value to replay. It is appended all the same, and as a tombstone it deletes its key \
-             from a compacted topic"
+            "a dead letter has only headers, and no value to replay. As a tombstone it deletes its key from a compacted topic"
                 .to_owned()
         });
     }
