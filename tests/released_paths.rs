@@ -2,7 +2,7 @@
 //!
 //! `.ci/list-released-paths` writes this file. If an import fails, add a hidden re-export to the library.
 
-#![expect(unused_imports, deprecated, reason = "the imports are the test")]
+#![allow(unused_imports, deprecated, reason = "the imports are the test")]
 
 use topicfs::Cause::{
     AbsentPartition as _, CutArchive as _, Damage as _, Deleted as _, Lost as _, OtherReplica as _,

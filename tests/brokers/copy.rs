@@ -175,7 +175,7 @@ fn the_documents_restore_topics_from_a_bucket() {
     };
     // The marker of the last transaction in partition 1 was not uploaded.
     let said =
-        run(&format!("{} 2>&1 || echo status $?", scripts(&document("docs/forensics.md"))[0].trim_end()));
+        run(&format!("{} 2>&1 || echo status $?", scripts(&document("docs/archives.md"))[0].trim_end()));
     assert!(
         said.contains("311..320 lie behind an open transaction") && said.ends_with("status 1\n"),
         "{said}"

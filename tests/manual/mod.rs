@@ -4,3 +4,5 @@ mod commands;
 mod help;
 mod help_examples;
 mod help_outcomes;
+mod pages;
+mod searching;
