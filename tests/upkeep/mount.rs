@@ -175,7 +175,8 @@ fn the_newest_record_keeps_the_active_segment() {
     let record = |at: u128, n: usize| format!(r#"{{"value":"{}","timestamp":{at}}}"#, line(n));
     let old = now - 2 * 86_400_000;
     let young = (0..100).map(|n| record(old, n)).chain([record(now, 100)]);
-    append(&mount.path("a-young/0/append.jsonl"), young);
+    // In one write. Between two writes, retention would rightly delete the old records.
+    append(&mount.path("a-young/0/append.jsonl"), std::iter::once(Vec::from_iter(young).join("\n")));
     append(&mount.path("a-old/0/append.jsonl"), (0..100).map(|n| record(old, n)));
     let count = |topic: &str| {
         fs::read_to_string(mount.path(topic).join("0/log")).map_or(usize::MAX, |log| log.lines().count())
