@@ -17,7 +17,8 @@ pub struct Section {
 pub fn sections(page: &str) -> Vec<Section> {
     let mut sections: Vec<Section> = Vec::new();
     let mut is_code = false;
-    for line in page.split_inclusive('\n') {
+    // A generated page has a comment before its title.
+    for line in page.split_inclusive('\n').skip_while(|line| !line.starts_with('#')) {
         is_code ^= line.trim_start().starts_with("```");
         if !is_code && line.starts_with('#') {
             let heading = line.trim_start_matches('#').trim().to_owned();

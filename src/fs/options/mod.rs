@@ -31,7 +31,7 @@ use crate::storage::files::page_cache;
 use crate::storage::files::unpacked::Room;
 use crate::units::Timestamp;
 use crate::view::formats::format::Formats;
-pub use crate::view::snapshot::Isolation;
+pub use crate::view::scope::Isolation;
 use crate::write::upkeep::compaction;
 pub use choices::{
     ByTime, Cache, CleanupPolicy, CompressionType, From, Listing, OnDamage, Partitioner, Passthrough,
