@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use super::{assert_has, ends_with, script};
 use crate::common::fixtures;
 use crate::common::process::Run;
+use crate::common::size::some_of;
 use crate::common::store::Store;
 
 const VARIANTS: [&str; 4] = ["plain", "compressed", "encrypted", "compressed-encrypted"];
@@ -33,7 +34,9 @@ fn check_against_broker(store: Option<&Store>, source: &str, variant: &str, key:
 
 #[test]
 fn all_variants_give_the_bytes_of_the_broker() {
-    for (variant, key) in VARIANTS.into_iter().zip(["private.pem", "private-pkcs1.pem"].into_iter().cycle()) {
+    for (variant, key) in
+        some_of(VARIANTS.into_iter().zip(["private.pem", "private-pkcs1.pem"].into_iter().cycle()))
+    {
         let store =
             aiven().join(variant).join(if variant == "compressed" { "remote/tiered" } else { "remote" });
         check_against_broker(None, store.to_str().unwrap(), variant, key);

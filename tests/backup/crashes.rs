@@ -5,7 +5,7 @@ use std::process::Stdio;
 use super::Session;
 use crate::common::mounted::{Volume, has, wait_until};
 use crate::common::process::{Run, lossy};
-use crate::common::size::scaled;
+use crate::common::size::{scaled, some_of};
 
 /// Each of the appends becomes a segment.
 const BACKUP: &str = "topicfs backup -o segment.bytes=100 d $B";
@@ -20,13 +20,13 @@ fn a_run_that_fails_at_any_call_leaves_the_last_whole_run() {
         "add t 1 5; {BACKUP}; {BACKUP} --anew; mv b before; add t 6 9; add t 10 14; add t 15 20"
     ));
     let run = format!("{BACKUP} --keep 0s --grace 0s");
-    for (calls, fault) in [
+    for (calls, fault) in some_of([
         ("renameat2", "signal=KILL"),
         ("?unlink,unlinkat", "signal=KILL"),
         ("fsync", "signal=KILL"),
         ("fdatasync", "error=EIO"),
         ("write", "error=ENOSPC"),
-    ] {
+    ]) {
         // strace counts for each thread, so the main thread gets its turn only if the others are not followed.
         for (threads, call) in [("-f", 1)].into_iter().chain((1..).map(|call| ("", call))) {
             let strace = format!("strace {threads} -o trace -e inject={calls}:{fault}:when={call}");

@@ -5,6 +5,7 @@ use crate::common::fixtures;
 use crate::common::model::Numbers;
 use crate::common::process::Run;
 use crate::common::shown::ShownRecord;
+use crate::common::size::some_of;
 
 /// Has the backup `b` and the directory `copy` in the first version of their formats. `$S` has the cases that they were made of.
 pub(super) fn first_version() -> Session {
@@ -58,7 +59,7 @@ fn verify_names_each_missing_or_changed_file_and_no_reader_is_silently_short() {
     session.run("for n in 1 2 3; do add t ${n}0 ${n}9; topicfs backup d whole; done");
     let whole = session.run("seq 10 39");
     let mut numbers = Numbers::new(1);
-    for file in session.run("cd whole; find * -type f | sort").lines() {
+    for file in some_of(session.run("cd whole; find * -type f | sort").lines()) {
         let bytes = std::fs::read(session.path("whole").join(file)).unwrap();
         let mut flipped = bytes.clone();
         flipped[numbers.below(bytes.len())] ^= 1 << numbers.below(8);

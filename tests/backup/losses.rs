@@ -4,6 +4,7 @@ use super::Session;
 use super::format::first_version;
 use super::runs::listed;
 use crate::common::mounted::has;
+use crate::common::size::some_of;
 
 const THREE_RUNS: &str = "add u 1 1; for n in 1 2 3; do add t ${n}0 ${n}9; topicfs backup d b; done";
 
@@ -13,7 +14,7 @@ fn any_one_file_costs_at_most_its_records_and_the_next_run_is_whole() {
     session.run(&format!(
         "{THREE_RUNS}; mv b three; cp -r three one; topicfs backup d one --keep 0s --grace 0s"
     ));
-    for path in session.run("find three one -type f | sort").lines() {
+    for path in some_of(session.run("find three one -type f | sort").lines()) {
         let (backup, file) = path.split_once('/').unwrap();
         session.run(&format!("rm -rf b; cp -r {backup} b; rm b/{file}"));
         if !file.ends_with(".log") {

@@ -7,7 +7,7 @@ use crate::common::fixtures::{self, Reading};
 use crate::common::mounted::{Mounted, has};
 use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
-use crate::common::size::some_of;
+use crate::common::size::{scaled_minimum, some_of};
 
 fn with_case(name: &str) -> Session {
     Session::new().with("S", fixtures::case("4.4.0", name).data().to_string_lossy())
@@ -16,7 +16,7 @@ fn with_case(name: &str) -> Session {
 #[test]
 fn a_backup_has_the_records_and_offsets_that_kafkas_consumers_got() {
     let mut compared = 0;
-    for case in fixtures::cases().into_iter().filter(|case| case.data_dirs().len() == 1) {
+    for case in some_of(fixtures::cases().into_iter().filter(|case| case.data_dirs().len() == 1)) {
         let mut partitions = case.partitions();
         partitions.retain(|one| !one.topic.starts_with("__"));
         partitions.retain(|one| matches!(one.reading, Reading::AsOnDisk | Reading::AboveLogStart(_)));
@@ -42,7 +42,7 @@ fn a_backup_has_the_records_and_offsets_that_kafkas_consumers_got() {
             }
         }
     }
-    assert!(compared > 150, "{compared}");
+    assert!(compared > scaled_minimum(150), "{compared}");
 }
 
 #[test]

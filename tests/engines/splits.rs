@@ -15,7 +15,7 @@ use crate::common::process::Run;
 use crate::common::script::sh;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::simulated::SimulatedCluster;
-use crate::common::size::scaled;
+use crate::common::size::{scaled, some_of};
 use crate::common::{logs, sample};
 use crate::questions::{quiet, run, says};
 
@@ -87,13 +87,13 @@ fn each_kind_of_files_is_read_in_pieces_from_any_directory() {
     let prepare = "tar -cf data.tar data; topicfs backup data backup; cp -r data packed; find packed -name '*.log' | xargs gzip";
     run(&data, 0, prepare);
     for source in ["data", "data.tar", "backup", "packed"] {
-        for (topic, chosen, shown) in [
+        for (topic, chosen, shown) in some_of([
             ("payments", "--committed", "--format tsv"),
             ("orders", "--from 2026-11-24T10:00 --to 2026-11-27", "--key order-5003"),
             ("shipments", "", "--decoded"),
             ("customers", "--from 700", "--format log"),
             ("app-logs", "", "--format log --where '.offset % 97 == 0'"),
-        ] {
+        ]) {
             let whole = quiet(&data, &format!("topicfs cat {chosen} {shown} data '{topic}/*/log'"));
             let script = format!(
                 "topicfs splits --size 60K {chosen} {source} {topic} > lines

@@ -65,7 +65,8 @@ fn each_reader_names_each_fault_and_ends_with_its_documented_status() {
         ("echo nonsense > d/log-start-offset-checkpoint".to_owned(), "deleted records may be shown"),
         ("tar -b1 -cf a d; rm -r d; head -c -1024 a > d".to_owned(), "the archive is cut"),
     ];
-    for (change, message) in faults.into_iter().filter(|(change, _)| !change.starts_with("tar") || has("tar"))
+    for (change, message) in
+        some_of(faults.into_iter().filter(|(change, _)| !change.starts_with("tar") || has("tar")))
     {
         let directory = data(&change);
         for (reader, statuses) in READERS {

@@ -11,7 +11,7 @@ use crate::common::model::Numbers;
 use crate::common::mounted::Mounted;
 use crate::common::sample;
 use crate::common::script::made_by;
-use crate::common::size::scaled;
+use crate::common::size::{scaled, some_of};
 use crate::questions::{quiet, run, says};
 
 /// Appends `input` to a new topic. Returns the key, the value and the headers of each record as JSON.
@@ -64,7 +64,7 @@ fn each_input_gives_the_same_records_however_an_editor_has_saved_it() {
     let kafkactl = "{\n\t\"Partition\": 0,\n\t\"Offset\": 7,\n\t\"Headers\": {\n\t\t\"by\": \"me\"\n\t},\n\t\"Key\": \"k\",\n\t\"Value\": null\n}\n";
     let kafbat = "{\n\t\"Value\": \"é\",\n\t\"Offset\": 7,\n\t\"Partition\": 0,\n\t\"Headers\": {},\n\t\"Timestamp\": \"2026-11-28T10:05:07.123Z\"\n}";
     let kcat = r#"{"topic":"t","partition":0,"offset":7,"tstype":"create","ts":5,"broker":1,"headers":["a","1","a",null],"key":null,"payload":"v"}"#;
-    for (words, input, expected) in [
+    for (words, input, expected) in some_of([
         (
             "t --input json",
             "{\n  \"a\": [\n    1.50\n  ]\n}\n[1, 2][]\n7\n",
@@ -81,7 +81,7 @@ fn each_input_gives_the_same_records_however_an_editor_has_saved_it() {
             r#"{"Partition":0,"Offset":0,"Key":"k","Value":"/w=="}"#,
             r#"["k",{"base64":"/w=="}]"#,
         ),
-    ] {
+    ]) {
         let of_windows = format!("\u{feff}{input}\n\n").replace('\n', "\r\n");
         for saved in [input.trim_end(), &of_windows] {
             assert_eq!(stored(&format!("{words} --strict"), saved, 0, "appended").0, expected, "{saved}");

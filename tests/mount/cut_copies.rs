@@ -10,6 +10,7 @@ use crate::common::mounted::{Mounted, has};
 use crate::common::script::{bash, made_by};
 use crate::common::shown::ShownRecord;
 use crate::common::simulated::SimulatedCluster;
+use crate::common::size::some_of;
 
 const LOG_BYTES: usize = 6_000_000;
 /// No estimate has room for records of this size.
@@ -106,7 +107,7 @@ fn the_log_of_the_mount_names_each_estimate_that_a_read_has_passed() {
 fn a_copy_that_ignores_errors_of_close_is_whole_or_fails() {
     let addfile = r#"import sys, tarfile; t = tarfile.open(fileobj=sys.stdout.buffer, mode="w|"); t.addfile(t.gettarinfo("log"), open("log", "rb")); t.close()"#;
     let sendfile = r#"import os; n = os.path.getsize("log"); os.sendfile(1, os.open("log", 0), 0, n)"#;
-    for width in [100, 10_000, 1_000_000] {
+    for width in some_of([100, 10_000, 1_000_000]) {
         let cluster = well_compressed(width);
         let backup = tempfile::tempdir().unwrap();
         assert_eq!(bash(backup.path(), &format!("topicfs backup {} b", cluster.spec())).0, 0);

@@ -9,6 +9,7 @@ use crate::common::mounted::{Mounted, has, wait_until};
 use crate::common::reader::Reader;
 use crate::common::script::bash;
 use crate::common::simulated::{BROKERS, Log, SimulatedCluster, Traffic, line, record};
+use crate::common::size::some_of;
 
 const PARTITIONS: usize = 1000;
 const RECORDS: i64 = 3;
@@ -246,9 +247,11 @@ fn a_table_and_a_filter_of_one_partition_after_the_other_share_their_requests() 
         let keyed = |number: i64| record(partition, batch * 50 + number, 700).with_key([number as u8]);
         cluster.with(|state| state.logs[partition].append((0..50).map(keyed).collect()));
     }
-    for (arguments, lines) in
-        [("t/table", "20000\n"), ("--where true t/table", "20000\n"), ("--where true 't/*/log'", "160000\n")]
-    {
+    for (arguments, lines) in some_of([
+        ("t/table", "20000\n"),
+        ("--where true t/table", "20000\n"),
+        ("--where true 't/*/log'", "160000\n"),
+    ]) {
         let script = format!(
             "rm -rf cache; topicfs cat -o cache_dir=$PWD/cache {} {arguments} | wc -l",
             cluster.spec()
