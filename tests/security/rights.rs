@@ -351,12 +351,9 @@ fn the_mount_command_says_who_can_read() {
     );
 }
 
-const STATS: u32 = 500;
-/// An upper estimate of the system calls that check the permissions of all directories above a partition.
-const CALLS_PER_RENEWAL: f64 = 20.0;
-
 /// The number of system calls that the mount's process makes for each `stat` of a log, counted with strace.
 fn calls_for_each_stat(options: &str) -> Option<f64> {
+    const STATS: u32 = 500;
     let namespace = Namespace::new()?;
     let script = format!(
         r#"strace -f -c -o "$W/logs/calls" topicfs mount --foreground --log-file "$W/logs/$$" -o "cache_dir=$W/logs/cache{options}" "$W/data" "$W/mnt" 2> /dev/null & mounted
@@ -377,10 +374,8 @@ fn permissions_are_cached_between_requests() {
         return;
     }
     let Some(alone) = calls_for_each_stat("") else { return };
-    let began = std::time::Instant::now();
     let Some(shared) = calls_for_each_stat(",allow_other") else { return };
     // For each request, the permissions of the partition's directory and of its newest segment are checked.
-    // Those of the directories above are checked once a second, so their share grows on a slow machine.
-    let renewals = began.elapsed().as_secs_f64() * CALLS_PER_RENEWAL / f64::from(STATS);
-    assert!(shared < alone + 6.0 + renewals, "{shared} calls with allow_other, {alone} without");
+    // Those of the directories above are checked once a second, which may be often on a slow machine.
+    assert!(shared < alone + 6.0, "{shared} calls with allow_other, {alone} without");
 }
