@@ -80,10 +80,7 @@ pub fn write(path: PathBuf, bytes: &[u8]) -> Result<(), LogError> {
 /// If the directory exists or can't be created, or if its parent can't be synced.
 pub fn create_directory(path: &Path) -> Result<(), LogError> {
     std::fs::create_dir(path).map_err(|error| failed(path, "create", error))?;
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => sync_directory(parent),
-        _ => sync_directory(Path::new(".")),
-    }
+    sync_directory(super::directory_of(path))
 }
 
 /// Makes created, renamed and removed entries of a directory durable.

@@ -270,8 +270,7 @@ fn open_segment(path: PathBuf, options: SourceOptions) -> Result<Root, LogError>
     if looks_like_text(&head) {
         return Err(not_a_source(&path, "this is a text file, no Kafka segment"));
     }
-    let directory = path.parent().unwrap_or(Path::new(".")).to_owned();
-    let directory = if directory.as_os_str().is_empty() { PathBuf::from(".") } else { directory };
+    let directory = files::directory_of(&path).to_owned();
     Ok(single(Origin::File(path), &directory))
 }
 
