@@ -44,6 +44,10 @@ mod net;
 mod reader;
 #[cfg(test)]
 #[expect(dead_code, reason = "the integration tests use more of it")]
+#[path = "../tests/common/size.rs"]
+mod size;
+#[cfg(test)]
+#[expect(dead_code, reason = "the integration tests use more of it")]
 #[path = "../tests/common/skipping.rs"]
 mod skipping;
 mod storage;

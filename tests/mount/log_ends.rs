@@ -171,7 +171,9 @@ fn no_other_reader_gets_a_shortened_log() {
             "{reader}"
         );
     }
-    let (code, output, _) = bash(directory.path(), &format!("cat /proc/{}/fd/3", follower.id()));
+    // The descriptor's number depends on those that the tests have inherited.
+    let descriptor = quiet(&directory, &format!("find /proc/{}/fd -lname '*/t/0/log*'", follower.id()));
+    let (code, output, _) = bash(directory.path(), &format!("cat {descriptor}"));
     assert_eq!((code, &*output), (1, ""));
     assert!(busy.iter().all(|tail| tail.stderr().is_empty()
         && tail.text().split_inclusive('\n').all(|line| "3000\n".starts_with(line))));

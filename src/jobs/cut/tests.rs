@@ -13,6 +13,7 @@ use super::trail::{Earlier, Positions, Trail};
 use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::backup::topics::{Commit, Commits, change_commits};
 use crate::log::transactions::events::TxnEventKind;
+use crate::size::scaled;
 use crate::units::{Offset, Timestamp, TopicPartition};
 
 type Ends = BTreeMap<TopicPartition, Offset>;
@@ -257,13 +258,9 @@ impl Case {
     }
 }
 
-fn percent() -> u64 {
-    std::env::var("TOPICFS_TEST_PERCENT").map_or(10, |text| text.parse().unwrap()).max(10)
-}
-
 /// Asserts the law, and that doubt is not the usual answer. It is the only right one for some producers that work like a clock.
 fn check(new: impl Fn(u64) -> Model, take: fn(&mut Model) -> Case) {
-    let seeds = 3 * percent();
+    let seeds = scaled(300_u64).max(30);
     let mut mended = 0;
     let mut doubtful = 0;
     for seed in 0..seeds {
@@ -300,7 +297,8 @@ fn a_cut_of_disks_is_never_wrong_within_the_limit_of_the_clocks() {
 #[test]
 fn a_cut_of_disks_is_never_wrong_after_purges_and_compaction() {
     let mut checked = 0;
-    for seed in 0..10 * percent() {
+    // Few seeds give a cut after a purge, so a tenth of them would check none.
+    for seed in 0..1000 {
         let mut model = Model::new(seed, &[5, 3000], &[0, 1000]);
         model.pass([0, 10, 200][seed as usize % 3]);
         let mut case = model.lose_disks();
