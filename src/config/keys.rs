@@ -562,17 +562,19 @@ const GROUPS: &[(&str, &[&str])] = &[
 /// Returns the help text of all options, by group. Each line has the name, the values with the default first,
 /// and the effect.
 pub fn help() -> String {
+    let groups = GROUPS.iter().map(|(title, names)| format!("{title}:\n{}", help_of(names)));
+    Vec::from_iter(groups).join("\n")
+}
+
+/// Returns the lines of [`help`] for the options with these names.
+pub(crate) fn help_of(names: &[&str]) -> String {
     let config = Config::default();
     let choices = TopicOptions::default().choices();
     let mut text = String::new();
-    for (title, names) in GROUPS {
-        let gap = if text.is_empty() { "" } else { "\n" };
-        let _ = writeln!(text, "{gap}{title}:");
-        for key in names.iter().filter_map(|name| AnyKey::find(name)) {
-            match key {
-                AnyKey::Topic(key) => key.help(&choices, &mut text),
-                AnyKey::Mount(key) => key.help(&config, &mut text),
-            }
+    for key in names.iter().filter_map(|name| AnyKey::find(name)) {
+        match key {
+            AnyKey::Topic(key) => key.help(&choices, &mut text),
+            AnyKey::Mount(key) => key.help(&config, &mut text),
         }
     }
     text

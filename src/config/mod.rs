@@ -39,6 +39,7 @@ use crate::fs::options::topic_options::{TopicChoices, TopicRule};
 use crate::fs::options::{Access, Options};
 
 pub use keys::help;
+pub(crate) use keys::help_of;
 pub(crate) use keys::option_words;
 pub(crate) use kind::local_timezone;
 pub(crate) use named::source_names;

@@ -1,7 +1,5 @@
 //! The sections that the help of several commands has: the forms of a source, and the options for `-o`.
 
-use std::sync::LazyLock;
-
 use crate::config;
 
 /// The help of a SOURCE that can have any form.
@@ -67,9 +65,6 @@ pub(super) const OPENING: &[&str] =
 pub(super) const PRINTING: &[&str] =
     &["timezone", "key", "value", "schema_registry", "on_damage", "cache", "ssh", "s3.endpoint", "as_of"];
 
-/// Each run of topicfs builds the help of all commands, so the table is formatted only once.
-static ALL_OPTIONS: LazyLock<String> = LazyLock::new(config::help);
-
 /// Returns the text below a command's flags: its sources, the help of `options`, and then `text`.
 pub(super) fn below_flags(sources: Sources, options: &[&str], text: &str) -> String {
     let sources = sources.section();
@@ -81,24 +76,8 @@ pub(super) fn below_flags(sources: Sources, options: &[&str], text: &str) -> Str
 
 /// Returns the help of `options`, followed by `text`.
 pub(super) fn with_options(options: &[&str], text: &str) -> String {
-    let rows: Vec<_> = options.iter().filter_map(|name| row_of(name)).collect();
-    format!(
-        "Common options for -o (the default is the first value, or in brackets):{}\n\n{text}",
-        rows.concat()
-    )
-}
-
-/// Returns the lines of one option in the table of all options, each preceded by a newline.
-fn row_of(name: &str) -> Option<&'static str> {
-    let table = ALL_OPTIONS.as_str();
-    let (start, _) = table.match_indices("\n  ").find(|(start, indent)| {
-        let rest = table[start + indent.len()..].strip_prefix(name);
-        rest.is_some_and(|rest| rest.starts_with([' ', '=', '\n']))
-    })?;
-    let row = &table[start..];
-    // After a long name, the description has a line of its own, with a deeper indent.
-    let (end, _) = row.match_indices('\n').skip(1).find(|(end, _)| !row[*end..].starts_with("\n   "))?;
-    Some(&row[..end])
+    let rows = config::help_of(options);
+    format!("Common options for -o (the default is the first value, or in brackets):\n{rows}\n{text}")
 }
 
 /// Returns the help of all options.
@@ -113,6 +92,6 @@ For /etc/fstab:
 
 SIZE is 64MiB, 2G or a number of bytes. TIME is 10s or 500ms. F:F.. is a list such as txt:jsonl. \
 ZONE is Europe/Berlin or local. Write a comma in a value as `\\,`.",
-        *ALL_OPTIONS
+        config::help()
     )
 }
