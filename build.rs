@@ -1,4 +1,5 @@
-//! Sets `TOPICFS_BUILD` to the commit and the features of this build, for `topicfs --version`.
+//! Sets `TOPICFS_BUILD` to the commit and the features of this build, for `topicfs --version`. Chooses how a debug
+//! build is linked.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,6 +14,19 @@ fn main() {
     let features = if features.is_empty() { "none" } else { &features };
     let commit = commit.as_deref().unwrap_or("unknown");
     println!("cargo::rustc-env=TOPICFS_BUILD=commit {commit}, features: {features}");
+    if !is_release {
+        link_at_fixed_address();
+    }
+}
+
+/// The tests start the unoptimised program thousands of times. At a fixed address, each start skips 300,000 relocations.
+/// Releases keep their random address, which is safer.
+fn link_at_fixed_address() {
+    // A static program gets other start-up files, which don't go with this flag.
+    let is_static = env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|names| names.contains("crt-static"));
+    if !is_static && env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|name| name == "gnu") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 /// The commit that `cargo package` stored in the crate.

@@ -483,6 +483,8 @@ fn unpack(archive: &Path, to: &Path) -> io::Result<()> {
 
 /// Writes `source` to a new file and leaves holes for zeros, since preallocated indexes have 10 MiB of them.
 fn write_file(source: &mut impl Read, target: &Path, modified: SystemTime) -> io::Result<()> {
+    // Comparing slices is fast in an unoptimised build too, unlike a loop over bytes.
+    static ZEROS: [u8; PIECE_BYTES] = [0; PIECE_BYTES];
     let mut file = File::create_new(target)?;
     let mut piece = Vec::with_capacity(PIECE_BYTES);
     let mut written = 0;
@@ -492,7 +494,7 @@ fn write_file(source: &mut impl Read, target: &Path, modified: SystemTime) -> io
         if count == 0 {
             break;
         }
-        if piece.iter().all(|byte| *byte == 0) {
+        if piece == ZEROS[..count] {
             file.seek(SeekFrom::Current(count as i64))?;
         } else {
             file.write_all(&piece)?;

@@ -11,6 +11,7 @@ use crate::common::mounted::{self, Mounted, has, is_root, wait_until};
 use crate::common::process::{Run, lossy};
 use crate::common::script::{Scripts, sh};
 use crate::common::simulated::SimulatedCluster;
+use crate::common::size::some_of;
 use crate::common::users::{open_directory, topicfs_as, users};
 
 /// Prints the files that have a record of [`sources`].
@@ -171,12 +172,12 @@ fn a_mount_fetches_partitions_together_again_after_the_cache_has_lost_them() {
     const PARTITIONS: usize = 300;
     let cluster = SimulatedCluster::start(PARTITIONS, 1);
     (0..PARTITIONS).for_each(|partition| drop(cluster.fill(partition, 0..3, 100)));
-    for script in [
+    for script in some_of([
         "cat t/all/log.tsv",
         "cat t/[0-9]*/log.tsv",
         "cat t/all/tail-900.tsv",
         "cp t/all/log.tsv /dev/stdout",
-    ] {
+    ]) {
         let Some(mount) = Mounted::with(cluster.spec(), "") else { return };
         let cache = mount.point().with_file_name("cache");
         let lines = sh(mount.point(), script).succeed();

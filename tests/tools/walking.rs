@@ -114,13 +114,13 @@ fn tree_walks_end_and_do_not_change_the_source() {
     if !mounted::can_mount() {
         return;
     }
-    for (version, name) in [
-        ("4.4.0", "shapes"),
+    for (version, name) in some_of([
         ("4.4.0", "txn"),
+        ("4.4.0", "shapes"),
         ("4.4.0", "compacted"),
         ("4.4.0", "times"),
         ("0.8.2.2", "codecs"),
-    ] {
+    ]) {
         let source = fixtures::copy(&fixtures::case(version, name).data());
         let before = state(source.path());
         let mounted = Mounted::new(source.path()).expect("there is a device");
