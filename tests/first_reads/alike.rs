@@ -205,3 +205,27 @@ fn a_first_merge_decodes_each_batch_once() {
     let decoded = mounted.metric("topicfs_decoded_bytes_total") - before;
     assert!((len..len * 11 / 10).contains(&decoded), "{decoded} for {len}");
 }
+
+#[test]
+fn a_merge_that_is_read_backwards_has_the_same_bytes_and_is_rendered_few_times() {
+    for seed in 0..scaled(8) {
+        let numbers = &mut Numbers::new(280 + seed as u64);
+        let topic = Topic::random(numbers, PARTITION_COUNTS[seed % PARTITION_COUNTS.len()]);
+        let expected = model::text(&topic.merged(Isolation::Uncommitted));
+        let data = tempfile::tempdir().unwrap();
+        topic.write(data.path());
+        let Some(mounted) = Mounted::new(data.path()) else { return };
+        let file = File::open(mounted.path("t/all/log")).unwrap();
+        let mut end = expected.len();
+        while end > 0 {
+            let start = end.saturating_sub(1 + numbers.below(16_384));
+            let mut read = vec![0; end - start];
+            file.read_exact_at(&mut read, start as u64).unwrap();
+            assert!(read == expected[start..end], "seed {seed}: {start}..{end}");
+            end = start;
+        }
+        // Each new start of the merge renders at most the whole file.
+        let rendered = mounted.metric("topicfs_rendered_bytes_total");
+        assert!(rendered < 12 * expected.len() as u64, "seed {seed}: {rendered} for {}", expected.len());
+    }
+}

@@ -13,8 +13,10 @@
 //! | `reader` | merges the records of one round, in limited memory |
 //! | `ahead` | renders a partition on other threads, for a reader of the whole log |
 //! | `positions` | the places from which a read can continue |
+//! | `backwards` | keeps the bytes that a reader such as `tac` needs next |
 
 mod ahead;
+mod backwards;
 mod positions;
 mod reader;
 mod share;
@@ -23,6 +25,7 @@ pub use share::Share;
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,6 +41,7 @@ use crate::storage::files::memory;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::error::ViewError;
+use crate::view::find::merged::backwards::{Advice, Backwards};
 use crate::view::find::merged::positions::Positions;
 use crate::view::find::merged::reader::{Reader, Round};
 use crate::view::find::merged::share::announce_shares;
@@ -62,6 +66,7 @@ pub struct Merged {
     known: Option<KnownPartitions>,
     rounds: Mutex<Rounds>,
     positions: Mutex<Positions>,
+    backwards: Mutex<Backwards>,
 }
 
 /// The rounds that have begun. All readers go through the same ones.
@@ -85,6 +90,7 @@ impl Merged {
             shares: Mutex::new(Arc::new(shares.into_iter().map(Arc::new).collect())),
             rounds: Mutex::new(Rounds { ends: starts.to_vec(), ..Rounds::default() }),
             positions: Mutex::new(Positions::new(starts)),
+            backwards: Mutex::default(),
         }
     }
 
@@ -164,6 +170,31 @@ impl Merged {
     /// report them.
     pub fn read(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
         let (at, len) = self.format.read_header(at, len, out);
+        let advice = self.backwards.lock().note_read(at, len);
+        let bytes = match advice {
+            Advice::Kept(bytes) => Some(bytes),
+            Advice::Widen(range) => self.merge_window(range).map(|window| window.slice(window.len() - len..)),
+            Advice::Plain => None,
+        };
+        let Some(bytes) = bytes else { return self.merge(at, len, out) };
+        out.extend_from_slice(&bytes);
+        Ok(())
+    }
+
+    /// Merges a range and keeps it. Returns `None` if some of it can't be read. That must fail only the reads that ask
+    /// for this part, and they report the cause.
+    fn merge_window(&self, range: Range<u64>) -> Option<Bytes> {
+        let len = to_index(range.end - range.start);
+        let mut window = Vec::new();
+        window.try_reserve_exact(len).ok()?;
+        self.merge(range.start, len, &mut window).ok()?;
+        let window = (window.len() == len).then(|| Bytes::from(window))?;
+        self.backwards.lock().keep(range.start, window.clone());
+        Some(window)
+    }
+
+    /// Like [`Self::read`], with a position that doesn't count the header.
+    fn merge(&self, at: u64, len: usize, out: &mut Vec<u8>) -> Result<(), ViewError> {
         let begun = out.len();
         let goal = begun.saturating_add(len);
         let mut reader = self.reader_at(at);
