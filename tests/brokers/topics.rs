@@ -20,7 +20,7 @@ fn text(field: &Value) -> String {
     String::from_utf8(BASE64.decode(field.as_str().unwrap()).unwrap()).unwrap()
 }
 
-pub(super) fn values(partitions: &[Vec<Value>]) -> Vec<Vec<String>> {
+pub fn values(partitions: &[Vec<Value>]) -> Vec<Vec<String>> {
     partitions.iter().map(|records| records.iter().map(|record| text(&record[1])).collect()).collect()
 }
 

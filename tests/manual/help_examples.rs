@@ -14,6 +14,7 @@ use tempfile::TempDir;
 
 use super::help::{HELPS, Help, MOUNT_HELPER};
 use super::help_outcomes::{End, FUNCTIONS, OUTCOMES, Outcome};
+use crate::brokers::topics::{consume, values};
 use crate::cli::cookbook::{document, scripts};
 use crate::common::kafka::{Broker, Brokers, Kafka};
 use crate::common::mounted::{can_mount, has, is_root, signal, topicfs, wait_until};
@@ -233,6 +234,27 @@ fn delete_topics(kafka: &mut Kafka, playground: &Playground<'_>, boot: &str) {
     wait_until("the topics are deleted", || list().is_empty());
 }
 
+/// Compares what an example of the README has saved or restored with what Kafka's consumer reads from `orders`. Returns
+/// false for the other examples.
+fn compare_with_consumer(kafka: &mut Kafka, playground: &Playground<'_>, boot: &str, example: &str) -> bool {
+    let words = Vec::from_iter(without_comment(example).split_whitespace());
+    match words[..] {
+        ["topicfs", "backup", _, saved, ..] | ["topicfs", "copy", .., saved] => {
+            let expected = values(&consume(kafka, boot, "orders"));
+            assert!(expected.concat().len() > 1000);
+            for (partition, values) in expected.iter().enumerate() {
+                let log = playground.succeed(&format!("topicfs cat {saved} orders/{partition}/log"));
+                assert!(log.lines().eq(values), "partition {partition} after {example}");
+            }
+        }
+        ["topicfs", "restore", ..] => {
+            assert!(consume(kafka, boot, "orders-restored") == consume(kafka, boot, "orders"), "{example}");
+        }
+        _ => return false,
+    }
+    true
+}
+
 #[test]
 fn each_example_has_an_outcome_and_each_outcome_an_example() {
     let of_readme = readme_examples().into_iter().map(|(_, example)| example);
@@ -277,9 +299,12 @@ fn the_examples_on_clusters_and_buckets_work() {
     let playground = Playground::new(Some(&servers));
     playground.succeed(&format!("rclone mkdir store:backups; {FILL_CLUSTER}"));
     let mut failures = Vec::new();
+    let mut compared = 0;
     for (variables, example) in readme_examples() {
         failures.extend(playground.run(&variables, &example));
+        compared += usize::from(compare_with_consumer(&mut kafka, &playground, &servers.cluster, &example));
     }
+    assert_eq!(compared, 4, "the README has two backups, a copy and a restore");
     drop(playground);
 
     // The README's restore has created this topic, and an example of `copy` needs the name.
