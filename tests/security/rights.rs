@@ -351,21 +351,37 @@ fn the_mount_command_says_who_can_read() {
     );
 }
 
-/// The number of system calls that the mount's process makes for each `stat` of a log, counted with strace.
-fn calls_for_each_stat(options: &str) -> Option<f64> {
-    const STATS: u32 = 500;
-    let namespace = Namespace::new()?;
+/// The system calls with a path that a mount has made while a program repeated `stat` of a log.
+struct PathCalls {
+    /// The median for one `stat`. It leaves out the calls that depend on time, whose share grows on a slow machine.
+    for_each_stat: usize,
+    /// How often the mount has read the ACL of `/`, the first of the directories above the partition.
+    renewals: usize,
+    seconds: f64,
+}
+
+fn trace_stats(options: &str) -> Option<PathCalls> {
     let script = format!(
-        r#"strace -f -c -o "$W/logs/calls" topicfs mount --foreground --log-file "$W/logs/$$" -o "cache_dir=$W/logs/cache{options}" "$W/data" "$W/mnt" 2> /dev/null & mounted
-        look() {{ python3 -c 'import os, sys
-for _ in range(int(sys.argv[1])): os.stat(sys.argv[2])' $1 "$W/mnt/codec-none/0/log"; }}
-        look $TIMES; topicfs umount "$W/mnt"; wait; awk '$NF == "total" {{ print $4 }}' "$W/logs/calls""#
+        r#"strace -f -ttt -e trace=%file -o "$W/logs/calls" topicfs mount --foreground --log-file "$W/logs/$$" -o "cache_dir=$W/logs/cache{options}" "$W/data" "$W/mnt" 2> /dev/null & mounted
+        python3 -c 'import os, sys, time
+print(*(os.stat(sys.argv[1]) and time.time() for _ in range(200)))' "$W/mnt/codec-none/0/log"
+        topicfs umount "$W/mnt"; wait; grep -v resumed "$W/logs/calls""#
     );
-    let total = |times: u32| -> f64 {
-        let printed = namespace.ok(ROOT, &format!("TIMES={times}\n{script}"));
-        printed.trim().parse().expect("a number of calls")
-    };
-    Some((total(STATS + 10) - total(10)) / f64::from(STATS))
+    let printed = Namespace::new()?.ok(ROOT, &script);
+    let (ends, trace) = printed.split_once('\n').unwrap();
+    let ends = Vec::from_iter(ends.split(' ').map(|time| time.parse::<f64>().unwrap()));
+    let time_of = |call: &str| call.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap();
+    let calls = Vec::from_iter(trace.lines().map(|call| (time_of(call), call)));
+    let between = |from: f64, to: f64| calls.iter().filter(move |(time, _)| (from..to).contains(time));
+    let mut counts = Vec::from_iter(ends.windows(2).map(|pair| between(pair[0], pair[1]).count()));
+    counts.sort_unstable();
+    let first = ends[0];
+    let last = ends[ends.len() - 1];
+    Some(PathCalls {
+        for_each_stat: counts[counts.len() / 2],
+        renewals: between(first, last).filter(|(_, call)| call.contains(r#"getxattr("/","#)).count(),
+        seconds: last - first,
+    })
 }
 
 #[test]
@@ -373,9 +389,12 @@ fn permissions_are_cached_between_requests() {
     if !(has("strace") && has("python3")) {
         return;
     }
-    let Some(alone) = calls_for_each_stat("") else { return };
-    let Some(shared) = calls_for_each_stat(",allow_other") else { return };
+    let Some(PathCalls { for_each_stat: alone, .. }) = trace_stats("") else { return };
+    let Some(PathCalls { for_each_stat: shared, renewals, seconds }) = trace_stats(",allow_other") else {
+        return;
+    };
     // For each request, the permissions of the partition's directory and of its newest segment are checked.
-    // Those of the directories above are checked once a second, which may be often on a slow machine.
-    assert!(shared < alone + 6.0, "{shared} calls with allow_other, {alone} without");
+    assert!(alone < shared && shared < alone + 6, "{shared} calls with allow_other, {alone} without");
+    // Those of the directories above are checked once a second.
+    assert!(renewals as f64 <= seconds.ceil(), "{renewals} renewals in {seconds} s");
 }
