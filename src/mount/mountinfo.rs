@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
+use crate::storage::files::directory_of;
+
 /// A line of mountinfo.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
@@ -83,13 +85,8 @@ fn unescape(field: &[u8]) -> Vec<u8> {
 pub(super) fn resolve(path: &Path) -> io::Result<PathBuf> {
     match path.canonicalize() {
         Err(error) if is_dead(&error) || error.kind() == io::ErrorKind::PermissionDenied => {
-            match (path.parent(), path.file_name()) {
-                (Some(parent), Some(name)) => {
-                    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-                    Ok(parent.canonicalize()?.join(name))
-                }
-                _ => Err(error),
-            }
+            let name = path.file_name().ok_or(error)?;
+            Ok(directory_of(path).canonicalize()?.join(name))
         }
         resolved => resolved,
     }
