@@ -18,7 +18,7 @@ use crate::log::metadata::Cluster;
 use crate::log::source;
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::storage::files::access::Access;
-use crate::storage::files::disk::SystemDisk;
+use crate::storage::files::disk::{self, SystemDisk};
 use crate::units::TopicPartition;
 use crate::write::append::closing::close_before_exit;
 use crate::write::append::lock::DirectoryLock;
@@ -156,6 +156,13 @@ pub(super) fn check_lock(source: &str) -> anyhow::Result<Vec<PathBuf>> {
         if DirectoryLock::is_taken(directory) {
             eprintln!(
                 "topicfs: {} is locked by a broker or a mount: without --dry-run, the command is refused until that has stopped",
+                directory.display()
+            );
+        }
+        if disk::is_full(directory) {
+            eprintln!(
+                "topicfs: the disk of {} is full: without --dry-run, the command needs a little free space, so first move \
+                 some other file off that disk",
                 directory.display()
             );
         }

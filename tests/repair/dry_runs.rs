@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use crate::common::mounted::{Mounted, has, is_root, wait_until};
+use crate::common::mounted::{Mounted, Volume, has, is_root, wait_until};
 use crate::common::script::Scripts;
+use crate::common::size::some_of;
 
 const FIRST: &str = "d/t-0/00000000000000000000.log";
 const LAST: &str = "d/t-0/00000000000000000150.log";
@@ -165,4 +166,49 @@ fn a_partition_that_cannot_be_read_is_named_and_fails_the_command() {
     }
     scripts.succeed("mkdir -m 555 closed");
     assert_eq!(run("salvage --dry-run -o closed/out data"), run("salvage -o closed/out data"));
+}
+
+#[test]
+fn truncate_gives_advice_that_works_whichever_segments_are_corrupt() {
+    let scripts = prepared();
+    let truncate = "truncate --yes --keep out d t/0 --to 20";
+    let shutdowns = [":", "rm d/.kafka_cleanshutdown", UNCLEAN];
+    let cases = shutdowns.into_iter().flat_map(|shutdown| (1..16).map(move |bits| (shutdown, bits)));
+    for (shutdown, bits) in some_of(cases) {
+        let corrupt = (0..4).filter(|index| bits >> index & 1 == 1);
+        let changes = Vec::from_iter(corrupt.map(|index| spoil(&format!("d/t-0/{:020}.log", 50 * index))));
+        let change = format!("{shutdown}; {}", changes.join("; "));
+        let (dry, mut said) = both(&scripts, &change, truncate, 2);
+        assert_eq!(dry, said, "{change}");
+        // The first message may concern only the end of the log.
+        let has_worked = (0..2).any(|_| {
+            assert!(said.contains("topicfs recover --quarantine DIR"), "{change}: {said}");
+            let indexes = Vec::from_iter(said.split([' ', ';']).filter(|word| word.ends_with(".index")));
+            scripts.succeed(&format!("rm -rf cut {}; topicfs recover --quarantine cut d", indexes.join(" ")));
+            let (status, text) = scripts.run(&format!("topicfs {truncate}"));
+            said = text;
+            status == 0
+        });
+        assert!(has_worked, "{change}: {said}");
+        scripts.succeed("topicfs verify -q d");
+    }
+}
+
+#[test]
+fn a_dry_run_warns_of_a_full_disk_with_advice_that_works() {
+    let scripts = prepared();
+    fs::create_dir(scripts.path("disk")).unwrap();
+    let words = ["-t", "tmpfs", "-o", "size=1m,nr_inodes=99", "tmpfs"];
+    let volume = is_root().then(|| Volume::mount(&words, &scripts.path("disk")));
+    let Some(_volume) = volume.flatten() else { return };
+    for fill in ["cat /dev/zero > filler", "touch $(seq -f filler%g 99)"] {
+        for command in [DELETE, TRUNCATE, "recover d", "reindex d"] {
+            scripts.succeed(&format!("cd disk; rm -rf d out; cp -a ../data d; ! {fill}"));
+            let (_, said) = scripts.run(&format!("cd disk; topicfs {command} --dry-run"));
+            assert!(said.contains("the disk of d is full"), "{fill}; {command}: {said}");
+            let (status, said) = scripts
+                .run(&format!("cd disk; rm filler*; topicfs {command} --dry-run && topicfs {command}"));
+            assert!(status == 0 && !said.contains("is full"), "{fill}; {command}: {said}");
+        }
+    }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
+use rustix::fs::{FallocateFlags, StatVfsMountFlags, fallocate, fstatvfs, statvfs};
 
 use crate::storage::error::LogError;
 use crate::storage::files::{ReadAt, neighbours, sys};
@@ -205,6 +205,18 @@ impl DiskFile for File {
             },
         }
     }
+}
+
+/// Whether this user can't write a small file in `directory`, for lack of blocks or inodes.
+pub(crate) fn is_full(directory: &Path) -> bool {
+    /// Enough for a checkpoint of some thousand partitions.
+    const NEEDED_BYTES: u64 = 256 << 10;
+    let Ok(space) = statvfs(directory) else { return false };
+    let free_blocks = if rustix::process::geteuid().is_root() { space.f_bfree } else { space.f_bavail };
+    // A total of 0 means that the file system doesn't report it.
+    let lacks_blocks = space.f_blocks > 0 && free_blocks.saturating_mul(space.f_frsize) < NEEDED_BYTES;
+    let lacks_inodes = space.f_files > 0 && space.f_ffree == 0;
+    (lacks_blocks || lacks_inodes) && !space.f_flag.contains(StatVfsMountFlags::RDONLY)
 }
 
 /// Returns the largest file size that this process may write (`ulimit -f`). fallocate(2) doesn't check this
