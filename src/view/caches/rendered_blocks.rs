@@ -480,12 +480,12 @@ mod tests {
     fn read(blocks: &RenderedBlocks, key: RenderedKey, len: usize, part: Range<usize>) -> bool {
         let (byte, mut out) = (u8::try_from(key.span.0).unwrap(), ReplyBytes::default());
         let render = |buffer: &mut Vec<u8>| -> Result<(), ()> {
-            buffer.resize(len, byte);
+            buffer.append(&mut vec![byte; len]);
             Ok(())
         };
         let is_made = blocks.read(key, (part.clone(), len), &mut out, || false, render).unwrap();
         assert_eq!(out.len(), part.len());
-        assert!(out.iter().flatten().all(|read| *read == byte));
+        assert!(out.iter().all(|piece| piece[..] == vec![byte; piece.len()]));
         is_made
     }
 
