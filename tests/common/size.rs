@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Write as _;
 
 /// The default of `TOPICFS_TEST_PERCENT`. CI sets 100.
-const DEFAULT_PERCENT: u64 = 10;
+const DEFAULT_PERCENT: u64 = 5;
 
 /// Scales a number of cases, rounds or seconds by `TOPICFS_TEST_PERCENT`, and rounds up.
 pub(crate) fn scaled<N: TryFrom<u64> + TryInto<u64>>(full: N) -> N {

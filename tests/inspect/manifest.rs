@@ -190,7 +190,7 @@ fn segment_counts_and_timestamps_equal_those_of_the_records() {
 #[test]
 fn damage_is_reported_and_makes_the_exit_code_1() {
     let mut told = 0;
-    for case in some_of(fixtures::damage_cases()) {
+    for case in fixtures::damage_cases() {
         let output = manifest(&["--format", "json", case.data().to_str().unwrap()]);
         let lines = lines(&case.data());
         let damaged: Vec<_> = lines.values().filter(|line| !line["damage"].is_null()).collect();
@@ -215,7 +215,7 @@ fn damage_is_reported_and_makes_the_exit_code_1() {
         told += 1;
     }
     println!("{told} damaged segments reported");
-    assert!(told > scaled_minimum(35), "{told}");
+    assert!(told > 35, "{told}");
     for name in ["sound", "sound-gzip"] {
         let case = fixtures::damage_cases().into_iter().find(|case| case.name == name).unwrap();
         assert_eq!(manifest(&[case.data().to_str().unwrap()]).status.code(), Some(0));

@@ -11,7 +11,6 @@ use crate::common::fixtures::{self, ExpectedRecord, TimestampType};
 use crate::common::model::Directory;
 use crate::common::mounted::{Mounted, has};
 use crate::common::shown::{self, ShownRecord};
-use crate::common::size::{scaled_minimum, some_of};
 use crate::common::{batch_lines, mounted};
 use topicfs::fs::error::FsError;
 use topicfs::fs::mounted::Fs;
@@ -91,8 +90,7 @@ fn attributes_equal_the_output_of_kafkas_tools() {
             let is_taken = |number: usize, record: &ExpectedRecord| {
                 number.is_multiple_of(step) || !record.headers.is_empty() || record.value.is_none()
             };
-            for (_, record) in
-                some_of(records.iter().enumerate().filter(|(number, record)| is_taken(*number, record)))
+            for (_, record) in records.iter().enumerate().filter(|(number, record)| is_taken(*number, record))
             {
                 let batch = batches.iter().find(|batch| batch.number("lastOffset") >= record.offset);
                 let batch = batch.unwrap_or_else(|| panic!("{} {}", partition.topic, record.offset));
@@ -107,10 +105,7 @@ fn attributes_equal_the_output_of_kafkas_tools() {
             }
         }
     }
-    assert!(
-        checked > scaled_minimum(300) && headers > scaled_minimum(10) && tombstones > scaled_minimum(5),
-        "{checked} {headers} {tombstones}"
-    );
+    assert!(checked > 300 && headers > 10 && tombstones > 5, "{checked} {headers} {tombstones}");
 }
 
 fn record(offset: i64, key: &[u8], headers: &[(&[u8], Option<&[u8]>)]) -> ShownRecord {

@@ -297,7 +297,7 @@ fn a_cut_of_disks_is_never_wrong_within_the_limit_of_the_clocks() {
 #[test]
 fn a_cut_of_disks_is_never_wrong_after_purges_and_compaction() {
     let mut checked = 0;
-    // Few seeds give a cut after a purge, so a tenth of them would check none.
+    // Few seeds give a cut after a purge, so a sample of them would check none.
     for seed in 0..1000 {
         let mut model = Model::new(seed, &[5, 3000], &[0, 1000]);
         model.pass([0, 10, 200][seed as usize % 3]);
