@@ -156,7 +156,9 @@ fn check_against_jq(random_filter: fn(&mut Numbers) -> String) {
     let directory = with_records(records);
     fs::write(directory.path().join("objects"), json!(objects).to_string()).unwrap();
     let mut selective = 0;
-    for _ in 0..scaled(400) {
+    // A smaller sample has too few filters that select only some records.
+    let filter_count = scaled(400_usize).max(40);
+    for _ in 0..filter_count {
         let filter = random_filter(&mut numbers);
         let program =
             format!(r#"map(try any({filter}; .) catch "error") | [indices(true), indices("error")]"#);
@@ -172,7 +174,7 @@ fn check_against_jq(random_filter: fn(&mut Numbers) -> String) {
         }
         selective += usize::from((1..100).contains(&passing.len()));
     }
-    assert!(selective > scaled(100), "{selective}");
+    assert!(selective > filter_count / 4, "{selective}");
 }
 
 #[test]
