@@ -1,7 +1,7 @@
 //! Shares, gateways and servers with other habits than a local disk and MinIO.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Stdio;
 
 use serde_json::{Value, json};
@@ -139,7 +139,9 @@ fn refuse_early(mut client: TcpStream, server: &str) -> std::io::Result<()> {
     let mut server = TcpStream::connect(server)?;
     let mut sending = server.try_clone()?;
     std::thread::spawn(move || std::io::copy(&mut request, &mut sending));
-    std::io::copy(&mut server, &mut client).map(drop)
+    let copied = std::io::copy(&mut server, &mut client);
+    // The other thread keeps the socket open. If the server has closed without an answer, topicfs would wait for one.
+    copied.and(client.shutdown(Shutdown::Both))
 }
 
 #[test]
