@@ -480,6 +480,7 @@ mod tests {
     fn read(blocks: &RenderedBlocks, key: RenderedKey, len: usize, part: Range<usize>) -> bool {
         let (byte, mut out) = (u8::try_from(key.span.0).unwrap(), ReplyBytes::default());
         let render = |buffer: &mut Vec<u8>| -> Result<(), ()> {
+            // Without optimisation, `resize` writes byte by byte.
             buffer.append(&mut vec![byte; len]);
             Ok(())
         };
