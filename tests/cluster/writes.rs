@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{ApiKey, InitProducerIdResponse, ProduceRequest, ProduceResponse};
-use kafka_protocol::records::{Record, RecordBatchDecoder};
+use kafka_protocol::records::Record;
 use parking_lot::Mutex;
 
+use crate::common::codecs;
 use crate::common::fake_broker::{FakeBroker, Reply, metadata, versions};
 use topicfs::client::{Cluster, Settings};
 use topicfs::format::batch::Codec;
@@ -55,7 +56,7 @@ impl Leader {
             _ => {
                 let batch =
                     request.decode::<ProduceRequest>().topic_data[0].partition_data[0].records.clone();
-                let records = RecordBatchDecoder::decode(&mut batch.unwrap()).unwrap().records;
+                let records = codecs::decode(&batch.unwrap()).unwrap();
                 let verdict =
                     judge(request.earlier, records.iter().flat_map(|one| &one.value).flatten().count());
                 if let Verdict::Refuse(code) = verdict {

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use kafka_protocol::records::RecordBatchDecoder;
 use topicfs::format::snapshot;
 
+use super::codecs;
 use super::keyed::modified;
 use super::salvaged::{batches, files};
 
@@ -78,8 +78,8 @@ fn decoded(batch: &[u8]) -> Vec<String> {
     if i32::from_be_bytes(batch[57..61].try_into().expect("4 bytes")) == 0 {
         return Vec::new();
     }
-    match RecordBatchDecoder::decode(&mut &batch[..]) {
-        Ok(set) => set.records.iter().map(|record| format!("{record:?}")).collect(),
+    match codecs::decode(batch) {
+        Ok(records) => records.iter().map(|record| format!("{record:?}")).collect(),
         Err(error) => vec![format!("{error}: {batch:?}")],
     }
 }

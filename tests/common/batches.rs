@@ -2,10 +2,10 @@
 //! magic 2. The rest is encoded by hand: gaps at the start of a batch, repeated header names, and magic 0 and
 //! 1.
 
-use kafka_protocol::compression::{Compressor, Gzip, Lz4, Snappy, Zstd};
 use kafka_protocol::protocol::StrBytes;
-use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
+use kafka_protocol::records::{Compression, Record, TimestampType};
 
+use super::codecs::{self, compress};
 use super::shown::ShownRecord;
 
 /// A batch before it is encoded.
@@ -188,10 +188,7 @@ fn encode_with_kafka_protocol(plan: &Plan) -> Vec<u8> {
                 .collect(),
         })
         .collect();
-    let mut bytes = Vec::new();
-    let options = RecordEncodeOptions { version: 2, compression: plan.codec };
-    RecordBatchEncoder::encode(&mut bytes, &records, &options).expect("a batch can be encoded");
-    bytes
+    codecs::encode(&records, plan.codec)
 }
 
 fn encode_manually(plan: &Plan, records: &[ShownRecord]) -> Vec<u8> {
@@ -298,21 +295,4 @@ pub fn spoiled_set(plan: &Plan, spoil: impl Fn(&mut [Vec<u8>])) -> Vec<u8> {
     let outer =
         ShownRecord { offset: last.offset, timestamp: largest, key: None, value, headers: Vec::new() };
     message(plan.magic, last.offset, &outer, plan.codec as u8, plan.append_time)
-}
-
-fn compress(codec: Compression, bytes: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    let fill = |buffer: &mut <Gzip as Compressor<Vec<u8>>>::BufMut| {
-        buffer.extend_from_slice(bytes);
-        Ok(())
-    };
-    let done = match codec {
-        Compression::None => return bytes.to_vec(),
-        Compression::Gzip => Gzip::compress(&mut out, fill),
-        Compression::Snappy => Snappy::compress(&mut out, fill),
-        Compression::Lz4 => Lz4::compress(&mut out, fill),
-        Compression::Zstd => Zstd::compress(&mut out, fill),
-    };
-    done.expect("bytes can be compressed");
-    out
 }

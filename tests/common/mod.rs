@@ -4,6 +4,7 @@ pub mod alike;
 pub mod batch_lines;
 pub mod batches;
 pub mod clock;
+pub mod codecs;
 pub mod compacting;
 pub mod console;
 pub mod crash;

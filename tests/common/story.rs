@@ -6,7 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kafka_protocol::records::RecordBatchDecoder;
 use topicfs::format::batch::{Codec, Limits};
 use topicfs::format::batch_builder::NewRecord;
 use topicfs::format::compression::encoder::Compression;
@@ -20,6 +19,7 @@ use topicfs::log::catalog::{Catalog, SourceOptions};
 use topicfs::log::verify::Plan;
 use topicfs::units::{Timestamp, TopicPartition};
 
+use super::codecs;
 use super::disk::RecordingDisk;
 use super::model::Numbers;
 use super::salvaged;
@@ -326,7 +326,7 @@ pub fn values(directory: &Path) -> Vec<Vec<u8>> {
         let Some(base) = name.strip_suffix(".log") else { continue };
         assert_eq!(base.parse::<usize>().ok(), Some(values.len()), "{name}: its base offset");
         for batch in salvaged::batches(&fs::read(&path).expect("a log")) {
-            for record in RecordBatchDecoder::decode(&mut &batch[..]).expect("a sound batch").records {
+            for record in codecs::decode(&batch[..]).expect("a sound batch") {
                 assert_eq!(usize::try_from(record.offset), Ok(values.len()), "{name}");
                 assert_eq!(record.partition_leader_epoch, 0, "{name}");
                 values.push(record.value.expect("a value").to_vec());

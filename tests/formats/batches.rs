@@ -3,12 +3,9 @@
 
 use std::path::Path;
 
-use crate::common::fixtures;
+use crate::common::{codecs, fixtures};
 use kafka_protocol::protocol::StrBytes;
-use kafka_protocol::records::{
-    Compression, Record as TheirRecord, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions,
-    TimestampType as TheirType,
-};
+use kafka_protocol::records::{Compression, Record as TheirRecord, TimestampType as TheirType};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -102,10 +99,7 @@ fn encode(records: &[PlainRecord], producer: &Producer, compression: Compression
                 .collect(),
         })
         .collect();
-    let mut bytes = Vec::new();
-    let options = RecordEncodeOptions { version: 2, compression };
-    RecordBatchEncoder::encode(&mut bytes, &theirs, &options).unwrap();
-    bytes
+    codecs::encode(&theirs, compression)
 }
 
 fn decode(batch: &Batch<'_>, decoder: &mut Decoder) -> Result<Vec<PlainRecord>, BatchError> {
@@ -251,7 +245,7 @@ proptest! {
         prop_assert_eq!(batch.header.codec, codec);
         let last = expected.iter().map(|record| record.timestamp).max().unwrap();
         prop_assert_eq!(batch.header.max_timestamp, Timestamp(time.unwrap_or(last)));
-        let theirs = RecordBatchDecoder::decode(&mut &bytes[..]).unwrap().records;
+        let theirs = codecs::decode(&bytes).unwrap();
         prop_assert_eq!(theirs.len(), expected.len());
         for (theirs, expected) in theirs.iter().zip(&expected) {
             prop_assert_eq!(theirs.offset, expected.offset);

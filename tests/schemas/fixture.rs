@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kafka_protocol::records::RecordBatchDecoder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::batches::plain_batch;
+use crate::common::codecs;
 use crate::common::script::bash;
 use crate::common::shown::ShownRecord;
 use crate::common::users::open_directory;
@@ -66,8 +66,7 @@ impl Data {
     /// Returns the keys and values of a partition such as `t-0`, as another library reads its segment.
     pub fn stored(&self, name: &str) -> Vec<[Option<Vec<u8>>; 2]> {
         let segment = fs::read(self.path(&format!("data/{name}/00000000000000000000.log"))).unwrap();
-        let batches = RecordBatchDecoder::decode_all(&mut &segment[..]).unwrap();
-        let records = batches.into_iter().flat_map(|batch| batch.records);
+        let records = codecs::decode(&segment).unwrap().into_iter();
         records.map(|record| [record.key, record.value].map(|part| part.map(Vec::from))).collect()
     }
 

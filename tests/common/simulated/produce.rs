@@ -5,10 +5,11 @@ use std::collections::HashMap;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
-use kafka_protocol::records::{Record, RecordBatchDecoder};
+use kafka_protocol::records::Record;
 
 use super::State;
 use super::answers::topic;
+use crate::common::codecs;
 use crate::common::shown::ShownRecord;
 
 /// The requests that lose their connection, and their batches.
@@ -108,5 +109,5 @@ impl State {
 }
 
 fn decode(batch: &PartitionProduceData) -> Vec<Record> {
-    RecordBatchDecoder::decode(&mut batch.records.clone().unwrap()).unwrap().records
+    codecs::decode(batch.records.as_ref().unwrap()).unwrap()
 }
