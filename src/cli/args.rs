@@ -12,6 +12,7 @@ pub(super) mod overview;
 mod replicas;
 mod sections;
 mod shared;
+pub(super) mod shortcut;
 mod splits;
 mod topics;
 pub(super) mod tunnel;

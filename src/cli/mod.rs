@@ -153,6 +153,9 @@ pub fn main() -> ExitCode {
 }
 
 fn parse(words: &[OsString]) -> Result<TopicFs, clap::Error> {
+    if let Some(topicfs) = args::shortcut::parse(words) {
+        return Ok(topicfs);
+    }
     // Only the help needs the list of commands, and clap returns the help as an error.
     let with_overview = |_| args::overview::by_job(TopicFs::command()).try_get_matches_from(words);
     TopicFs::from_arg_matches(&TopicFs::command().try_get_matches_from(words).or_else(with_overview)?)
