@@ -15,7 +15,8 @@
 //!
 //! Missing records are an [`Error`], unless the program asks for [`Selection::skip_gaps`].
 //!
-//! The modules are the internal layers. Each imports only from those after it, which `tests/tidy.rs` checks:
+//! The modules are the internal layers, so this documentation hides them. Their released items keep working.
+//! Each layer imports only from those after it, which `tests/tidy.rs` checks:
 //!
 //! ```text
 //! commands   cli > jobs > reader > config
@@ -27,18 +28,26 @@
 //! ```
 
 mod catalog;
+#[doc(hidden)]
 pub mod cli;
+#[doc(hidden)]
 pub mod client;
+#[doc(hidden)]
 pub mod config;
 #[doc(hidden)]
 pub mod decode;
+#[doc(hidden)]
 pub mod format;
+#[doc(hidden)]
 pub mod fs;
+#[doc(hidden)]
 pub mod fuse;
 mod inspect;
 mod jobs;
 mod live;
+#[doc(hidden)]
 pub mod log;
+#[doc(hidden)]
 pub mod mount;
 mod net;
 mod reader;
@@ -52,10 +61,13 @@ mod size;
 mod skipping;
 mod storage;
 mod threads;
+#[doc(hidden)]
 pub mod units;
+#[doc(hidden)]
 pub mod view;
 mod write;
 
+#[doc(inline)]
 pub use crate::log::gap::{Cause, Gap};
 pub use reader::error::Error;
 pub use reader::record::Record;

@@ -30,7 +30,7 @@ mod manual;
 mod metadata;
 mod mount;
 mod questions;
-mod released_paths;
+mod released_methods;
 mod repair;
 mod schemas;
 mod search;

@@ -25,7 +25,7 @@
 //! 6. `views` keeps the state of topics and partitions between calls. `remarks` keeps warnings, and `sampling` how a topic is encoded.
 //! 7. Nodes, the grammar of names, options and errors.
 //!
-//! [`request`] only has wrappers for programs that were written against an earlier release.
+//! [`request`] and `released` only have wrappers for programs that were written against an earlier release.
 //!
 //! Each part of `Fs` takes what it needs from the others as arguments.
 //!
@@ -54,6 +54,7 @@ pub mod names;
 pub mod open_files;
 mod operations;
 pub mod options;
+mod released;
 mod remarks;
 pub mod request;
 mod sampling;

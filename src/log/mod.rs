@@ -21,7 +21,7 @@
 //! | [`sidecar`] | saves measurements of files outside the source |
 //! | [`quick_summary`] | a quick summary of a partition |
 //! | [`derived`] | indexes, producer state and leader epochs, made from batches |
-//! | `released` | the paths that earlier releases had |
+//! | `released` | the paths and methods that earlier releases had |
 //!
 //! `partition` lists a partition again when its source reports a change. Segments that have not changed stay the same objects.
 //! `segment` opens a segment through the source, and compares the last bytes that were read with those that are there now.

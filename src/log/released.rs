@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "each item has its documentation where it is defined")]
 
+mod methods;
+
 pub use crate::catalog::coordinators;
 pub use crate::inspect::{diff, manifest, salvage, verify};
 pub use crate::log::{metadata as cluster, quick_summary as glance};

@@ -11,6 +11,7 @@
 //! | [`mountinfo`] | the mounts of this system |
 //! | [`ready`] | systemd's readiness protocol |
 //! | [`sys`] | safe wrappers of libc calls |
+//! | `released` | the methods that earlier releases had |
 //!
 //! This layer knows nothing about Kafka. A source is a list of paths, and any [`fuser::Filesystem`] can be
 //! mounted.
@@ -20,6 +21,7 @@ pub mod checks;
 pub mod log_file;
 pub mod mountinfo;
 pub mod ready;
+mod released;
 pub mod session;
 pub mod signals;
 pub mod sys;

@@ -16,7 +16,7 @@
 //! | [`find`] | records by offset, time and key; merged partitions; following |
 //! | `search` | records that match a pattern |
 //! | [`reports`] | `info`, overviews, groups, problems and manifests |
-//! | `released` | the paths that earlier releases had |
+//! | `released` | the paths and methods that earlier releases had |
 
 pub mod caches;
 pub(crate) mod columns;

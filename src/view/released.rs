@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "each item has its documentation where it is defined")]
 
+mod methods;
+
 pub use crate::view::caches::{
     buffers, counts, known_times as times, layout, permits, rendered_blocks, reply_bytes, shared, summary,
 };
@@ -18,6 +20,11 @@ pub mod ahead {
 pub mod csv {
     pub use crate::view::formats::csv::*;
     pub use crate::view::formats::format::CSV_HEADER as HEADER;
+}
+
+pub mod env {
+    #[deprecated = "use `Snapshot`"]
+    pub type Env<'a> = crate::view::records::snapshot::Snapshot;
 }
 
 pub mod format {

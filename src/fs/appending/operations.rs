@@ -97,7 +97,7 @@ impl Fs {
     /// # Errors
     /// [`FsError::Refused`] where no directory can be made, [`FsError::Topic`] if the name is not allowed.
     pub fn make_directory(&self, parent: u64, name: &OsStr, mode: u32) -> Result<(), FsError> {
-        self.writing()?.make_directory(&self.call(), &*self.names.inodes.get(parent)?, name, mode)
+        self.writing()?.make_directory(&self.call(), &*self.names.inodes.get(parent)?, name, Some(mode))
     }
 
     /// Deletes a topic, or its last partition.
@@ -115,7 +115,7 @@ impl Fs {
         Ok(())
     }
 
-    fn writing(&self) -> Result<&Writing, FsError> {
+    pub(in crate::fs) fn writing(&self) -> Result<&Writing, FsError> {
         self.writing.get().ok_or(FsError::ReadOnly)
     }
 }

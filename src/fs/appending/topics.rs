@@ -29,12 +29,12 @@ pub fn cluster_of(directory: &OwnedDirectory) -> Option<String> {
 
 impl Writing {
     /// Creates a topic or a partition.
-    pub(super) fn make_directory(
+    pub(in crate::fs) fn make_directory(
         &self,
         call: &Call<'_>,
         parent: &Node,
         name: &OsStr,
-        mode: u32,
+        mode: Option<u32>,
     ) -> Result<(), FsError> {
         let text = name.to_str().unwrap_or_default();
         if let Some(cluster) = &self.cluster {
@@ -92,17 +92,23 @@ impl Writing {
         Ok(())
     }
 
-    fn create_topic(&self, call: &Call<'_>, topic: &str, mode: u32) -> Result<(), FsError> {
+    fn create_topic(&self, call: &Call<'_>, topic: &str, mode: Option<u32>) -> Result<(), FsError> {
         cluster::check_new_topic(call, topic)?;
         self.check_cluster(call)?;
         let name = TopicPartition { topic: topic.to_owned(), partition: 0 };
         let directory = emptiest(self, &call.source.tree())?;
-        directory.create_partition_with(&name, topics::new_topic_id(), Some(mode))?;
+        directory.create_partition_with(&name, topics::new_topic_id(), mode)?;
         call.source.look_again();
         Ok(())
     }
 
-    fn create_next(&self, call: &Call<'_>, topic: &str, label: &str, mode: u32) -> Result<(), FsError> {
+    fn create_next(
+        &self,
+        call: &Call<'_>,
+        topic: &str,
+        label: &str,
+        mode: Option<u32>,
+    ) -> Result<(), FsError> {
         let partitions = current_partitions(call, topic);
         let next = partitions.last().map_or(0, |last| last.name.partition.saturating_add(1));
         if partitions.iter().any(|partition| partition.label == label) {
@@ -117,12 +123,7 @@ impl Writing {
         let directory = emptiest(self, &call.source.tree())?;
         let others: Vec<_> =
             partitions.iter().filter_map(|other| other.origin.directory().map(Path::to_owned)).collect();
-        directory.create_partition_beside(
-            &name,
-            id.unwrap_or_else(topics::new_topic_id),
-            Some(mode),
-            &others,
-        )?;
+        directory.create_partition_beside(&name, id.unwrap_or_else(topics::new_topic_id), mode, &others)?;
         call.source.look_again();
         Ok(())
     }

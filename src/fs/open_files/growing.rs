@@ -54,7 +54,10 @@ impl Growing {
 
     /// Returns the paths of files that may have grown since they were last touched. Files that were touched just now
     /// come later: the second value says how long to wait for the next one.
-    pub(super) fn take_grown(&self, must_wait: impl Fn(u64) -> bool) -> (Vec<Arc<str>>, Option<Duration>) {
+    pub(in crate::fs) fn take_grown_unless(
+        &self,
+        must_wait: impl Fn(u64) -> bool,
+    ) -> (Vec<Arc<str>>, Option<Duration>) {
         let (mut grown, mut wait) = (Vec::new(), None);
         for (ino, open) in self.files.lock().iter_mut() {
             let changes = open.watches.changes();

@@ -27,7 +27,7 @@ use crate::view::scope::{Effort, Isolation};
 const MEASURE: Kind = Kind { threads: 2, has_idle_priority: true, ..Kind::serial("measure") };
 
 /// A size or an index that may take long to find.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Measurable {
     /// The size of a file.
     File(Content),

@@ -91,6 +91,6 @@ impl OpenFiles {
 
     /// Returns the paths of growing files that have to be touched now, and how long to wait for the next one.
     pub fn take_grown(&self) -> (Vec<Arc<str>>, Option<Duration>) {
-        self.growing.take_grown(|ino| self.reported_sizes.may_be_raised(ino))
+        self.growing.take_grown_unless(|ino| self.reported_sizes.may_be_raised(ino))
     }
 }

@@ -52,17 +52,31 @@ impl Waiting<'_> {
 
     /// Waits for the index whose keys a directory lists.
     pub(crate) fn before_opendir(&self, node: &Node) -> Result<(), FsError> {
-        if matches!(node, Node::Of(_, Item::ByKey) | Node::OfAll(_, AllItem::ByKey))
-            && node.topic().is_some_and(|topic| self.call.lists_keys(topic))
-            && let Some(index) = self.building_all(node)?
-        {
+        if let Some(index) = self.needed_by_opendir(node)? {
             self.wait_for(&index, WaitsFor::Directory, None);
         }
         Ok(())
     }
 
+    pub(crate) fn needed_by_opendir(&self, node: &Node) -> Result<Option<Arc<Measurement>>, FsError> {
+        let lists_keys = matches!(node, Node::Of(_, Item::ByKey) | Node::OfAll(_, AllItem::ByKey))
+            && node.topic().is_some_and(|topic| self.call.lists_keys(topic));
+        if lists_keys { self.building_all(node) } else { Ok(None) }
+    }
+
     /// Waits until a position is found that is far beyond the measured part of the file.
     pub(crate) fn before_read(&self, handle: &Handle, at: u64) -> Result<(), FsError> {
+        if let Some(position) = self.needed_by_read(handle, at)? {
+            self.wait_for(&position, WaitsFor::Place, None);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn needed_by_read(
+        &self,
+        handle: &Handle,
+        at: u64,
+    ) -> Result<Option<Arc<Measurement>>, FsError> {
         let content = match &handle.content {
             // The measurement must not keep deleted segments after the file is closed.
             Content::RecordFile(record_file, _) if !record_file.is_near(at, NEAR_BYTES) => {
@@ -74,12 +88,10 @@ impl Waiting<'_> {
                 handle.content.clone()
             }
             Content::Merged(merged) if !merged.is_near(at, NEAR_BYTES) => handle.content.clone(),
-            _ => return Ok(()),
+            _ => return Ok(None),
         };
         let (id, directory) = (number(&(handle.ino, at)), self.call.data_directory_of(&handle.node));
-        let found = self.measuring.begin(id, &directory, Measurable::Position(content, at));
-        self.wait_for(&found, WaitsFor::Place, None);
-        Ok(())
+        Ok(Some(self.measuring.begin(id, &directory, Measurable::Position(content, at))))
     }
 
     /// Waits until a measurement has ended. Returns false at the deadline, or if the caller is gone.
@@ -104,7 +116,11 @@ impl Waiting<'_> {
     }
 
     /// Returns the measurement that looking up `name` has to wait for.
-    fn needed_by_lookup(&self, parent: u64, name: &OsStr) -> Result<Option<Arc<Measurement>>, FsError> {
+    pub(crate) fn needed_by_lookup(
+        &self,
+        parent: u64,
+        name: &OsStr,
+    ) -> Result<Option<Arc<Measurement>>, FsError> {
         let parent = self.inodes.get(parent)?;
         match &*parent {
             Node::Of(key, Item::ByKey)

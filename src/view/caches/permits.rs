@@ -21,13 +21,13 @@ thread_local! {
 #[derive(Debug)]
 pub struct Permits {
     room: usize,
-    state: Mutex<Reservations>,
+    pub(in crate::view) state: Mutex<Reservations>,
     changed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Reservations {
-    taken: usize,
+pub(in crate::view) struct Reservations {
+    pub(in crate::view) taken: usize,
     /// The number of the next request that arrives, and of the next one that is served.
     next: u64,
     served: u64,

@@ -52,14 +52,14 @@ pub struct RenderedKey {
 /// The rendered blocks that have not been read completely.
 #[derive(Debug)]
 pub struct RenderedBlocks {
-    blocks: Mutex<Blocks>,
+    pub(in crate::view) blocks: Mutex<Blocks>,
     buffers: Buffers,
     files: Arc<UnpackedFiles>,
 }
 
 /// The blocks by their last use, and the memory that they take. Blocks that are being rendered are included.
 #[derive(Debug)]
-struct Blocks {
+pub(in crate::view) struct Blocks {
     by_use: LruCache<RenderedKey, Entry>,
     small_bytes: usize,
     large_bytes: usize,
@@ -219,7 +219,7 @@ impl Blocks {
         }
     }
 
-    fn forget(&mut self, key: &RenderedKey) {
+    pub(in crate::view) fn forget(&mut self, key: &RenderedKey) {
         if let Some(Entry { len, memory, is_in_memory: true, .. }) = self.by_use.pop(key) {
             *self.bytes(len) -= memory;
         }

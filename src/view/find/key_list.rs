@@ -14,12 +14,14 @@ use crate::view::error::ViewError;
 use crate::view::find::keys::{Bounds, Failure, Index, SearchedKey};
 use crate::view::records::snapshot::Snapshot;
 use crate::view::records::visible::Visible;
+use crate::view::scope::Isolation;
 
 /// The keys of a partition at one moment.
 #[derive(Debug, Clone)]
 pub struct KeysAt {
     entries: Entries,
     bounds: Bounds,
+    pub(in crate::view) isolation: Isolation,
 }
 
 /// A key that has a value.
@@ -52,7 +54,11 @@ impl Snapshot {
             snapshot.check_keys_from(ALL_OFFSETS.start, entries)?;
             let bounds = snapshot.bounds()?;
             let end = bounds.end.min(snapshot.partition.log_end()?);
-            Ok(KeysAt { entries: entries.clone(), bounds: Bounds { end, ..bounds } })
+            Ok(KeysAt {
+                entries: entries.clone(),
+                bounds: Bounds { end, ..bounds },
+                isolation: snapshot.isolation(),
+            })
         })
     }
 

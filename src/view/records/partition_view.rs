@@ -136,7 +136,7 @@ impl PartitionView {
     }
 
     /// Returns the transactions that have ended. The first call scans the log.
-    pub(super) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
+    pub(in crate::view) fn transactions_now(&self) -> Result<Arc<TransactionOutcomes>, LogError> {
         self.transactions.outcomes(&self.partition, self.shared.sidecars.as_ref())
     }
 
