@@ -13,6 +13,9 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, BrokerId, MetadataResponse, RequestHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes, decode_request_header_from_buffer};
 
+/// Kafka's `socket.request.max.bytes`. The start of a TLS handshake reads as a larger size, so a broker closes the connection.
+const MAX_REQUEST_BYTES: u32 = 100 * 1024 * 1024;
+
 /// What the broker does with a request.
 pub(crate) enum Reply {
     /// Sends this answer.
@@ -100,7 +103,7 @@ fn serve(
     stream.set_nodelay(true).unwrap();
     loop {
         let mut len = [0; 4];
-        if stream.read_exact(&mut len).is_err() {
+        if stream.read_exact(&mut len).is_err() || u32::from_be_bytes(len) > MAX_REQUEST_BYTES {
             return;
         }
         let mut frame = vec![0; usize::try_from(u32::from_be_bytes(len)).unwrap()];

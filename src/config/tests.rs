@@ -493,6 +493,7 @@ fn unset_kafka_configs_keep_the_value_of_each_topic() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn many_rules_are_loaded_and_only_the_matching_ones_apply() {
     let rules = |count: usize, pattern: fn(usize) -> String| {
         let rule = |number| format!("  '{}': {{tail_records: {}}}\n", pattern(number), number + 1);

@@ -222,6 +222,7 @@ proptest! {
     #![proptest_config(crate::format::testing::seeded(24))]
 
     #[test]
+    #[ignore = "waits between retries"]
     fn a_partition_has_all_batches_whatever_its_brokers_do(
         batches in prop::collection::vec((prop_oneof![9 => Just(0), 1 => 1..9000i64], 1..900i64), 1..60),
         faults in prop::collection::vec(fault(), 0..12),

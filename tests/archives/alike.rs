@@ -33,7 +33,7 @@ fn compare(store: &Store, directory: &Path, sources: &[String], commands: &str) 
 #[test]
 #[ignore = "needs an S3 server"]
 fn all_fixtures_give_the_same_bytes() {
-    let (Some(store), scratch) = (Store::start(), tempfile::tempdir().unwrap()) else { return };
+    let Some(store) = Store::start() else { return };
     let whole = fixtures::cases().into_iter().flat_map(|case| case.data_dirs());
     let stores = ["remote/kafka-tiered-storage", "aiven-derived"]
         .map(|name| fixtures::case("4.3.1", "tiered").dir.join(name));
@@ -42,6 +42,8 @@ fn all_fixtures_give_the_same_bytes() {
     store.upload(fixtures::dir(), "");
     let mut lines = 0;
     for directory in &directories {
+        // Each command looks through its cache, so a shared one would make the test quadratic.
+        let scratch = tempfile::tempdir().unwrap();
         let name = directory.strip_prefix(fixtures::dir()).unwrap().display();
         let pack = format!("tar -C '{}' -cSf one.tar '{name}'", fixtures::dir().display());
         script(None, scratch.path(), &pack).succeed();

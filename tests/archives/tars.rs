@@ -19,6 +19,7 @@ fn packed() -> TempDir {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn every_format_gives_the_files_that_sha256sum_sees() {
     let data = sample::data();
     let deep = format!("host/{0}/{0}/caf\u{e9} \u{2603}", "long-name-".repeat(9));

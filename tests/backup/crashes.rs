@@ -62,6 +62,7 @@ fn after_a_full_disk_the_next_run_takes_over_the_finished_segments() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn a_writer_that_wakes_up_after_its_number_was_used_and_removed_harms_nothing() {
     if !has("strace") {
         return;

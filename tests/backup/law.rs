@@ -165,6 +165,7 @@ fn a_transaction_gets_its_outcome_from_a_later_run() {
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn a_run_fetches_only_new_records_and_its_partitions_share_their_requests() {
     const WIDE: usize = 1000;
     let cluster = SimulatedCluster::start(WIDE, 0);

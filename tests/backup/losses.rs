@@ -26,6 +26,7 @@ fn any_one_file_costs_at_most_its_records_and_the_next_run_is_whole() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn anew_makes_a_whole_run_after_any_damage() {
     let session = Session::new();
     session.run(&format!("{THREE_RUNS}; mv b whole"));

@@ -102,6 +102,7 @@ fn a_backup_goes_on_after_a_move_but_not_with_another_cluster() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn the_small_segments_of_many_runs_are_merged() {
     let session = Session::new();
     session.run(

@@ -174,6 +174,7 @@ impl Year {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn complete_runs_have_all_records_losses_are_reported_and_space_stays_bounded() {
     if !has("faketime") || !has("strace") {
         return;

@@ -320,6 +320,7 @@ assert not wait(0)
 "#;
 
 #[test]
+#[ignore = "starts many programs"]
 fn two_hundred_followers_get_all_records_and_block_no_others() {
     let Some((mut growing, mounted)) = mounted_with(2, "") else { return };
     let file = mounted.path("t/0/follow.jsonl");

@@ -17,9 +17,13 @@ fn build(formats: &str, version: &str, out: &Path) {
 }
 
 fn build_with(binary: &Path, formats: &str, version: &str, out: &Path) {
+    // A release has no symbols either. They are a quarter of what would have to be compressed.
+    let scratch = tempfile::tempdir().expect("a directory");
+    let stripped = scratch.path().join("topicfs");
+    Command::new("strip").arg(binary).arg("-o").arg(&stripped).succeed();
     Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/build"))
         .args(formats.split(' '))
-        .envs([("BINARY", binary), ("OUT", out)])
+        .envs([("BINARY", &*stripped), ("OUT", out)])
         .env("VERSION", version)
         .succeed();
 }

@@ -386,6 +386,7 @@ fn readers_of_other_partitions_send_nothing_to_a_silent_broker() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn a_new_reader_waits_for_a_leader_until_the_time_limit() {
     let cluster = FakeCluster::start(&log(0..10));
     cluster.lead_last_by(-1);

@@ -26,7 +26,15 @@ use super::skipping::assert_ignored_by_default;
 const VERSION: &str = "4.4.0";
 
 /// Optimising compilers and parallel collectors cost more than they save in a JVM that runs as briefly as these.
-pub const JVM_OPTIONS: [&str; 4] = ["-Xmx768m", "-Xms256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+/// Verifying the classes takes a good part of each start.
+pub const JVM_OPTIONS: [&str; 6] = [
+    "-Xmx768m",
+    "-Xms256m",
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+];
 
 /// JVMs that tests have finished with. A new JVM spends several seconds on loading and compiling Kafka's classes.
 /// They end with this program, since that closes their standard input.
@@ -296,6 +304,7 @@ fn compiled_driver(jars: &Path) -> PathBuf {
     if !classes.is_dir() {
         let part = tempfile::tempdir_in(target).expect("temporary directory");
         let mut javac = Command::new("javac");
+        javac.args(JVM_OPTIONS.map(|option| format!("-J{option}")));
         javac.args(["-nowarn", "-cp", &format!("{}/*", jars.display()), "-d"]).arg(part.path()).args(sources);
         let output = javac.output().expect("javac can be started");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

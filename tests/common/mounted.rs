@@ -4,6 +4,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::LazyLock;
@@ -45,12 +46,16 @@ pub fn is_root() -> bool {
 
 /// Whether a program is installed. If not, the test is reported as skipped.
 pub fn has(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).any(|directory| directory.join(program).is_file());
+    let found = find_program(program).is_some();
     if !found {
         skip(&format!("{program} is not installed"));
     }
     found
+}
+
+fn find_program(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).map(|directory| directory.join(program)).find(|file| file.is_file())
 }
 
 /// Runs the binary without environment variables and ignored signals that would change its behaviour.
@@ -73,9 +78,26 @@ pub fn run(words: &[&str]) -> (i32, String) {
 /// Use this too for a program that gets another `PATH`. Rust would search for it in a fork of this process, and copying its
 /// page tables takes longer than most programs run.
 pub fn interruptible(program: &str) -> Command {
-    let mut command = Command::new("/usr/bin/env");
-    command.args(["--default-signal", program]);
+    static IGNORES_SIGNALS: LazyLock<bool> = LazyLock::new(ignores_signals);
+    let mut command;
+    if !*IGNORES_SIGNALS && let Some(file) = find_program(program) {
+        command = Command::new(file);
+        command.arg0(program);
+    } else {
+        command = Command::new("/usr/bin/env");
+        command.args(["--default-signal", program]);
+    }
+    // Cargo sets this to its own directories. Searching them doubles the time of a small program.
+    command.env_remove("LD_LIBRARY_PATH");
     command
+}
+
+/// Whether children would inherit an ignored signal. Rust resets SIGPIPE for them, and no test sends real-time signals.
+fn ignores_signals() -> bool {
+    let status = fs::read_to_string("/proc/self/status").expect("this process's status");
+    let digits = status.lines().find_map(|line| line.strip_prefix("SigIgn:\t")).expect("the ignored signals");
+    let mask = u128::from_str_radix(digits, 16).expect("a mask");
+    (1..32).any(|signal| signal != libc::SIGPIPE && mask & (1 << (signal - 1)) != 0)
 }
 
 /// Sends a signal, by name or number, to a process. Returns whether the process exists.

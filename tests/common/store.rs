@@ -61,6 +61,8 @@ impl Store {
             ("MINIO_KMS_SECRET_KEY", &format!("test:{}=", "A".repeat(43))),
         ]);
         server.envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off")));
+        // Go's default would spend much of the server's time on collecting garbage.
+        server.env("GOGC", "400");
         // Syncing each of thousands of small objects would take most of the tests' time.
         server.env("_MINIO_DRIVE_SYNC", "off").env("MINIO_API_ODIRECT", "off");
         server
@@ -70,6 +72,8 @@ impl Store {
             .stderr(Stdio::null());
         let store = Self { _server: server.start(), front: Front::before(&address), address, directory };
         let create = "rclone mkdir --retries 1 --low-level-retries 1 store:logs";
+        // Each start of rclone takes a tenth of a second, so it doesn't do the polling.
+        wait_until("the server listens", || TcpStream::connect(&store.address).is_ok());
         wait_until("the server is ready", || store.sh(store.directory.path(), create).outcome().0 == 0);
         Some(store)
     }
@@ -85,6 +89,7 @@ impl Store {
             ("AWS_EC2_METADATA_DISABLED", "true"),
             ("no_proxy", "*"),
             ("RCLONE_CONFIG", "/dev/null"),
+            ("GOGC", "400"),
         ]);
         command
             .env("AWS_ENDPOINT_URL", format!("http://{}", self.front.address))

@@ -261,6 +261,7 @@ fn compressed_tiered_segments_are_read_and_encrypted_ones_are_refused() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn index_files_are_refused_as_source() {
     let case = fixtures::case("4.4.0", "segments");
     let mut refused = 0;

@@ -18,8 +18,6 @@ from pyspark.sql import SparkSession
 os.environ |= {"SPARK_LOCAL_IP": "127.0.0.1", "PYSPARK_PYTHON": sys.executable, "TZ": "UTC"}
 os.environ["SPARK_WORKER_DIR"] = os.path.abspath("work")
 os.environ["SPARK_HOME"] = os.path.dirname(sys.modules["pyspark"].__file__)
-# These JVMs run too briefly for an optimising compiler.
-os.environ["JAVA_TOOL_OPTIONS"] = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 SETTINGS = {
     "spark.jars": ",".join(glob.glob(os.environ["JARS"] + "/*.jar")),
     "spark.ui.enabled": "false",

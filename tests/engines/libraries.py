@@ -111,7 +111,7 @@ class Libraries(unittest.TestCase):
 
     @unittest.skipUnless(pyspark.__version__ < "4.2", "in_spark.py tests the newest Spark")
     def test_spark_reads(self):
-        os.environ.update(SPARK_LOCAL_IP="127.0.0.1", PYSPARK_PYTHON=sys.executable, JAVA_TOOL_OPTIONS="-XX:+UseSerialGC -XX:TieredStopAtLevel=1")
+        os.environ.update(SPARK_LOCAL_IP="127.0.0.1", PYSPARK_PYTHON=sys.executable)
         settings = {"spark.ui.enabled": "false", "spark.local.dir": str(Path.cwd()), "spark.sql.session.timeZone": "Asia/Tokyo"}
         with SparkSession.builder.master("local[1]").config(map=settings).getOrCreate() as spark:
             frame = spark.read.format("topicfs").load(source="data", topic="sensors", decode=True, options="reader_schema=latest")

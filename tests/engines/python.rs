@@ -23,6 +23,9 @@ const SPARK_VERSION: &str = "4.3.0";
 fn with_package(mut command: Command, bin: &Path) -> Command {
     command.env("PYTHON", bin.join("python3")).env("PYTHONDONTWRITEBYTECODE", "1").env("ROOT", ROOT);
     command.env("PYTHONPATH", format!("{ROOT}/python:{ROOT}/tests/schemas"));
+    // Spark sets the sizes of its heaps itself.
+    let jvm_options = kafka::JVM_OPTIONS.into_iter().filter(|option| option.starts_with("-XX:"));
+    command.env("JAVA_TOOL_OPTIONS", Vec::from_iter(jvm_options).join(" "));
     command
 }
 

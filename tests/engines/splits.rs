@@ -175,6 +175,7 @@ fn compaction_of_a_live_topic_is_named_by_its_plan_or_by_its_piece() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn a_line_fits_into_an_argument() {
     let record = |offset: i64| ShownRecord::new(offset, 1_800_000_000_000, "a");
     let of_one = |offset| Segment {

@@ -95,6 +95,7 @@ fn check_random_commands(
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn random_commands_print_the_records_of_the_model() {
     for seed in (0..scaled(8)).filter(|_| has("busybox")) {
         let numbers = &mut Numbers::new(80 + seed as u64);

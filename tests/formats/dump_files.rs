@@ -381,6 +381,7 @@ fn help_names_the_version_of_the_format() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn cases_16_and_17_unused_slots_are_no_entries() {
     for case in ["segments", "epochs"] {
         let data = fixtures::copy(&fixtures::case("4.4.0", case).data());

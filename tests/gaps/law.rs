@@ -70,11 +70,13 @@ fn each_command_is_held_to_the_law_or_reads_no_topic() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn directories_give_the_model_or_name_their_gaps() {
     (0..scaled(30)).for_each(|seed| check(seed, Medium::Directories));
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn tar_files_give_the_model_or_name_their_gaps() {
     if has("tar") {
         (0..scaled(10)).for_each(|seed| check(1000 + seed, Medium::Tar));

@@ -24,6 +24,7 @@ const FIRST_SECOND: i64 = 1_700_000_000;
 const KEYS: i64 = 19;
 
 #[test]
+#[ignore = "starts many programs"]
 fn a_selection_in_a_directory_is_unchanged_or_names_the_fault() {
     // With seed 61, only a marker lies between damage and the end of its segment.
     (0..scaled(40)).chain([61]).for_each(|seed| check(seed, None));

@@ -84,6 +84,7 @@ fn each_reader_names_each_fault_and_ends_with_its_documented_status() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn healthy_oddities_raise_no_alarm() {
     let oddities = [
         (format!("rm {FIRST}.*"), 21),

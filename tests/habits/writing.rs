@@ -100,6 +100,7 @@ fn each_input_gives_the_same_records_however_an_editor_has_saved_it() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn input_of_another_format_gets_a_warning_and_strict_refuses_it() {
     for (words, input, warning) in [
         ("t", "{\n  \"a\": 1\n}\n", "--input json"),

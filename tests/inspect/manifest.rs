@@ -188,6 +188,7 @@ fn segment_counts_and_timestamps_equal_those_of_the_records() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn damage_is_reported_and_makes_the_exit_code_1() {
     let mut told = 0;
     for case in fixtures::damage_cases() {

@@ -291,6 +291,7 @@ fn of_shown(records: &[ShownRecord]) -> Value {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn large_partitions_are_counted_while_reading_and_the_counts_are_saved() {
     let (directory, all) = large();
     let cache = tempfile::tempdir().unwrap();

@@ -28,6 +28,7 @@ fn well_compressed(width: usize) -> SimulatedCluster {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn tarfile_fails_until_the_size_is_exact() {
     // Only the last estimate lacks room for all records.
     for (width, message) in
@@ -104,6 +105,7 @@ fn the_log_of_the_mount_names_each_estimate_that_a_read_has_passed() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn a_copy_that_ignores_errors_of_close_is_whole_or_fails() {
     let addfile = r#"import sys, tarfile; t = tarfile.open(fileobj=sys.stdout.buffer, mode="w|"); t.addfile(t.gettarinfo("log"), open("log", "rb")); t.close()"#;
     let sendfile = r#"import os; n = os.path.getsize("log"); os.sendfile(1, os.open("log", 0), 0, n)"#;

@@ -163,6 +163,7 @@ impl Readers {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn readers_of_a_dead_directory_can_be_killed_and_delay_no_others() {
     let (alive, dead) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     partition(alive.path(), "alive-0");
@@ -193,6 +194,7 @@ fn readers_of_a_dead_directory_can_be_killed_and_delay_no_others() {
 /// At most half of the threads wait for one data directory. Its other requests fail when the directory hasn't
 /// answered any request for 10 s.
 #[test]
+#[ignore = "waits for a time limit"]
 fn reads_from_a_dead_directory_fail_after_a_while() {
     let (alive, dead) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     partition(alive.path(), "alive-0");

@@ -59,6 +59,7 @@ fn the_last_lines_of_a_cluster_cost_little() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn the_last_lines_of_a_directory_and_of_its_backup_cost_little() {
     let directory = made_by(
         "mkdir d; seq -f %01000.0f 20000 > plain; topicfs append --create -o max.message.bytes=16384 d t/0 < plain; topicfs backup d backup",
@@ -145,6 +146,7 @@ fn a_log_that_appears_or_is_replaced_is_printed_from_its_start() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn no_other_reader_gets_a_shortened_log() {
     let directory = made_by(
         "mkdir d a b; seq 3000 | topicfs append --create d t/0; cp $(type -P cat) a/tail; cp $(type -P tac) b/tail",

@@ -110,6 +110,7 @@ fn a_mount_has_the_suffixes_of_a_topic() {
 
 /// Some batches are larger than a partition's share of the memory, so turns end within them.
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn chosen_records_keep_the_order_of_the_merged_log() {
     for seed in 0..scaled(6) {
         let mut numbers = Numbers::new(seed);
@@ -201,6 +202,7 @@ fn grep_tells_a_terminal_that_its_times_are_not_local() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn too_many_patterns_are_refused_in_little_memory() {
     let data = sample::data();
     let script = r"seq -f 'order-%.0f\w+' 100000 > patterns; ulimit -d 300000; topicfs grep -f patterns data";

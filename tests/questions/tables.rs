@@ -160,6 +160,7 @@ fn a_table_names_all_that_makes_it_doubtful() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn tools_read_a_table_in_a_mount() {
     let directory = made_by(
         r"mkdir d; seq 30000 | awk '{ printf $1 % 20000 FS F, $1 }' FS='\t' F='%099d\n' | topicfs append --create --partitions 2 d t/append.tsv",

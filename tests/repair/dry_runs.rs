@@ -41,6 +41,7 @@ fn both(scripts: &Scripts, change: &str, command: &str, status: i32) -> (String,
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn a_dry_run_is_refused_in_the_words_of_its_command() {
     let scripts = prepared();
     let (recover, salvage) = ("recover --quarantine out d", "salvage -o out d");

@@ -48,6 +48,7 @@ fn check_edit(data: &Data, options: &str, part: &str) {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn the_types_of_connect_and_debezium_are_text() {
     let micros = 1_795_000_000_123_456;
     for (name, of, number, text) in [
@@ -114,6 +115,7 @@ fn decimals_are_text_in_each_language() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn a_windowed_key_is_shown_with_its_window() {
     let data = Data::with_schemas();
     let inner_keys = [

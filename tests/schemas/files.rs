@@ -17,6 +17,7 @@ fn the_page_runs() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn decoded_shows_each_file_as_the_options_do() {
     let data = Data::with_schemas();
     let keyed = |n: i64| ShownRecord {

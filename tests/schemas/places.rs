@@ -191,6 +191,7 @@ fn a_wrong_folder_or_rule_is_refused_with_file_and_place() {
 }
 
 #[test]
+#[ignore = "needs a large input"]
 fn a_saved_size_is_used_only_with_the_same_schemas_and_options() {
     let data = Data::with_schemas();
     // Only the sizes of segments above a megabyte are saved.

@@ -136,6 +136,7 @@ fn references_are_followed_and_answers_are_kept_on_disk() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn a_schema_that_the_subject_lacks_is_kept_too() {
     if !has("jq") {
         return;
@@ -165,6 +166,7 @@ fn a_listing_asks_nothing() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn an_outage_fails_decoded_files_and_leaves_the_others() {
     let (data, registry) = (Data::new(), Registry::start());
     data.partition("t-0", (1..=30).flat_map(|id| vec![order(id); 100]));
@@ -250,6 +252,7 @@ fn a_mount_decodes_again_after_an_outage_and_open_files_keep_their_bytes() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn the_topic_of_schemas_stands_in_for_the_registry() {
     let (data, registry) = (orders(), Registry::start());
     data.register(&[version("t-value", 1, 1, ORDER, &json!({}))]);

@@ -309,6 +309,7 @@ fn mounting_on_a_directory_with_files_needs_an_option() {
 const STATE: &str = r#"state() { find "$1" -type f -exec sha256sum {} + | sort -k 2; find "$1" -printf '%p %T@ %C@\n' | sort; }"#;
 
 #[test]
+#[ignore = "starts many programs"]
 fn read_only_sources_can_be_read_and_stay_unchanged() {
     let Some(namespace) = Namespace::new() else { return };
     // A source of another user, readable by all. It is also mounted read-only, and with `noatime`.

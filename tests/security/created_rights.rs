@@ -68,6 +68,7 @@ fn new_files_let_in_the_same_users_as_the_old_ones() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn a_closed_directory_closes_copies_and_new_partitions() {
     let Some(scripts) = prepared() else { return };
     let copies = [

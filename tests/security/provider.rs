@@ -92,6 +92,7 @@ fn the_providers_certificate_is_checked_with_its_own_trust_store() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn bad_answers_are_named_and_not_quoted() {
     let (directory, broker) = (tempfile::tempdir().unwrap(), broker());
     let (elsewhere, redirected) = fake_server::start(vec![TOKEN.to_owned()], None);

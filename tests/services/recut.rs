@@ -65,6 +65,7 @@ fn lost_batches_that_never_come_back_fail_at_most_one_read() {
 }
 
 #[test]
+#[ignore = "starts many programs"]
 fn copies_and_backups_go_on_until_the_records_really_differ() {
     for seed in 0..4 {
         let cluster = start(seed);

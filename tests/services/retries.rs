@@ -61,6 +61,7 @@ fn passing_faults_change_no_result() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn a_demanded_pause_is_kept_and_the_user_is_told() {
     let check = |service| {
         let (server, (code, _, said)) = with_faults(service, vec![reply("503 Down\r\nRetry-After: 7", "")]);

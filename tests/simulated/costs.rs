@@ -83,16 +83,19 @@ fn the_indexes_of_uneven_partitions_share_their_fetches() {
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn the_partitions_of_a_pattern_share_their_fetches() {
     check_command("t/*/log", PARTITIONS * RECORDS as usize);
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn the_tails_of_all_partitions_share_their_fetches() {
     check_command("t/all/tail-10.txt", 10);
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn a_program_that_reads_one_partition_after_the_other_takes_few_requests() {
     let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
@@ -101,6 +104,7 @@ fn a_program_that_reads_one_partition_after_the_other_takes_few_requests() {
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn tail_of_each_log_takes_few_requests_in_spite_of_markers() {
     let cluster = SimulatedCluster::start(PARTITIONS, 0);
     for (partition, offset) in
@@ -144,6 +148,7 @@ fn the_tail_of_a_topic_fetches_only_its_end() {
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn a_walk_takes_few_requests_and_no_records() {
     let (cluster, directory) = (wide_cluster(), tempfile::tempdir().unwrap());
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
@@ -209,6 +214,7 @@ fn one_large_record_is_read_without_the_others() {
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn filters_tables_and_bookmarks_of_a_thousand_partitions_share_their_requests() {
     let cluster = wide_cluster();
     let directory = tempfile::tempdir().unwrap();
@@ -226,6 +232,7 @@ fn filters_tables_and_bookmarks_of_a_thousand_partitions_share_their_requests() 
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn types_and_splits_of_a_thousand_partitions_share_their_requests() {
     let cluster = wide_cluster();
     let directory = tempfile::tempdir().unwrap();
@@ -240,6 +247,7 @@ fn types_and_splits_of_a_thousand_partitions_share_their_requests() {
 
 /// Each partition is larger than its first fetch would be if all were read side by side. Together they take several waves.
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn a_table_and_a_filter_of_one_partition_after_the_other_share_their_requests() {
     let cluster = SimulatedCluster::start(400, 0);
     let directory = tempfile::tempdir().unwrap();

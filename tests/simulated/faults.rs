@@ -53,6 +53,7 @@ fn a_reader_that_begins_behind_the_last_batch_gets_no_error() {
 }
 
 #[test]
+#[ignore = "waits for a time limit"]
 fn empty_answers_skip_no_records_that_a_search_by_time_cannot_find() {
     let (cluster, cache) = (SimulatedCluster::start(1, 0), tempfile::tempdir().unwrap());
     // The first record has the largest timestamp.

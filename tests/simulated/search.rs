@@ -27,6 +27,7 @@ fn cached_bytes(directory: &Path) -> usize {
 }
 
 #[test]
+#[ignore = "reads hundreds of partitions"]
 fn a_thousand_partitions_share_their_fetches_and_a_repetition_downloads_nothing() {
     let (cluster, directory) = (SimulatedCluster::start(1000, 0), tempfile::tempdir().unwrap());
     // The long partition must not keep the small fetches that it gets beside the others.

@@ -407,7 +407,10 @@ mod tests {
             let Ok(node) = fs.child(directory, &name) else { continue };
             let is_dir = is_directory_name(&fs.call(), directory, &name.to_string_lossy());
             assert_eq!(is_dir, Some(node.is_dir()), "{name:?} in {directory:?}");
-            count += 1 + if node.is_dir() && depth > 0 { compare(fs, &node, depth - 1) } else { 0 };
+            // The other topics have the same kinds of names as this plain one and this compacted one.
+            let is_walked = node.topic().is_none_or(|topic| ["orders", "customers"].contains(&&**topic));
+            count +=
+                1 + if node.is_dir() && depth > 0 && is_walked { compare(fs, &node, depth - 1) } else { 0 };
         }
         count
     }

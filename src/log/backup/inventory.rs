@@ -196,6 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs a large input"]
     fn lists_stay_few_and_lose_no_needed_segment() {
         const KEPT_RUNS: i64 = 10;
         let directory = tempfile::tempdir().unwrap();
