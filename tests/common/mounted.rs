@@ -87,7 +87,7 @@ pub fn interruptible(program: &str) -> Command {
         command = Command::new("/usr/bin/env");
         command.args(["--default-signal", program]);
     }
-    // Cargo sets this to its own directories. Searching them doubles the time of a small program.
+    // Cargo sets this to its own directories. Each program would search them for its shared libraries.
     command.env_remove("LD_LIBRARY_PATH");
     command
 }
