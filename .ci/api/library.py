@@ -121,6 +121,8 @@ class Library:
         variants = [self.index[id_] for id_ in enum["inner"]["enum"]["variants"]]
         if "non_exhaustive" not in enum["attrs"]:
             yield f"only the variants {', '.join(sorted(variant['name'] for variant in variants))}"
+        if all(variant["inner"]["variant"]["kind"] == "plain" for variant in variants):
+            yield from discriminants(variants)
         for variant in variants:
             yield f"variant {variant['name']}"
             yield from (f"variant {variant['name']}: {statement}" for statement in self.fields(variant))
@@ -206,6 +208,15 @@ def member(printer: Printer, item: Json) -> Iterator[str]:
             yield f"{head} = {printer.type(inner['type'])}" if inner["type"] else head
         case _:
             raise ValueError(f"{item['span']}: can't describe a public item of the kind {kind}")
+
+
+def discriminants(variants: list[Json]) -> Iterator[str]:
+    """Describes the numbers that `as` gives for the variants of an enum without fields."""
+    number = -1
+    for variant in variants:
+        stated = variant["inner"]["variant"]["discriminant"]
+        number = int(stated["value"]) if stated else number + 1
+        yield f"variant {variant['name']} = {number}"
 
 
 def is_public(item: Json) -> bool:

@@ -26,6 +26,7 @@ pub mod log {
     pub enum Codec { Gzip, Zstd(u8) }
     #[non_exhaustive] pub enum Cause { Lost }
     pub trait Source { fn list(&self); fn close(&self) {} }
+    pub enum Level { Low, High }
     pub const MAGIC: u8 = 2;
 }
 pub use log::Codec;
@@ -37,6 +38,7 @@ use topicfs::log::*;
 struct Own;
 impl Source for Own { fn list(&self) {} }
 const BYTES: [u8; 2] = [Log::limit(), MAGIC];
+const _: () = assert!(Level::High as u8 == 1);
 fn work(log: Log, codec: topicfs::Codec, _: &dyn Source) -> impl Send {
     log.flush();
     let _: Option<Range> = log.seek(1_i64);
@@ -58,6 +60,7 @@ BREAKS = {
     "a lost const": ("const fn", "fn"),
     "a new variant of an exhaustive enum": ("Gzip,", "Gzip, Lz4,"),
     "an enum that is no longer exhaustive": ("pub enum Codec", "#[non_exhaustive] pub enum Codec"),
+    "variants in another order": ("Low, High", "High, Low"),
     "a removed variant": ("Lost", "Gone"),
     "a new field of a variant": ("Zstd(u8)", "Zstd(u8, u8)"),
     "a new field of a struct that programs build": ("start: i64", "start: i64, pub end: i64"),
