@@ -123,7 +123,10 @@ fn finish_appends_an_unended_line_and_drops_a_refused_one() {
         assert_eq!(writer.write(line.as_bytes(), Timestamp(0)).bytes, line.len());
         assert_eq!(writer.finish(Timestamp(0)).is_ok(), is_valid);
     }
-    let records = codecs::decode(&fs::read(data.join("t-0/00000000000000000000.log")).unwrap()).unwrap();
+    assert!(writer.write(b"key\tthird", Timestamp(0)).refused.is_none());
+    assert!(writer.write(b"\ta third column\n", Timestamp(0)).refused.is_some());
+    assert!(writer.finish(Timestamp(0)).is_err());
+    let records = codecs::decode_all(&fs::read(data.join("t-0/00000000000000000000.log")).unwrap()).unwrap();
     assert_eq!(records.len(), 2);
     assert_eq!((&records[1].key, &records[1].value), (&Some("key".into()), &Some("second".into())));
 }

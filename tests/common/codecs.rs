@@ -4,7 +4,7 @@
 
 use std::io::{Read, Write};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::compression::{Compressor, Decompressor, Snappy};
 use kafka_protocol::records::{
@@ -21,8 +21,16 @@ pub fn encode(records: &[Record], compression: Compression) -> Vec<u8> {
     batches
 }
 
-/// Returns the records of any number of batches with magic 2.
-pub fn decode(batches: &[u8]) -> Result<Vec<Record>> {
+/// Returns the records of exactly one batch with magic 2.
+pub fn decode(batch: &[u8]) -> Result<Vec<Record>> {
+    let mut rest = Bytes::copy_from_slice(batch);
+    let decoded = RecordBatchDecoder::decode_with_custom_compression(&mut rest, Some(decompress))?;
+    ensure!(rest.is_empty(), "{} bytes follow the batch", rest.len());
+    Ok(decoded.records)
+}
+
+/// Like [`decode`], for any number of batches.
+pub fn decode_all(batches: &[u8]) -> Result<Vec<Record>> {
     let mut rest = Bytes::copy_from_slice(batches);
     let mut records = Vec::new();
     while !rest.is_empty() {

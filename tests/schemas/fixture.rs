@@ -66,7 +66,7 @@ impl Data {
     /// Returns the keys and values of a partition such as `t-0`, as another library reads its segment.
     pub fn stored(&self, name: &str) -> Vec<[Option<Vec<u8>>; 2]> {
         let segment = fs::read(self.path(&format!("data/{name}/00000000000000000000.log"))).unwrap();
-        let records = codecs::decode(&segment).unwrap().into_iter();
+        let records = codecs::decode_all(&segment).unwrap().into_iter();
         records.map(|record| [record.key, record.value].map(|part| part.map(Vec::from))).collect()
     }
 

@@ -402,13 +402,15 @@ mod tests {
             entries => entries.unwrap(),
         };
         let listed = entries.into_iter().take(16).map(|entry| entry.name);
+        let is_full_size = crate::size::scaled(100_u64) == 100;
         let mut count = 0;
         for name in listed.chain(unlisted.split(' ').map(OsString::from)) {
             let Ok(node) = fs.child(directory, &name) else { continue };
             let is_dir = is_directory_name(&fs.call(), directory, &name.to_string_lossy());
             assert_eq!(is_dir, Some(node.is_dir()), "{name:?} in {directory:?}");
-            // The other topics have the same kinds of names as this plain one and this compacted one.
-            let is_walked = node.topic().is_none_or(|topic| ["orders", "customers"].contains(&&**topic));
+            // A sample has one plain topic and one compacted one.
+            let is_sampled = node.topic().is_none_or(|topic| ["orders", "customers"].contains(&&**topic));
+            let is_walked = is_sampled || is_full_size;
             count +=
                 1 + if node.is_dir() && depth > 0 && is_walked { compare(fs, &node, depth - 1) } else { 0 };
         }

@@ -147,8 +147,13 @@ impl PartitionView {
         self.snapshot(isolation(committed))?.range_of_key(wanted)
     }
 
-    pub fn fail_at_damage(&self, snapshot: &Snapshot, from: Offset, to: Offset) -> Result<(), ViewError> {
-        snapshot.fail_at_damage(from, to)
+    pub fn fail_at_damage(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        from: Offset,
+        to: Offset,
+    ) -> Result<(), ViewError> {
+        self.snapshot(snapshot.isolation())?.fail_at_damage(from, to)
     }
 
     pub fn times(&self, snapshot: &Snapshot, segment: &Segment) -> Result<Arc<Times>, LogError> {
@@ -232,7 +237,11 @@ impl Permits {
 impl LineWriter {
     #[deprecated = "use `end_record`"]
     pub fn finish(&mut self, now: Timestamp) -> Result<(), WriteError> {
-        self.end_record(now).inspect_err(|_| self.drop_unfinished())
+        let ended = self.end_record(now);
+        // `end_record` keeps the beginning of a line whose continuation was refused.
+        let is_lost = self.has_unfinished();
+        self.drop_unfinished();
+        ended.and(if is_lost { Err(WriteError::Ended) } else { Ok(()) })
     }
 }
 
