@@ -60,7 +60,7 @@ impl OpenRun {
                 fetched => others = fetched.unwrap_or_default(),
             }
         }
-        self.shared.note_other_batches(&others, &(self.run.from..extent.next));
+        self.shared.note_other_batches(&others, &self.run);
         let mut state = self.partition.state.lock();
         state.version += u64::from(state.runs.drop_if(|run| run.number == self.run.number));
         Err(Failure::gone())
@@ -78,9 +78,10 @@ impl OpenRun {
             let fetched = self.shared.cluster.fetch(&self.partition.info.name, expected.from, options);
             let fetched = fetched.map_err(|error| Failure::from(&error))?;
             // The run may have been cut like this. The caller compares the result.
+            let from = if bytes.is_empty() { self.run.from } else { expected.from };
             let records = self
                 .shared
-                .cut_to(&fetched.records, &(self.run.from..extent.next), |_, _| true)
+                .cut_to(&fetched.records, &(from..extent.next), |_, _| true)
                 .unwrap_or(fetched.records);
             let checked = check(&records, &expected);
             bytes.extend_from_slice(records.get(checked.bytes).unwrap_or_default());

@@ -28,9 +28,14 @@ impl Shared {
     }
 
     /// Notes that a lost run has come back as these other batches. Compaction and retention would have left fewer records.
-    pub(super) fn note_other_batches(&self, bytes: &[u8], offsets: &Range<Offset>) {
-        let counts = entries(bytes).filter_map(|entry| Batch::peek(entry).ok()?.header.record_count);
-        let has_all = offsets.start.plus(counts.map(i64::from).sum()) == offsets.end;
+    pub(super) fn note_other_batches(&self, bytes: &[u8], run: &Run) {
+        let extent = run.extent();
+        let headers = || entries(bytes).filter_map(|entry| Some(Batch::peek(entry).ok()?.header));
+        // No more bytes are fetched than the run had. If the new batches are larger, they end before the run does.
+        let last = headers().last().filter(|_| bytes.len() as u64 >= extent.len);
+        let end = last.map_or(extent.next, |last| last.last_offset.next());
+        let counts = headers().filter_map(|header| header.record_count);
+        let has_all = run.from.plus(counts.map(i64::from).sum()) == end;
         self.may_cut_anew.fetch_or(has_all, Ordering::Relaxed);
     }
 

@@ -50,7 +50,12 @@ fn read_ranges(seed: u64) {
 
 #[test]
 fn lost_batches_that_never_come_back_fail_at_most_one_read() {
-    let cluster = start(1);
+    // Most of the time is the wait for closed files.
+    std::thread::scope(|scope| (0..6).for_each(|seed| drop(scope.spawn(move || lose_batches(seed)))));
+}
+
+fn lose_batches(seed: u64) {
+    let cluster = start(seed);
     let all = cluster.fill(0, 0..200, 20);
     let Some(mount) = Mounted::new(cluster.spec()) else { return };
     let cache = mount.point().with_file_name("cache");
@@ -59,7 +64,7 @@ fn lost_batches_that_never_come_back_fail_at_most_one_read() {
         clear(&cache);
         match std::fs::read(mount.path("t/0/log.tsv")) {
             Ok(shown) => assert_eq!(lossy(&shown), all),
-            Err(error) => assert_eq!((round, error.raw_os_error()), (1, Some(libc::ESTALE))),
+            Err(error) => assert_eq!((round, error.raw_os_error()), (1, Some(libc::ESTALE)), "seed {seed}"),
         }
     }
 }
