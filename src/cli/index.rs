@@ -14,7 +14,7 @@ use crate::fs::names::grammar;
 use crate::fs::names::node::Node;
 use crate::log::partition::look_at_all;
 use crate::log::segment::Segment;
-use crate::log::source::on_demand::Detail;
+use crate::log::source::on_demand::{Detail, Lasting};
 use crate::threads::side_by_side::Crew;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -111,6 +111,7 @@ fn fetched_bytes(fs: &Fs) -> u64 {
     let tree = fs.source.tree();
     let listed = tree.topics.values().flatten().filter(|partition| partition.is_listed());
     look_at_all(listed.clone().map(|partition| &**partition), Detail::Offsets);
+    listed.clone().for_each(|partition| partition.list_all_runs(Lasting::UntilNextFetch));
     // The command has already reported the partitions that can't be read.
     let all: Vec<_> = listed.filter_map(|partition| partition.segments().ok()).collect();
     all.iter()

@@ -326,7 +326,8 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
 /// If mounting fails.
 pub(super) fn mount(fs: Arc<Fs>, plan: &MountPlan) -> Result<Mounted, MountError> {
     let ending = fs.clone();
-    let mut mounted = session::mount(Adapter::new(fs.clone()), plan, move || ending.end_follows())?;
+    let adapter = Adapter::new(fs.clone()).mounted_on(&plan.path);
+    let mut mounted = session::mount(adapter, plan, move || ending.end_follows())?;
     forget::begin(&fs, mounted.notifier());
     if let Some(root) = mounted.take_writable() {
         touch::begin(fs, root);

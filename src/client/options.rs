@@ -19,6 +19,8 @@ pub struct ClientOptions {
     pub(crate) route: Route,
     /// Overrides `schema.registry.url`. It contains no login.
     pub(crate) schema_registry: Option<String>,
+    /// The bytes that one request of a mount may download before it answers. Like the route, it holds for buckets too.
+    pub(crate) download_limit: Option<u64>,
 }
 
 impl ClientOptions {

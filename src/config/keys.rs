@@ -268,6 +268,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
         optional!(Rate, options.max_read_rate),
     ),
     key(
+        "download_limit",
+        "the most that a mount downloads to answer one request; not for streaming",
+        optional!(SizeLimit, options.client.download_limit),
+    ),
+    key(
         "log.retention.check.interval.ms",
         "how often retention is checked",
         of_mount!(Milliseconds, options.retention_check_interval_ms),
@@ -511,6 +516,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "max_batch_bytes",
             "max_decoded_bytes",
             "max_read_rate",
+            "download_limit",
             "cache",
             "cache_age",
             "cache_dir",

@@ -39,6 +39,8 @@ pub(super) enum Kind<T> {
     Memory(Get<T, usize>, Set<T, usize>),
     /// Bytes per second, at least 1. Unlimited if not set.
     Rate(Get<T, u64>, Set<T, Option<u64>>),
+    /// A size above 0 that may be unset.
+    SizeLimit(Get<T, u64>, Set<T, Option<u64>>),
     Time(Get<T, Duration>, Set<T, Duration>),
     /// A time above 0 that may be unset.
     TimeLimit(Get<T, Duration>, Set<T, Option<Duration>>),
@@ -91,7 +93,11 @@ impl<T> Kind<T> {
             Self::Count(..) | Self::Integer(..) => "=N".to_owned(),
             Self::Milliseconds(..) | Self::MillisecondsOrNever(..) => "=MS".to_owned(),
             Self::Ratio(..) => "=RATIO".to_owned(),
-            Self::Size(..) | Self::SizeOrNone(..) | Self::Memory(..) | Self::Rate(..) => "=SIZE".to_owned(),
+            Self::Size(..)
+            | Self::SizeOrNone(..)
+            | Self::Memory(..)
+            | Self::Rate(..)
+            | Self::SizeLimit(..) => "=SIZE".to_owned(),
             Self::Time(..) | Self::TimeLimit(..) => "=TIME".to_owned(),
             Self::Directory(..) => "=DIR".to_owned(),
             Self::Formats(..) => "=F:F..".to_owned(),
@@ -141,7 +147,7 @@ impl<T> Kind<T> {
             Self::Memory(_, set) => {
                 set(place, usize::try_from(value.size()?).ok().filter(|size| *size > 0)?);
             }
-            Self::Rate(_, set) => {
+            Self::Rate(_, set) | Self::SizeLimit(_, set) => {
                 set(place, optional(value, |value| value.size().filter(|rate| *rate > 0))?);
             }
             Self::Time(_, set) => set(place, value.duration()?),
@@ -172,6 +178,7 @@ impl<T> Kind<T> {
             Self::Ratio(..) => "a number from 0 to 1 such as 0.5".to_owned(),
             Self::Size(..) | Self::Memory(..) => "a size such as 64MiB".to_owned(),
             Self::SizeOrNone(..) => "a size such as 64MiB, or -1".to_owned(),
+            Self::SizeLimit(..) => "a size above 0, such as 1GiB".to_owned(),
             Self::Rate(..) => "bytes a second such as 50MiB".to_owned(),
             Self::Time(..) | Self::TimeLimit(..) => "a time with its unit, such as 10s or 500ms".to_owned(),
             Self::Directory(..) => "an absolute path such as /var/cache/topicfs".to_owned(),
@@ -201,7 +208,9 @@ impl<T> Kind<T> {
                 Ok(size) => show_size(size).into(),
                 Err(_) => size.into(),
             }),
-            Self::Size(get, _) | Self::Rate(get, _) => get(place).map(|size| show_size(size).into()),
+            Self::Size(get, _) | Self::Rate(get, _) | Self::SizeLimit(get, _) => {
+                get(place).map(|size| show_size(size).into())
+            }
             Self::Memory(get, _) => get(place).map(|size| show_size(size as u64).into()),
             Self::Time(get, _) | Self::TimeLimit(get, _) => get(place).map(|time| show_duration(time).into()),
             Self::Directory(get, _) => get(place).map(|path| path.display().to_string().into()),

@@ -254,6 +254,7 @@ fn errno_of(error: &io::Error) -> i32 {
             io::ErrorKind::TimedOut => libc::ETIMEDOUT,
             io::ErrorKind::StaleNetworkFileHandle => libc::ESTALE,
             io::ErrorKind::OutOfMemory => libc::ENOMEM,
+            io::ErrorKind::FileTooLarge => libc::EFBIG,
             _ => libc::EIO,
         },
     }

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use crate::decode::TopicSchemas;
 use crate::fs::appending::Writing;
 use crate::fs::attributes::Owner;
+use crate::fs::attributes::profiles::Profiles;
 use crate::fs::attributes::rights::{Readers, Rights};
 use crate::fs::call::{Call, Listed};
 use crate::fs::content::content_cache::ContentCache;
@@ -63,6 +64,7 @@ pub struct Fs {
     /// The names that the kernel knows.
     pub names: Names,
     pub(super) contents: ContentCache,
+    pub(super) profiles: Profiles,
     pub(crate) not_text: NotText,
     /// The files that programs have open.
     pub open_files: OpenFiles,
@@ -108,6 +110,7 @@ impl Fs {
             started: SystemTime::now(),
             rights: Rights::new(Owner::only(uid, gid)),
             names: Names::default(),
+            profiles: Profiles::default(),
             not_text: NotText::default(),
             contents: ContentCache::new(options.of_source().limits),
             open_files: OpenFiles::new(signal.clone()),

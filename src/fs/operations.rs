@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-use crate::fs::attributes::caching::{NAME_TTL, ReadMode};
-use crate::fs::attributes::callers::SizeNeed;
+use crate::fs::attributes::caching::{NAME_TTL, ReadMode, Validity};
+use crate::fs::attributes::callers::{Purpose, SizeNeed};
+use crate::fs::attributes::forecast::Forecast;
+use crate::fs::attributes::profiles::Sampling;
 use crate::fs::attributes::sizes::Copied;
 use crate::fs::attributes::{Attributes, Owner, exact, stat, xattrs};
 use crate::fs::call::Call;
@@ -16,15 +18,17 @@ use crate::fs::content::opening;
 use crate::fs::content::record::RecordContent;
 use crate::fs::error::FsError;
 use crate::fs::gaps::{self, Moment};
+use crate::fs::log_ends::program::is_named_tail;
 use crate::fs::mounted::Fs;
 use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::{Names, current, lookup, unreadable};
 use crate::fs::open_files::follow::{FollowFile, FollowRead};
 use crate::fs::open_files::handles::{Content, Handle, Read};
-use crate::fs::open_files::waiting::IsWanted;
+use crate::fs::open_files::waiting::{IsWanted, NEAR_BYTES};
 use crate::log::source::on_demand::{Visit, set_caller};
 use crate::storage::files::page_cache::PageCache;
+use crate::threads::allowance::{self, Allowance, Entered};
 use crate::view::files::ahead::Reader;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -57,13 +61,22 @@ impl Fs {
             let attributes = stat::attributes(self, &call, ino, &node, Effort::Bytes(CHEAP_BYTES));
             attributes.inspect_err(|_| self.names.inodes.forget(ino, 1))
         };
-        let attributes = call
+        let mut attributes = call
             .retry_if_source_changed(|| answer(unreadable::child_for(self, &call, caller, &directory, name)?))
             .or_else(|error| answer(unreadable::stand_in(&call, &directory, name, error)?))?;
+        exact::take_size_of_open_text(self, &mut attributes);
         // With a cached name, a program that has a tail open could get that one again, see `open_for`.
         let name_ttl =
             if self.has_uncached_name(attributes.ino) { Duration::ZERO } else { self.name_ttl(parent, name) };
         Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
+    }
+
+    /// Counts a look-up by which the mount tells the kernel an exact size. Returns its answer.
+    pub(crate) fn look_up_again(&self, attributes: Attributes) -> Attributes {
+        self.names.inodes.look_up_again(attributes.ino);
+        // Another program may have got a newer size meanwhile.
+        let size = self.open_files.reported_sizes.exact(attributes.ino).unwrap_or(0).max(attributes.size);
+        Attributes { size, lasting: Validity::Changing, ..attributes }
     }
 
     /// Returns how long the kernel may cache a name at most.
@@ -98,7 +111,7 @@ impl Fs {
     ///
     /// `tail -F` opens its name again now and then, and starts anew if that fails. So if retention deletes records of
     /// the tail between the look-up and this call, such a program gets the tail that it follows once more. A cached name
-    /// fails as usual, so that the kernel looks it up again.
+    /// fails as usual, so that the kernel looks it up again. `tail` also gets its file once more during an outage.
     pub(crate) fn open_for(
         &self,
         caller: u32,
@@ -117,21 +130,40 @@ impl Fs {
         let opened = self.open_node(ino).or_else(|error| {
             let call = self.call();
             let followed = self.followed_tails(&call, caller, ino).first().copied();
+            let is_replaced = error.errno() == libc::ESTALE && self.has_uncached_name(ino);
+            let followed =
+                if is_replaced { followed } else { self.followed_in_outage(caller, ino, followed, &error) };
             let content = self.open_files.handles.content_of(|handle| Some(handle.ino) == followed);
             match followed.zip(content) {
-                Some((own, content)) if error.errno() == libc::ESTALE && self.has_uncached_name(ino) => {
-                    Ok(self.add_handle(&call, own, self.names.inodes.get(own)?, content))
-                }
-                _ => Err(error),
+                Some((own, content)) => Ok(self.add_handle(&call, own, self.names.inodes.get(own)?, content)),
+                None => Err(error),
             }
         })?;
         self.note_caller(opened.0, caller);
         self.open_files.reported_sizes.note_opener(ino, opened.0, caller);
+        if is_wanted() {
+            self.open_files.openers.opened(caller, ino, opened.0);
+        }
         let handle = self.open_files.handles.get(opened.0)?;
         let limit = self.open_files.low_estimates.in_command_of(caller, &handle.node);
         let is_watched = self.open_files.cut_copies.opened(caller, opened.0, &handle, limit);
         // The page cache would hide where the program stops.
         Ok(if is_watched { (opened.0, ReadMode::Direct) } else { opened })
+    }
+
+    /// Returns the inode under which `tail` already has a file open, if `error` says that its source is unreadable.
+    fn followed_in_outage(
+        &self,
+        caller: u32,
+        ino: u64,
+        replaced: Option<u64>,
+        error: &FsError,
+    ) -> Option<u64> {
+        let node =
+            self.names.inodes.get(ino).ok().filter(|_| error.is_unreadable() && is_named_tail(caller))?;
+        let numbers = self.open_files.openers.handles_of(caller);
+        let mut own = numbers.into_iter().filter_map(|number| self.open_files.handles.get(number).ok());
+        replaced.or_else(|| own.find(|handle| handle.node == node).map(|handle| handle.ino))
     }
 
     fn has_uncached_name(&self, ino: u64) -> bool {
@@ -178,6 +210,7 @@ impl Fs {
         }
         self.release_log_end(handle.ino);
         self.open_files.cut_copies.released(number);
+        self.open_files.openers.released(number);
         self.open_files.growing.released(handle.ino);
         self.names.inodes.released(handle.ino);
         self.open_files.reported_sizes.released(handle.ino, number, || self.names.inodes.opens(handle.ino));
@@ -190,6 +223,7 @@ impl Fs {
     pub fn read(&self, handle: u64, at: u64, len: usize, is_wanted: IsWanted<'_>) -> Result<Read, FsError> {
         let handle = self.handle_to_read(handle, at)?;
         let waiting = self.waiting(is_wanted);
+        let _allowance = self.allowance_of_read(&waiting.call, &handle, at);
         waiting.before_read(&handle, at)?;
         let out = match &handle.content {
             Content::Follow(file) => {
@@ -219,6 +253,7 @@ impl Fs {
         }
         self.not_text.check(&waiting.call, &handle.node, &handle.content, at, out.iter());
         handle.counts.read_bytes.add(out.len() as u64);
+        handle.reader.furthest.fetch_max(at + out.len() as u64, Ordering::Relaxed);
         if handle.read_mode == ReadMode::Cached {
             PageCache::of_process().filled_mount(handle.ino, at..at + out.len() as u64);
         }
@@ -227,6 +262,17 @@ impl Fs {
             self.open_files.low_estimates.check_read(&handle.node, at + out.len() as u64);
         }
         Ok(Read::Bytes(out))
+    }
+
+    /// Lifts `download_limit` for a program that streams, while the result is kept. Some files need the whole log for their first byte.
+    fn allowance_of_read(&self, call: &Call<'_>, handle: &Handle, at: u64) -> Option<Entered> {
+        let furthest = handle.reader.furthest.load(Ordering::Relaxed);
+        if furthest == 0 && (handle.node.is_table() || matches!(handle.content, Content::Suspects(_))) {
+            let forecast = || Forecast::of(self, call, &handle.node, Sampling::Anywhere);
+            allowance::expect(|| forecast().map_or(0, |forecast| forecast.rest_stored));
+            return None;
+        }
+        (at <= furthest.saturating_add(NEAR_BYTES)).then(|| Allowance::UNLIMITED.enter())
     }
 
     /// Like [`Self::read`], for a program's own read. It fails if the program is about to cut the file at an estimate.
@@ -310,7 +356,7 @@ impl Fs {
     /// # Errors
     /// If the source can't be read.
     pub fn stat_measured(&self, ino: u64, is_wanted: IsWanted<'_>) -> Result<Attributes, FsError> {
-        self.stat_for(0, ino, is_wanted)
+        self.stat_for(0, ino, Purpose::Library, is_wanted)
     }
 
     /// Like [`Self::stat_measured`], for the thread `caller`. A program that follows a tail sees the inode number with
@@ -319,15 +365,21 @@ impl Fs {
         &self,
         caller: u32,
         ino: u64,
+        purpose: Purpose,
         is_wanted: IsWanted<'_>,
     ) -> Result<Attributes, FsError> {
         let followed = self.followed_tails(&self.call(), caller, ino);
-        let stat =
-            |ino| exact::stat_or_last(self, &exact::Stat { caller, ino, followed: &followed, is_wanted });
+        let stat = |ino| {
+            exact::stat_or_last(self, &exact::Stat { caller, ino, purpose, followed: &followed, is_wanted })
+        };
         let attributes = match (stat(ino), followed.first()) {
             // See `open_for`.
             (Err(error), Some(own)) if error.errno() == libc::ESTALE => stat(*own)?,
-            (attributes, _) => attributes?,
+            (Err(error), replaced) => {
+                let own = self.followed_in_outage(caller, ino, replaced.copied(), &error);
+                stat(own.filter(|own| *own != ino).ok_or(error)?)?
+            }
+            (Ok(attributes), _) => attributes,
         };
         let usual_number = || self.names.shown_number(followed.first().copied().unwrap_or(ino));
         Ok(Attributes { ino: self.number_of_log_end(caller, ino).unwrap_or_else(usual_number), ..attributes })
@@ -344,7 +396,7 @@ impl Fs {
         if SizeNeed::of(caller) == SizeNeed::Streams {
             return Ok(None);
         }
-        Ok(Some(self.stat_for(caller, ino, is_wanted)?.size))
+        Ok(Some(self.stat_for(caller, ino, Purpose::Stat, is_wanted)?.size))
     }
 
     /// Answers `setattr`, which changes nothing.
@@ -354,7 +406,8 @@ impl Fs {
     pub fn touched(&self, ino: u64) -> Result<Attributes, FsError> {
         let attributes =
             self.open_files.reported_sizes.answer_unseen(exact::unmeasured(self, &self.call(), ino, &[])?);
-        Ok(Attributes { ino: self.names.shown_number(ino), ..attributes })
+        // Other programs must not get these attributes from the kernel's cache, see `blocks`.
+        Ok(Attributes { ino: self.names.shown_number(ino), lasting: Validity::Changing, ..attributes })
     }
 
     /// Returns the value of an extended attribute. Names without the prefix are refused without a look at the file,

@@ -7,6 +7,7 @@
 //! | `replies` | converts results to fuser's types |
 //! | `threads` | chooses the thread for a request, so that a source that hangs only affects its own readers |
 //! | `followers` | reads of `follow` that wait for records |
+//! | `exact_sizes` | makes the kernel take an exact size in place of an estimate |
 //! | `backing` | source files that the kernel reads directly |
 //! | [`forget`], [`touch`] | notify the kernel of changes |
 //!
@@ -15,6 +16,7 @@
 
 mod backing;
 mod calls;
+mod exact_sizes;
 mod followers;
 pub mod forget;
 mod replies;
@@ -37,15 +39,19 @@ use fuser::{
 };
 
 use crate::fs::attributes::caching::ReadMode;
+use crate::fs::attributes::callers::Purpose;
 use crate::fs::metrics::requests::Operation;
 use crate::fs::mounted::{Fs, Read};
 use crate::fs::open_files::handles::Entry;
 use crate::log::source::on_demand::set_caller;
+use crate::threads::allowance::Allowance;
 use backing::Backing;
 use calls::{call, count_refusal, count_request, guard};
+use exact_sizes::{ExactSizes, get_attributes};
 use followers::Followers;
 use replies::{
-    defer_look_up, look_up, open_flags, reply_attributes, reply_bytes, reply_done, reply_seek, reply_xattr,
+    defer_look_up, look_up, look_up_again, open_flags, reply_attributes, reply_bytes, reply_done, reply_seek,
+    reply_xattr,
 };
 use requests::{Answer, Reply, Requests as RunningRequests};
 use threads::Threads;
@@ -73,6 +79,7 @@ pub struct Adapter {
     threads: Arc<Threads>,
     followers: Arc<Followers>,
     backing: Arc<Backing>,
+    exact_sizes: Option<Arc<ExactSizes>>,
 }
 
 impl Adapter {
@@ -88,8 +95,14 @@ impl Adapter {
             followers: Arc::new(Followers::new(fs.clone(), threads.clone())),
             threads,
             backing: Arc::default(),
+            exact_sizes: None,
             fs,
         }
+    }
+
+    /// Tells the adapter where it will be mounted. Only then can it correct the kernel's sizes.
+    pub(crate) fn mounted_on(self, mountpoint: &Path) -> Self {
+        Self { exact_sizes: Some(Arc::new(ExactSizes::new(mountpoint.to_owned()))), ..self }
     }
 
     /// Serves a request that may access the source, on this thread or on a spare one.
@@ -113,12 +126,13 @@ impl Adapter {
         work: impl FnOnce(&Arc<Fs>, Answer<R>) + Send + 'static,
     ) {
         count_request(operation);
-        let work = move |fs: &Arc<Fs>, answer: Answer<R>| match call(operation.name(), ino.0, || {
+        let work = move |fs: &Arc<Fs>, answer: Answer<R>| {
             set_caller(caller);
-            fs.finish_lookup(caller, ino.0, &|| answer.is_wanted())
-        }) {
-            Ok(()) => work(fs, answer),
-            Err(errno) => answer.error(errno),
+            let _allowance = Allowance::new(fs.options.client.download_limit).enter();
+            match call(operation.name(), ino.0, || fs.finish_lookup(caller, ino.0, &|| answer.is_wanted())) {
+                Ok(()) => work(fs, answer),
+                Err(errno) => answer.error(errno),
+            }
         };
         if let Some(_busy) = self.threads.take() {
             return guard(operation, ino, || work(&self.fs, answer));
@@ -163,6 +177,13 @@ impl Filesystem for Adapter {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if parent == INodeNo::ROOT && ExactSizes::is_secret(name) {
+            return look_up_again(
+                &self.fs,
+                self.exact_sizes.as_ref().and_then(|sizes| sizes.get(name)),
+                reply,
+            );
+        }
         let (name, answer) =
             (Arc::<OsStr>::from(name), self.running.begin(request, Operation::Lookup, reply));
         let (fs, deferred, caller) = (self.fs.clone(), name.clone(), request.pid());
@@ -178,16 +199,11 @@ impl Filesystem for Adapter {
     }
 
     fn getattr(&self, request: &Request, ino: INodeNo, handle: Option<FileHandle>, reply: ReplyAttr) {
-        // The kernel names the handle for `lseek`, but not for `fstat`.
-        if handle.is_some() {
-            self.fs.note_seek_from_end(ino.0);
-        }
+        let purpose = if handle.is_some() { Purpose::SeekFromEnd } else { Purpose::Stat };
         let caller = request.pid();
+        let exact_sizes = self.exact_sizes.clone();
         self.serve(request, Operation::Getattr, ino, reply, move |fs, answer| {
-            answer.send(
-                call("getattr", ino.0, || fs.stat_for(caller, ino.0, &|| answer.is_wanted())),
-                reply_attributes,
-            );
+            get_attributes(fs, exact_sizes, caller, ino.0, purpose, answer);
         });
     }
 
@@ -237,7 +253,9 @@ impl Filesystem for Adapter {
                 (Ok((handle, read_mode, None)), Some(reply)) => {
                     let mut flags = open_flags(read_mode);
                     // Only these files have something to do, or to report, when a descriptor is closed.
-                    let flushes = fs.is_append(ino.0) || fs.open_files.cut_copies.watches(handle);
+                    let flushes = fs.is_append(ino.0)
+                        || fs.open_files.openers.watches(handle)
+                        || fs.open_files.cut_copies.watches(handle);
                     flags.set(FopenFlags::FOPEN_NOFLUSH, !flushes);
                     reply.opened(FileHandle(handle), flags);
                 }
@@ -406,6 +424,7 @@ impl Filesystem for Adapter {
         // Kernels before 5.16 send this for every file. Closing the others must not wait for a thread.
         if !self.is_append(ino.0) {
             count_request(Operation::Flush);
+            self.fs.open_files.openers.closed(request.pid(), handle.0);
             return match call("flush", ino.0, || self.fs.open_files.cut_copies.check_closed(handle.0)) {
                 Ok(()) => reply.ok(),
                 Err(errno) => reply.error(errno),
@@ -633,7 +652,7 @@ mod tests {
     #[test]
     fn every_call_is_named_like_an_operation() {
         let (own, _) = include_str!("mod.rs").split_once("#[cfg(test)]").unwrap();
-        let text = [own, include_str!("followers.rs")].concat();
+        let text = [own, include_str!("followers.rs"), include_str!("exact_sizes.rs")].concat();
         let calls: Vec<_> = text.split("call(\"").skip(1).collect();
         for call in &calls {
             let (name, _) = call.split_once('"').unwrap();

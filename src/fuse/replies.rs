@@ -11,8 +11,8 @@ use fuser::{
 
 use super::calls::call;
 use super::requests::Answer;
-use crate::fs::attributes::Attributes;
-use crate::fs::attributes::caching::ReadMode;
+use crate::fs::attributes::caching::{ReadMode, Validity};
+use crate::fs::attributes::{Attributes, blocks};
 use crate::fs::mounted::Fs;
 use crate::view::caches::reply_bytes::ReplyBytes;
 
@@ -30,6 +30,9 @@ pub(super) fn look_up(fs: &Fs, caller: u32, parent: u64, name: &OsStr, answer: &
     match (found, answer.take()) {
         (Ok(Some((found, name_ttl))), Some(reply)) => {
             fs.note_answer(parent, name, Some(&found));
+            // Programs see the attributes of a look-up only if the kernel caches them.
+            let found =
+                if found.lasting == Validity::Final { blocks::shown_to(caller, found) } else { found };
             reply_entry(fs, reply, &found, name_ttl);
         }
         (Ok(Some((found, _))), None) => fs.forget(found.ino, 1),
@@ -48,6 +51,14 @@ pub(super) fn defer_look_up(fs: &Fs, parent: u64, name: &OsStr, reply: ReplyEntr
     };
     reply_entry(fs, reply, &found, fs.name_ttl(parent, name));
     None
+}
+
+/// Replies to the look-up of a secret name, see [`exact_sizes`](super::exact_sizes).
+pub(super) fn look_up_again(fs: &Fs, found: Option<Attributes>, reply: ReplyEntry) {
+    match found {
+        Some(found) => reply_entry(fs, reply, &fs.look_up_again(found), Duration::ZERO),
+        None => reply.error(Errno::ENOENT),
+    }
 }
 
 fn reply_entry(fs: &Fs, reply: ReplyEntry, found: &Attributes, name_ttl: Duration) {

@@ -128,8 +128,12 @@ impl Shared {
                 MutexGuard::unlocked(&mut state, || self.look(partition, Patience::Full))?;
                 continue;
             }
-            match (state.runs.holding(from), state.offsets()) {
-                (Some(_), _) => return Ok(()),
+            match (state.list_run_at(from), state.offsets()) {
+                (Some(run), _) => {
+                    return run
+                        .count_download()
+                        .map_err(|error| Failure::new(error.kind(), &error.to_string()));
+                }
                 (None, readable) if from < readable.start => return Err(Failure::gone()),
                 (None, readable) if from >= readable.end => {
                     return state.follow_refusal.clone().map_or(Ok(()), Err);

@@ -19,6 +19,7 @@ use crate::live::shared::Shared;
 use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::net::retry::Pauses;
 use crate::storage::files::ReadAt;
+use crate::threads::allowance;
 use crate::units::{Offset, Timestamp};
 
 /// Returns the state of a file whose newest record has this time.
@@ -43,6 +44,7 @@ impl OpenRun {
         if self.run.read(&self.shared.cache, buffer, position)? {
             return Ok(());
         }
+        allowance::spend(self.run.extent().len)?;
         let bytes = Bytes::from(self.same_batches(self.run.extent())?);
         self.shared.put_back(&self.partition, &self.run, &bytes)?;
         self.shared.restore_ahead(&self.partition, &self.run);

@@ -68,9 +68,10 @@ impl Shared {
         let own = &partition.info.name;
         let mut all = self.partitions_of(Some(&own.topic));
         // In a larger topic, runs would evict each other before they are read.
-        if all.iter().map(|one| bytes_of(one.state.lock().runs.iter())).sum::<u64>()
-            > self.cache.capacity() / 4 * 3
-        {
+        let room_after = |room: u64, one: &Arc<ClusterPartition>| {
+            one.state.lock().runs.iter().try_fold(room, |room, run| room.checked_sub(run.extent().len))
+        };
+        if all.iter().try_fold(self.cache.capacity() / 4 * 3, room_after).is_none() {
             return Vec::new();
         }
         all.retain(|one| self.broker_for(Work::Records, one) == Some(broker));

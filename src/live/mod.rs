@@ -83,7 +83,7 @@ use crate::live::partition::{Bounds, ClusterPartition, Listed};
 use crate::live::runs::Run;
 use crate::live::shared::Shared;
 use crate::log::LogError;
-use crate::log::source::on_demand::{Detail, OnDemand, Reads, Visit};
+use crate::log::source::on_demand::{Detail, Lasting, OnDemand, Reads, UnlistedRuns, Visit};
 use crate::log::source::services::Services;
 use crate::log::source::spec::not_a_source;
 use crate::log::source::{
@@ -178,7 +178,10 @@ impl Source for ClusterSource {
         let (partition, part) =
             self.part(segment).ok_or_else(|| LogError::Stale { path: segment.path.clone() })?;
         Ok(Some(match part {
-            Part::Run(run) => Arc::new(OpenRun { shared: self.shared.clone(), partition, run }),
+            Part::Run(run) => {
+                run.count_download().map_err(|error| LogError::io(partition.path(), "fetch", error))?;
+                Arc::new(OpenRun { shared: self.shared.clone(), partition, run })
+            }
             Part::Missing(offsets) => {
                 let joined = JoinedRuns::fetch(&self.shared, &partition, offsets);
                 Arc::new(joined.map_err(|failure| failure.into_error(partition.path(), "fetch"))?)
@@ -217,7 +220,7 @@ impl Source for ClusterSource {
         };
         let partition = self.shared.partition(partition);
         // The listing reports the error.
-        let _ = self.shared.look(&partition, Patience::Short);
+        let _ = self.shared.look(&partition, self.shared.walking_or(Patience::Short));
         let bounds = partition.state.lock().bounds?;
         Some(KnownBound { offset: Some(offset(bounds)), file: self.path.clone() })
     }
@@ -241,7 +244,7 @@ impl Source for ClusterSource {
         let (question, patience) = match time {
             TimeQuery::AtOrAfter(time) => (Question::Time(time.max(Timestamp(0))), Patience::Full),
             // `topics.tsv` needs this time, and has to answer during an outage.
-            TimeQuery::Largest => (Question::Largest, Patience::Short),
+            TimeQuery::Largest => (Question::Largest, self.shared.walking_or(Patience::Short)),
         };
         let partition = self.look(info, patience)?;
         match self.shared.ask(&partition, question, patience) {
@@ -277,7 +280,7 @@ impl Source for ClusterSource {
     }
 
     fn services(&self) -> Services<'_> {
-        Services::from_brokers(&self.shared.cluster)
+        Services { unlisted_runs: Some(self), ..Services::from_brokers(&self.shared.cluster) }
     }
 
     fn live_cluster(&self) -> Option<&Cluster> {
@@ -305,6 +308,25 @@ impl Source for ClusterSource {
 
     fn expire(&self, idle: Duration) {
         self.shared.cache.close_after(idle);
+    }
+}
+
+impl UnlistedRuns for ClusterSource {
+    fn end_of(&self, segment: &SegmentInfo) -> Option<Offset> {
+        let (partition, Part::Run(run)) = self.part(segment)? else { return None };
+        let is_whole =
+            partition.state.lock().runs.get(run.from).is_some_and(|kept| kept.number == run.number);
+        is_whole.then(|| run.extent().next)
+    }
+
+    fn take_dropped(&self, info: &PartitionInfo) -> Option<(Offset, Offset)> {
+        self.shared.partition(info).state.lock().runs.dropped_unlisted.take()
+    }
+
+    fn list_all(&self, info: &PartitionInfo, lasting: Lasting) {
+        let partition = self.shared.partition(info);
+        let mut state = partition.state.lock();
+        state.version += u64::from(state.runs.list_all(lasting));
     }
 }
 

@@ -35,6 +35,9 @@ const FIRST_RECORD: Question = Question::Time(Timestamp(0));
 pub(super) enum Patience {
     /// Until the broker has been silent for a few seconds, since the caller can do without an answer.
     Short,
+    /// Until the broker has been silent for the user's time limit, but only a few seconds if it is known to be down. A walk must neither
+    /// fail at a slow answer, nor wait that long for each partition.
+    Walking,
     /// The user's time limit, which outlasts a change of leader.
     Full,
 }
@@ -82,6 +85,15 @@ impl Shared {
         Need { since: Instant::now(), produced: self.cluster.produced(), not_before: None }
     }
 
+    /// Returns the patience of a program that walks through the directories of partitions, or else `usual`.
+    pub(super) fn walking_or(&self, usual: Patience) -> Patience {
+        if self.walks.current().is_some_and(|walk| walk.lists_partitions()) {
+            Patience::Walking
+        } else {
+            usual
+        }
+    }
+
     /// Renews a partition's offsets for a listing. During an outage the last known ones have to do.
     pub(super) fn look(
         self: &Arc<Self>,
@@ -116,8 +128,7 @@ impl Shared {
         }
         let walk = self.walks.current();
         let need = Need { since: walk.as_ref().map_or(now.since, |walk| walk.began), ..now };
-        let patience =
-            if walk.as_ref().is_some_and(Walk::lists_partitions) { Patience::Short } else { patience };
+        let patience = if patience == Patience::Full { self.walking_or(patience) } else { patience };
         let answer = self.wait_for_answer(partition, question, (need, walk.as_ref()), patience);
         self.walks.go_on(walk.as_ref(), now.since);
         answer
@@ -169,8 +180,14 @@ impl Shared {
                 continue;
             }
             state.questions.keep_for(left);
-            let short = SHORT_TIMEOUT.min(timeout).saturating_sub(self.silence(partition, &state));
-            let left = if patience == Patience::Short { left.min(short) } else { left };
+            let is_down =
+                state.questions.failure.is_some() || self.cluster.broker_of(&partition.info.name).is_none();
+            let longest_silence = match patience {
+                Patience::Walking if !is_down => timeout,
+                Patience::Walking | Patience::Short => SHORT_TIMEOUT.min(timeout),
+                Patience::Full => Duration::MAX,
+            };
+            let left = left.min(longest_silence.saturating_sub(self.silence(partition, &state)));
             if left.is_zero() {
                 return Err(self.stop_waiting(partition, &mut state, began));
             }

@@ -188,12 +188,12 @@ impl ClusterPartition {
         runs.iter().filter(|run| !run.is_local()).map(|run| run.number).collect()
     }
 
-    /// Lists the runs and the missing ranges between them. An empty partition has one empty range.
+    /// Lists the recently used runs, and the ranges between them as missing. An empty partition has one empty range.
     pub(super) fn listing(&self) -> Vec<SegmentInfo> {
         let state = self.state.lock();
         let Range { start: mut next, end } = state.offsets();
         let mut listing = Vec::new();
-        for run in state.runs.iter() {
+        for run in state.runs.listed() {
             if next < run.from {
                 listing.push(self.segment(next, Listed::MissingUntil(run.from)));
             }
@@ -271,6 +271,13 @@ impl State {
             self.version += 1;
             self.set_bounds(Bounds { end: next, ..bounds });
         }
+    }
+
+    /// Lists the run that holds an offset, and returns it.
+    pub(super) fn list_run_at(&mut self, offset: Offset) -> Option<Arc<Run>> {
+        let run = self.runs.holding(offset)?.clone();
+        self.version += u64::from(self.runs.list(run.from));
+        Some(run)
     }
 
     /// Notes that the cluster has lost the records from `offset` on.

@@ -2,22 +2,26 @@
 //!
 //! A run holds consecutive batches of one answer. It begins where a reader began, and a gap in the offsets takes no space.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::SystemTime;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::live::check::{Checked, LastBatch, fingerprint};
+use crate::log::source::on_demand::Lasting;
 use crate::storage::cache::{DiskCache, Entry};
+use crate::threads::allowance;
 use crate::units::Offset;
 
 /// The guess for the bytes of one offset, until a batch of the partition was seen.
 const USUAL_OFFSET_BYTES: u64 = 1024;
+/// A listing has so many runs. It is made anew after each fetch, so with all of them a long read would take quadratic time.
+const LISTED_RUNS: usize = 32;
 
 /// Consecutive batches in the cache.
 #[derive(Debug)]
@@ -30,6 +34,8 @@ pub(super) struct Run {
     pub(super) stored: Mutex<Stored>,
     /// Locked while the batches are fetched again after an eviction.
     pub(super) restoring: Mutex<()>,
+    /// Whether the run is a download that no reader has used yet.
+    is_uncounted: AtomicBool,
 }
 
 /// Where the batches of a run are.
@@ -94,9 +100,19 @@ impl Run {
             from,
             fetched,
             extent: Mutex::new(extent),
+            is_uncounted: AtomicBool::new(matches!(stored, Stored::InMemory(_))),
             stored: Mutex::new(stored),
             restoring: Mutex::default(),
         }
+    }
+
+    /// Counts the download towards the limit of its first reader. Runs are fetched ahead, so the fetch itself belongs to no request.
+    pub(super) fn count_download(&self) -> io::Result<()> {
+        if self.is_uncounted.load(Ordering::Relaxed) {
+            allowance::spend(self.extent().len)?;
+            self.is_uncounted.store(false, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     pub(super) fn extent(&self) -> Extent {
@@ -149,30 +165,67 @@ pub(super) fn copy_from(bytes: &[u8], buffer: &mut [u8], position: u64) -> io::R
 
 /// The runs of one partition. They never overlap.
 #[derive(Debug, Default)]
-pub(super) struct Runs(BTreeMap<Offset, Arc<Run>>);
+pub(super) struct Runs {
+    all: BTreeMap<Offset, Arc<Run>>,
+    /// Where the listed runs begin. The one that was used longest ago comes first.
+    recent: VecDeque<Offset>,
+    lists_all: Lasting,
+    /// See [`UnlistedRuns::take_dropped`](crate::log::source::on_demand::UnlistedRuns::take_dropped).
+    pub(super) dropped_unlisted: Option<(Offset, Offset)>,
+}
 
 impl Runs {
+    /// Returns the runs for a listing, in order. The last run is always among them, since it may grow.
+    pub(super) fn listed(&self) -> Vec<&Arc<Run>> {
+        if self.lists_all != Lasting::NoLonger {
+            return self.iter().collect();
+        }
+        let mut listed =
+            Vec::from_iter(self.recent.iter().filter_map(|from| self.get(*from)).chain(self.last()));
+        listed.sort_by_key(|run| run.from);
+        listed.dedup_by_key(|run| run.from);
+        listed
+    }
+
+    /// Lists the run that begins at `from`, in place of the one that was used longest ago. Returns whether the listing has changed.
+    pub(super) fn list(&mut self, from: Offset) -> bool {
+        let was_listed = self.recent.contains(&from);
+        self.recent.retain(|other| *other != from);
+        self.recent.push_back(from);
+        if self.recent.len() > LISTED_RUNS {
+            self.recent.pop_front();
+        }
+        !was_listed && self.lists_all == Lasting::NoLonger
+    }
+
+    /// Lists all runs. Returns whether the listing has changed.
+    pub(super) fn list_all(&mut self, lasting: Lasting) -> bool {
+        let count = self.listed().len();
+        self.lists_all = if lasting == Lasting::NoLonger { lasting } else { self.lists_all.max(lasting) };
+        self.listed().len() != count
+    }
+
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<Run>> {
-        self.0.values()
+        self.all.values()
     }
 
     pub(super) fn last(&self) -> Option<&Arc<Run>> {
-        self.0.values().next_back()
+        self.all.values().next_back()
     }
 
     pub(super) fn get(&self, from: Offset) -> Option<&Arc<Run>> {
-        self.0.get(&from)
+        self.all.get(&from)
     }
 
     /// Returns the run that holds an offset.
     pub(super) fn holding(&self, offset: Offset) -> Option<&Arc<Run>> {
-        self.0.range(..=offset).next_back().map(|(_, run)| run).filter(|run| offset < run.extent().next)
+        self.all.range(..=offset).next_back().map(|(_, run)| run).filter(|run| offset < run.extent().next)
     }
 
     /// Returns the offsets between the runs before and after an offset; `None` if a run holds it.
     pub(super) fn hole_around(&self, offset: Offset) -> Option<Range<Offset>> {
-        let floor = self.0.range(..=offset).next_back().map_or(Offset(0), |(_, run)| run.extent().next);
-        let ceiling = self.0.range(offset..).next().map_or(Offset(i64::MAX), |(from, _)| *from);
+        let floor = self.all.range(..=offset).next_back().map_or(Offset(0), |(_, run)| run.extent().next);
+        let ceiling = self.all.range(offset..).next().map_or(Offset(i64::MAX), |(from, _)| *from);
         (floor <= offset).then_some(floor..ceiling)
     }
 
@@ -180,46 +233,53 @@ impl Runs {
     pub(super) fn insert(&mut self, run: Run) -> bool {
         let fits = self.hole_around(run.from).is_some_and(|hole| run.extent().next <= hole.end);
         if fits {
-            self.0.insert(run.from, Arc::new(run));
+            if self.lists_all == Lasting::UntilNextFetch {
+                self.lists_all = Lasting::NoLonger;
+            }
+            self.list(run.from);
+            self.all.insert(run.from, Arc::new(run));
         }
         fits
     }
 
     /// Drops the runs that retention has deleted completely.
     pub(super) fn drop_before(&mut self, start: Offset) {
-        while let Some(first) = self.0.first_entry().filter(|first| first.get().extent().next <= start) {
+        while let Some(first) = self.all.first_entry().filter(|first| first.get().extent().next <= start) {
             first.remove().discard();
         }
     }
 
     /// Drops the runs that are outdated. Returns whether there were any.
     pub(super) fn drop_if(&mut self, is_outdated: impl Fn(&Run) -> bool) -> bool {
-        let before = self.0.len();
-        self.0.retain(|_, run| {
+        let before = self.all.len();
+        self.all.retain(|_, run| {
             let is_outdated = is_outdated(run);
             if is_outdated {
                 run.discard();
+                if !self.recent.contains(&run.from) {
+                    self.dropped_unlisted = self.dropped_unlisted.max(Some((run.from, run.extent().next)));
+                }
             }
             !is_outdated
         });
-        self.0.len() < before
+        self.all.len() < before
     }
 
     /// Drops the runs within these offsets, but not their files. Returns whether there were any. The last one with batches stays, since a
     /// new leader's log is compared with it.
     pub(super) fn release(&mut self, offsets: &Range<Offset>) -> bool {
-        let within = self.0.range(offsets.start..).take_while(|(_, run)| run.extent().next <= offsets.end);
+        let within = self.all.range(offsets.start..).take_while(|(_, run)| run.extent().next <= offsets.end);
         let mut passed: Vec<_> =
             within.filter(|(_, run)| run.extent().last.is_some()).map(|(from, _)| *from).collect();
         passed.pop();
-        passed.iter().for_each(|from| drop(self.0.remove(from)));
+        passed.iter().for_each(|from| drop(self.all.remove(from)));
         !passed.is_empty()
     }
 
     /// Estimates the bytes of a range from the nearest run before it, or else the first one.
     pub(super) fn estimate(&self, offsets: &Range<Offset>) -> u64 {
         let count = offsets.end.0.saturating_sub(offsets.start.0).max(0).unsigned_abs();
-        let near = self.0.range(..=offsets.start).next_back().or_else(|| self.0.first_key_value());
+        let near = self.all.range(..=offsets.start).next_back().or_else(|| self.all.first_key_value());
         let (len, of) = near.map_or((USUAL_OFFSET_BYTES, 1), |(from, run)| {
             let extent = run.extent();
             (extent.len, extent.next.0.abs_diff(from.0).max(1))

@@ -5,9 +5,11 @@ mod fetching;
 mod lineage;
 mod losses;
 mod noted;
+mod samples;
 mod witnesses;
 
 pub(crate) use fetching::{ALL_OFFSETS, Continuity, SegmentsIn, announce, look_at_all};
+pub(crate) use samples::Places;
 
 use std::collections::HashSet;
 use std::ops::{Deref, Range};
@@ -243,6 +245,7 @@ impl Partition {
         if self.has_far_files() {
             Segment::check_when_opened(&segments);
         }
+        let unlisted_end = |old: &Segment| self.unlisted_runs()?.end_of(old);
         let present: HashSet<SegmentId> = files.iter().map(|file| file.id).collect();
         let kept: HashSet<SegmentUid> = segments.iter().map(|segment| segment.uid).collect();
         for gone in old.iter().filter(|old| !present.contains(&old.id) && !old.is_missing()) {
@@ -253,7 +256,7 @@ impl Partition {
             {
                 // A fetched segment raises its bound to the end of its last batch.
                 gone.set_next_segment_offset(if self.makes_segments() {
-                    gone.base
+                    unlisted_end(gone).unwrap_or(gone.base)
                 } else {
                     gone.end().map_or(next.min_offset(), |end| end.next_offset)
                 });
@@ -265,8 +268,11 @@ impl Partition {
         let first = segments.first().map_or(Offset(i64::MAX), |segment| segment.base);
         let gone =
             old.iter().filter(|old| old.base >= first && !kept.contains(&old.uid) && !old.is_missing());
+        let replaced = gone.filter(|old| unlisted_end(old).is_none()).map(|old| old.next_segment_offset());
+        let outdated = self.unlisted_runs().and_then(|runs| runs.take_dropped(&self.info));
+        let outdated = outdated.filter(|(start, _)| *start >= first).map(|(_, end)| end);
         let truncated = self.has_new_truncation().then_some(Offset(i64::MAX));
-        if let Some(below) = truncated.or_else(|| gone.map(|old| old.next_segment_offset()).max()) {
+        if let Some(below) = truncated.or_else(|| replaced.chain(outdated).max()) {
             self.touch(below);
         }
         Ok(segments.into())

@@ -6,8 +6,10 @@
 //! | `background`, [`side_threads`] | the pool of background threads; waits for work that may hang |
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
-//! | `sys` | lowers the I/O priority of a thread |
+//! | `allowance` | limits the downloads of the request that a thread works for |
+//! | `sys` | the I/O priority and the descriptors of a thread |
 
+pub(crate) mod allowance;
 pub(crate) mod background;
 pub mod counter;
 pub mod side_by_side;

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 use parking_lot::{Condvar, Mutex};
 
+use crate::threads::allowance::Allowance;
+
 /// The limits of a group of threads.
 #[derive(Debug, Clone, Copy)]
 pub struct Crew {
@@ -74,7 +76,9 @@ impl Crew {
         let queue =
             ResultQueue { state: Mutex::new(state), moved: Condvar::new(), most: self.waiting.max(1) };
         let take = Mutex::new(take);
+        let allowance = Allowance::of_thread();
         let work = || {
+            let _allowance = allowance.enter();
             let _end_on_panic = EndOnPanic(&queue);
             let mut own = new();
             let take_next = |own: &mut W| {

@@ -1,4 +1,7 @@
-//! The system call for a thread's priority, which `std` lacks.
+//! The system calls for single threads, which `std` lacks.
+
+use std::panic::resume_unwind;
+use std::{io, thread};
 
 /// Gives the calling thread idle I/O priority, so that background work doesn't slow down a broker. Errors are
 /// ignored.
@@ -7,4 +10,19 @@ pub fn lower_io_priority() {
     const IOPRIO_CLASS_IDLE: libc::c_int = 3 << 13;
     // SAFETY: ioprio_set takes three integers and touches no memory; 0 is the calling thread.
     let _ = unsafe { libc::syscall(libc::SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, IOPRIO_CLASS_IDLE) };
+}
+
+/// Runs `work` on a thread that has none of the process's descriptors. So `work` must not log, or use a file that is open already.
+/// Before Linux 5.9, the thread keeps them.
+pub(crate) fn without_descriptors(work: impl FnOnce() -> io::Result<()> + Send) -> io::Result<()> {
+    let body = || {
+        // SAFETY: close_range takes three integers and touches no memory. With this flag it first gives the thread a table of its own,
+        // so the descriptors of all other threads stay valid.
+        let _ =
+            unsafe { libc::syscall(libc::SYS_close_range, 0, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
+        work()
+    };
+    thread::scope(|scope| {
+        thread::Builder::new().spawn_scoped(scope, body)?.join().unwrap_or_else(|panic| resume_unwind(panic))
+    })
 }

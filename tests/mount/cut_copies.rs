@@ -13,8 +13,6 @@ use crate::common::simulated::SimulatedCluster;
 use crate::common::size::some_of;
 
 const LOG_BYTES: usize = 6_000_000;
-/// No estimate has room for records of this size.
-const HUGE: usize = 2_000_000;
 
 /// The lines have `width` bytes, which are mostly zeros.
 fn well_compressed(width: usize) -> SimulatedCluster {
@@ -27,14 +25,27 @@ fn well_compressed(width: usize) -> SimulatedCluster {
     cluster
 }
 
+/// The samples are at the start, in the middle and at the end of the log. There it has short, uncompressed records.
+fn fooling_samples() -> SimulatedCluster {
+    let cluster = SimulatedCluster::start(1, 0);
+    for first in (0..1000).step_by(10) {
+        let is_hidden = first == 250;
+        let width = if is_hidden { (LOG_BYTES - 990 * 1000) / 10 } else { 1000 };
+        let records =
+            (first..first + 10).map(|offset| ShownRecord::new(offset, 1, "0".repeat(width - 1))).collect();
+        let codec = if is_hidden { Compression::Zstd } else { Compression::None };
+        cluster.with(|state| state.logs[0].append_batch(Plan::of(records, codec)));
+    }
+    cluster
+}
+
 #[test]
 #[ignore = "needs a large input"]
 fn tarfile_fails_until_the_size_is_exact() {
-    // Only the last estimate lacks room for all records.
-    for (width, message) in
-        [(4000, "unexpected end of data"), (50_000, "unexpected end of data"), (HUGE, "Input/output error")]
+    for (cluster, is_too_small) in
+        [(well_compressed(4000), false), (well_compressed(50_000), false), (fooling_samples(), true)]
     {
-        let cluster = well_compressed(width);
+        let message = if is_too_small { "Input/output error" } else { "unexpected end of data" };
         let Some(mounted) = Mounted::new(cluster.spec()).filter(|_| has("python3")) else { return };
         let scratch = tempfile::tempdir().unwrap();
         for file in ["t/0/log", "t/all/log", "t/0/by-offset/0...txt"] {
@@ -48,18 +59,18 @@ fn tarfile_fails_until_the_size_is_exact() {
             let advised = format!("wc -c {path:?} > size && {copy}");
             assert_eq!(bash(scratch.path(), &advised).1, format!("{LOG_BYTES}\n"), "{file}");
         }
-        assert_eq!(mounted.log().contains("Run `wc -c FILE`"), width == HUGE, "{}", mounted.log());
+        assert_eq!(mounted.log().contains("Run `wc -c FILE`"), is_too_small, "{}", mounted.log());
     }
 }
 
 #[test]
 fn a_copy_without_a_buffer_fails_at_its_last_read() {
-    let cluster = well_compressed(HUGE);
+    let cluster = fooling_samples();
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };
     let path = mounted.path("t/0/log");
     let estimate = fs::metadata(&path).unwrap().len();
     assert!(estimate < LOG_BYTES as u64);
-    assert_eq!(cluster.take_traffic().batch_bytes, 0);
+    assert!(cluster.take_traffic().batch_bytes < 100_000);
     // An upload tool takes the size in one thread, and reads in another.
     let copy =
         std::thread::spawn(move || File::open(path).unwrap().take(estimate).read_to_end(&mut Vec::new()));
@@ -68,11 +79,11 @@ fn a_copy_without_a_buffer_fails_at_its_last_read() {
 
 #[test]
 fn programs_that_ignore_the_estimate_are_left_alone() {
-    let cluster = well_compressed(HUGE);
+    let cluster = fooling_samples();
     for (expression, len) in [
         ("len(f.read())", LOG_BYTES),
         ("sum(map(len, f))", LOG_BYTES),
-        ("len(f.readline())", HUGE),
+        ("len(f.readline())", 1000),
         ("len(os.read(f.fileno(), os.fstat(f.fileno()).st_size))", LOG_BYTES),
         ("sum(map(len, iter(lambda: os.read(f.fileno(), 4096), bytes())))", LOG_BYTES),
     ] {
@@ -87,7 +98,7 @@ fn programs_that_ignore_the_estimate_are_left_alone() {
 
 #[test]
 fn the_log_of_the_mount_names_each_estimate_that_a_read_has_passed() {
-    let cluster = well_compressed(HUGE);
+    let cluster = fooling_samples();
     for (script, warnings) in [
         ("head -c $(stat -c %s log) log", 1),
         (r#"head -c $(python3 -c 'import os; print(os.path.getsize("log"))') log"#, 1),

@@ -2,6 +2,8 @@
 
 mod ahead;
 mod cut_copies;
+mod downloads;
+mod estimates;
 mod files;
 mod hanging;
 mod listings;

@@ -109,12 +109,12 @@ fn copies_are_whole_if_the_estimate_is_too_small() {
     // The values are mostly zeros, so the batches shrink to almost nothing.
     let model = log(40, 50_000, Compression::Zstd);
     let directory = Directory::of(&model);
-    // A look-up measures small segments, but unpacks none.
+    // A listing measures small segments, but unpacks none.
     let (code, _, said) = bash(directory.path(), "gzip */*.log");
     assert_eq!(code, 0, "{said}");
     let expected = lines(0..40, 50_000);
     let Some(mounted) = Mounted::new(directory.spec()) else { return };
-    assert!((1..expected.len() as u64).contains(&fs::metadata(mounted.path("t/0/log")).unwrap().len()));
+    assert!((1..expected.len()).contains(&output(&mounted, "stat -c %s t/0/log").trim().parse().unwrap()));
     assert_copies_are_whole(directory.spec(), &[("t/0/log", expected)]);
 }
 
@@ -328,4 +328,22 @@ fn duckdb_and_polars_get_all_rows_of_a_pattern() {
             format!("{rows} {rows}\n")
         );
     }
+}
+
+#[test]
+#[ignore = "needs Python packages"]
+fn duckdb_and_polars_read_a_range_while_its_log_grows() {
+    let Some(python) = crate::common::python::with_packages() else { return };
+    let cluster = crate::common::simulated::SimulatedCluster::computed(2, 4000);
+    cluster.with(|state| state.round_trip = std::time::Duration::from_millis(40));
+    let Some(mounted) = Mounted::new(cluster.spec()) else { return };
+    let script = r#"
+import duckdb, polars
+rows = duckdb.read_json("t/*/by-offset/0...jsonl").select("partition", "offset").fetchall()
+found = [[offset for own, offset in rows if own == partition] for partition in (0, 1)]
+found.append(polars.read_ndjson("t/0/by-offset/0...jsonl")["offset"].to_list())
+print([len(offsets) >= 4000 and offsets == list(range(len(offsets))) for offsets in found])"#;
+    let printed =
+        cluster.growing(|| output(&mounted, &format!("{}/python3 -c '{script}'", python.display())));
+    assert!(printed.ends_with("[True, True, True]\n"), "{printed}");
 }

@@ -4,6 +4,7 @@ mod copy;
 mod costs;
 mod faults;
 mod history;
+mod lasting;
 mod model;
 mod reader;
 mod search;

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use super::matrix::{self, Column, Group, Note};
+use super::remote;
 use crate::common::skipping::is_ci;
 
 /// The tables stand between these two lines of the document.
@@ -105,7 +106,16 @@ fn tables() -> String {
     text += "## Following\n\n";
     text += &table("program", &[(Column::Live, "`log`, `tail`")], matrix::LIVE);
     text += &table("program", &[(Column::Follow, "`follow`")], matrix::FOLLOW);
-    text += "## Notes\n\n";
+    text += "## On a slow cluster whose log grows\n\n| the result | is checked for |\n|---|---|\n";
+    for (result, tools) in [
+        ("the first line of a terabyte, for under 4 MiB of downloads (`file`: 24 MiB)", remote::GLANCES),
+        ("the true end, for one download of the log", remote::ENDS),
+        ("all records, for one download of the log", remote::COPIES),
+    ] {
+        let names = Vec::from_iter(tools.iter().map(|tool| format!("`{}`", tool.0.replace('|', "\\|"))));
+        writeln!(text, "| {result} | {} |", names.join(", ")).expect("a string");
+    }
+    text += "\n## Notes\n\n";
     for (note, words) in matrix::NOTES {
         writeln!(text, "* {}: {words}", cell(Some(*note))).expect("a string");
     }

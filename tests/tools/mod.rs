@@ -9,5 +9,6 @@ mod document;
 mod following;
 mod matrix;
 mod reading;
+mod remote;
 mod script;
 mod walking;

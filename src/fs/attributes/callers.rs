@@ -4,15 +4,27 @@
 //! exact size may mean reading a whole log, and `head` and `ls` must not wait for that. A program that isn't listed
 //! here gets the exact size of an open file.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::Path;
+
+/// Why a file's attributes are wanted. The kernel names the handle for `lseek(SEEK_END)`, but not for `fstat`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Stat,
+    SeekFromEnd,
+    /// A program calls the library, and may be making a listing. So no samples are downloaded.
+    Library,
+}
 
 /// The size that a program needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::fs) enum SizeNeed {
     /// It reads from the start until it has enough, and ignores the size.
     Streams,
+    /// It believes any size of a file that it has opened, but streams the file if `fstat` fails. With an estimate, `rg` would map too few
+    /// bytes, and the `G` of `less` would stop early.
+    ExactOrNone,
     /// It only checks that a file exists or isn't empty, as a shell does for a pattern.
     Checks,
     /// It shows sizes to people, so an estimate will do.
@@ -26,15 +38,19 @@ pub(in crate::fs) enum SizeNeed {
 impl SizeNeed {
     /// Returns the need of the thread `caller`. 0 stands for a thread in another container.
     pub(in crate::fs) fn of(caller: u32) -> Self {
-        let Some(name) = proc_text(caller, "comm") else { return Self::ExactWhenOpen };
-        let name = name.trim_end();
-        if !matches!(name, "busybox" | "coreutils" | "head" | "wc") {
+        name_of(caller).map_or(Self::ExactWhenOpen, |name| Self::of_named(caller, &name))
+    }
+
+    pub(in crate::fs) fn of_named(caller: u32, name: &str) -> Self {
+        if !matches!(name, "busybox" | "toybox" | "coreutils" | "head" | "wc" | "rg") {
             return Self::of_command(name, &[]);
         }
         let line = proc_text(caller, "cmdline").unwrap_or_default();
         let words: Vec<_> = line.split_terminator('\0').collect();
         match (name, words.as_slice()) {
-            ("busybox" | "coreutils", [_, name, arguments @ ..]) => Self::of_command(name, arguments),
+            ("busybox" | "toybox" | "coreutils", [_, name, arguments @ ..]) => {
+                Self::of_command(name, arguments)
+            }
             (_, [_, arguments @ ..]) => Self::of_command(name, arguments),
             _ => Self::ExactWhenOpen,
         }
@@ -45,6 +61,9 @@ impl SizeNeed {
             "head" if counts_from_the_end(arguments) => Self::ExactWhenOpen,
             "wc" if arguments.iter().any(|word| counts_bytes(word)) => Self::Exact,
             "cat" | "head" | "wc" | "grep" | "jq" | "awk" | "gawk" | "mawk" | "sed" | "cut" => Self::Streams,
+            "bat" | "batcat" => Self::Streams,
+            "rg" if arguments.iter().any(|word| word.starts_with("--max-filesize")) => Self::ExactWhenOpen,
+            "less" | "rg" | "file" => Self::ExactOrNone,
             // `touch` is also the thread of topicfs that reports growth.
             "sh" | "bash" | "dash" | "ash" | "zsh" | "fish" | "test" | "[" | "touch" => Self::Checks,
             "ls" | "du" | "find" | "stat" | "tree" | "eza" | "lsd" | "ncdu" => Self::Lists,
@@ -57,6 +76,21 @@ impl SizeNeed {
     pub(in crate::fs) const fn only_looks(self) -> bool {
         matches!(self, Self::Checks | Self::Lists)
     }
+}
+
+/// Returns the name of the thread `caller`. `None` if the mount can't see it.
+pub(in crate::fs) fn name_of(caller: u32) -> Option<String> {
+    // Most requests ask for it, so it takes a single read.
+    let mut name = [0; 64];
+    let len = File::open(format!("/proc/{caller}/comm")).ok()?.read(&mut name).ok()?;
+    Some(String::from_utf8_lossy(name[..len].trim_ascii_end()).into_owned())
+}
+
+/// Whether the standard input of the thread `caller` is known to be a terminal, a pipe or `/dev/null`.
+pub(super) fn has_no_input_file(caller: u32) -> bool {
+    let Ok(input) = fs::read_link(format!("/proc/{caller}/fd/0")) else { return false };
+    input.is_relative()
+        || input.parent().is_some_and(|parent| parent == Path::new("/dev") || parent == Path::new("/dev/pts"))
 }
 
 /// Reads a file that describes the thread `caller`.

@@ -1,25 +1,20 @@
-//! Estimates the sizes of files that were not measured, without downloading or rendering records.
+//! Estimates the sizes of files for which there are no samples, without downloading or rendering records.
 //!
 //! An estimate is rather too large: a program that copies that many bytes then fails, and doesn't cut the file. It
 //! can be too small if batches are compressed very well. It is 0 only for a file without records.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use crate::format::batch::Codec;
 use crate::fs::attributes::Attributes;
 use crate::fs::attributes::sizes::PAGE;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
 use crate::fs::names::node::{AT_OPENING, AllItem, ControlFile, Item, Node, PartitionKey, RecordsKind};
 use crate::fs::names::source_files;
-use crate::log::partition::Partition;
-use crate::log::segment::Segment;
 use crate::storage::files;
 use crate::units::Offset;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
-use crate::view::scope::CHEAP_BYTES;
 
 /// The bytes that an offset is assumed to take on a broker that doesn't report sizes.
 const ASSUMED_RECORD_BYTES: u64 = 1024;
@@ -35,24 +30,22 @@ const DUMP_FACTOR: u64 = 8;
 const TEXT_BYTES: u64 = 16 * 1024;
 const LINE_BYTES: u64 = 512;
 
-/// A copy gets room for batches that have shrunk by this factor. It is the limit of gzip, and far above those of lz4 and snappy.
-const BEST_COMPRESSION: u64 = 1032;
-/// By default, a producer refuses a larger record before it compresses it.
-const LARGEST_RECORD_BYTES: u64 = 1 << 20;
-/// So many batches of a local log are looked at. If none is compressed, a copy gets this much room for each record.
-const SAMPLED_BATCHES: u64 = 8;
-const ROOM_OF_PLAIN_RECORD: u64 = 4096;
-/// A program that only looks at the start of a file must not seem to stop at its estimate.
-const MIN_COPY_BYTES: u64 = 1 << 20;
-
 /// The records of a file that are in one partition. The offsets may reach beyond the log.
 type Selection = (PartitionKey, Range<Offset>);
 
-/// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a remote partition.
-pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes) -> Attributes {
+/// Fills in what a listing shows: an estimate if the size isn't known, and the disk space of a remote partition. `sampled`
+/// is the estimate from samples.
+pub(crate) fn estimated(
+    call: &Call<'_>,
+    node: &Node,
+    mut attributes: Attributes,
+    sampled: Option<u64>,
+) -> Attributes {
     if !attributes.is_sized {
         // A partition that can't be read is reported when the file is opened.
         let estimate = estimate(call, node).unwrap_or(PAGE);
+        // Samples can't prove that a file is empty.
+        let estimate = sampled.filter(|_| estimate > 0).map_or(estimate, |sampled| sampled.max(1));
         attributes.size = estimate.min(i64::MAX as u64 / 2).next_multiple_of(PAGE);
     }
     if let Some(key) = stands_for_partition(call, node) {
@@ -60,49 +53,6 @@ pub(crate) fn estimated(call: &Call<'_>, node: &Node, mut attributes: Attributes
         attributes.blocks = stored.map_or(0, |(bytes, _)| bytes.div_ceil(512));
     }
     attributes
-}
-
-/// Raises an estimate for a program that may copy that many bytes. The result is an odd number of pages, so that larger reads don't
-/// end there by chance: see [`cut_copies`](super::cut_copies).
-pub(super) fn with_room_for_compression(call: &Call<'_>, node: &Node, estimate: u64) -> u64 {
-    let selections = selections(call, node).unwrap_or_default();
-    let size = selections.iter().filter_map(|one| room_for(call, one)).fold(estimate, u64::saturating_add);
-    size.clamp(MIN_COPY_BYTES, i64::MAX as u64 / 2).next_multiple_of(PAGE) | PAGE
-}
-
-/// `None` if the log can't be read, or is uncompressed and its records can't be counted cheaply.
-fn room_for(call: &Call<'_>, (key, offsets): &Selection) -> Option<u64> {
-    let log = call.partition(key).ok()?;
-    let segments = log.segments().ok()?;
-    let end = match segments.last().filter(|last| !last.is_fetched()) {
-        Some(last) => match last.end_within(CHEAP_BYTES).ok().flatten() {
-            Some(end) => end.next_offset.min(offsets.end),
-            None if looks_uncompressed(segments, Offset(0)..last.base.next()) => return None,
-            None => return Some(stored(&log, offsets).ok()?.0.saturating_mul(BEST_COMPRESSION)),
-        },
-        None => offsets.end,
-    };
-    let (bytes, records) = stored(&log, &(offsets.start..end)).ok()?;
-    let is_plain = looks_uncompressed(segments, offsets.start..end);
-    let for_each_record = if is_plain { ROOM_OF_PLAIN_RECORD } else { LARGEST_RECORD_BYTES };
-    Some(bytes.saturating_mul(BEST_COMPRESSION).min(records.saturating_mul(for_each_record)))
-}
-
-/// Whether evenly spread batches are all uncompressed. Segments that would have to be fetched count as compressed.
-fn looks_uncompressed(segments: &[Arc<Segment>], offsets: Range<Offset>) -> bool {
-    let Some(first) = segments.first().filter(|_| !segments.iter().any(|one| one.is_fetched())) else {
-        return false;
-    };
-    let offsets = offsets.start.max(first.base)..offsets.end;
-    let last_index = common(&offsets, &offsets).saturating_sub(1);
-    (0..SAMPLED_BATCHES).all(|sample| {
-        let offset = offsets.start.plus(share(last_index, sample, SAMPLED_BATCHES - 1) as i64);
-        let segment = &segments[segments.partition_point(|one| one.base <= offset).saturating_sub(1)];
-        // Without an index, only the first batch is cheap to find.
-        let offset = if segment.has_listed_index() { offset } else { segment.base };
-        let found = Partition::find_in(segments, offset).ok().flatten();
-        found.is_some_and(|batch| batch.header.codec == Codec::None)
-    })
 }
 
 /// Returns the remote partition whose disk space `node` shows, since it has no `segments/`. Only the first listed `log`
@@ -127,7 +77,7 @@ pub(super) fn is_known_empty(call: &Call<'_>, node: &Node) -> bool {
         && selections(call, node).is_ok_and(|selections| selections.iter().all(is_empty))
 }
 
-fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
+pub(super) fn estimate(call: &Call<'_>, node: &Node) -> Result<u64, FsError> {
     if let Some(format) = node.format() {
         let mut size = format.header().len() as u64;
         for (key, offsets) in selections(call, node)? {

@@ -1,33 +1,33 @@
 //! Answers `stat` with the size that its caller needs: an estimate at once, or the exact size after measuring the file.
 
-use std::time::Instant;
-
 use crate::fs::attributes::caching::Validity;
-use crate::fs::attributes::callers::SizeNeed;
+use crate::fs::attributes::callers::{Purpose, SizeNeed, has_no_input_file};
+use crate::fs::attributes::forecast::Forecast;
+use crate::fs::attributes::measuring::SizeRequest;
+use crate::fs::attributes::profiles::Sampling;
 use crate::fs::attributes::sizes::PAGE;
 use crate::fs::attributes::{Attributes, estimates, stat};
 use crate::fs::call::Call;
-use crate::fs::content::opening;
-use crate::fs::error::{FsError, retry_if_transactions_changed};
+use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::log_ends::program::is_named_tail;
-use crate::fs::metrics::requests::{Requests, WaitsFor};
 use crate::fs::mounted::Fs;
-use crate::fs::names::node::{AllItem, Item, Node, RecordsKind};
+use crate::fs::names::node::{Item, Node, RecordsKind};
+use crate::fs::names::tails::begins_at_opening;
 use crate::fs::names::{current, unreadable};
 use crate::fs::open_files::handles::Content;
-use crate::fs::open_files::measuring::Measurable;
 use crate::fs::open_files::waiting::IsWanted;
 use crate::storage::files::OpenFile;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
-/// How much more of a file is downloaded after its caller has gone, at most.
-const DOWNLOAD_STEP: u64 = 16 * 1024 * 1024;
+/// The smallest estimate for a copy if it may be far too low. A program that only looks at the start of a file must not seem to stop there.
+const MIN_UNSURE_BYTES: u64 = 1 << 20;
 
 /// A `stat` that is being answered.
 pub(crate) struct Stat<'a> {
     pub(crate) caller: u32,
     pub(crate) ino: u64,
+    pub(crate) purpose: Purpose,
     /// The inodes of tails that the caller can read on.
     pub(crate) followed: &'a [u64],
     pub(crate) is_wanted: IsWanted<'a>,
@@ -80,14 +80,16 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
         fs.open_files.low_estimates.note(&node, &estimate);
         estimate
     };
-    match SizeNeed::of(stat.caller) {
+    match need_of(fs, stat, is_open) {
+        SizeNeed::ExactOrNone if attributes.is_sized => Ok(attributes),
+        SizeNeed::ExactOrNone => Err(FsError::NoAttribute),
         SizeNeed::Streams | SizeNeed::Checks => {
             if !attributes.is_sized && !estimates::is_known_empty(call, &node) {
                 attributes.size = PAGE;
             }
             Ok(attributes)
         }
-        SizeNeed::Lists => Ok(noted(estimates::estimated(call, &node, attributes))),
+        SizeNeed::Lists => Ok(noted(estimate_for_listing(fs, call, &node, attributes))),
         SizeNeed::ExactWhenOpen if !is_open => {
             Ok(noted(estimate_for_copy(fs, call, stat, &node, attributes)))
         }
@@ -106,25 +108,91 @@ fn stat_as_needed(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>) -> Result<Attribute
     }
 }
 
+/// Returns the size that this call of a program needs.
+fn need_of(fs: &Fs, stat: &Stat<'_>, is_open: bool) -> SizeNeed {
+    match SizeNeed::of(stat.caller) {
+        SizeNeed::ExactOrNone if fs.open_files.openers.has_open(stat.caller, stat.ino) => {
+            SizeNeed::ExactOrNone
+        }
+        _ if stat.purpose == Purpose::SeekFromEnd => SizeNeed::Exact,
+        // With `less < log`, a shell has opened the file.
+        SizeNeed::ExactOrNone if is_open && !has_no_input_file(stat.caller) => SizeNeed::Exact,
+        SizeNeed::ExactOrNone => SizeNeed::Checks,
+        need => need,
+    }
+}
+
+fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<Option<u64>, FsError> {
+    SizeRequest { fs, call, node, caller: stat.caller, ino: stat.ino, is_wanted: stat.is_wanted }.answer()
+}
+
+/// Answers a program that shows sizes. It downloads no records.
+pub(crate) fn estimate_for_listing(
+    fs: &Fs,
+    call: &Call<'_>,
+    node: &Node,
+    attributes: Attributes,
+) -> Attributes {
+    let forecast = (!attributes.is_sized).then(|| Forecast::of(fs, call, node, Sampling::Local)).flatten();
+    estimate_from(fs, call, node, attributes, forecast)
+}
+
+fn estimate_from(
+    fs: &Fs,
+    call: &Call<'_>,
+    node: &Node,
+    attributes: Attributes,
+    forecast: Option<Forecast>,
+) -> Attributes {
+    if forecast.is_some() {
+        fs.open_files.reported_sizes.forget_guesses(attributes.ino);
+    }
+    estimates::estimated(call, node, attributes, forecast.map(Forecast::generous_size))
+}
+
 /// Answers a program that may copy as many bytes as it is told.
 fn estimate_for_copy(
     fs: &Fs,
     call: &Call<'_>,
     stat: &Stat<'_>,
     node: &Node,
-    attributes: Attributes,
+    mut attributes: Attributes,
 ) -> Attributes {
-    let mut attributes = estimates::estimated(call, node, attributes);
-    if !attributes.is_sized
-        && attributes.size > 0
-        && (gaps::has_records(node) || matches!(node, Node::Of(_, Item::Dump(_))))
-    {
-        attributes.size = estimates::with_room_for_compression(call, node, attributes.size);
-        // An earlier answer may raise the estimate.
-        attributes = fs.open_files.reported_sizes.answer_stat(stat.caller, attributes);
-        fs.open_files.cut_copies.note_estimate(stat.caller, node, attributes.size);
+    let may_be_large = gaps::has_records(node) || matches!(node, Node::Of(_, Item::Dump(_)));
+    // `tail` comes here only for the check of permissions in `open`, and may open thousands of files.
+    if attributes.is_sized || !may_be_large || is_named_tail(stat.caller) {
+        return estimates::estimated(call, node, attributes, None);
     }
+    let sampling = if stat.purpose == Purpose::Library { Sampling::Local } else { Sampling::Anywhere };
+    let forecast = Forecast::of(fs, call, node, sampling);
+    attributes.set_size(forecast.and_then(|forecast| finish_measuring(fs, call, stat, node, forecast)));
+    attributes = estimate_from(fs, call, node, attributes, forecast);
+    if attributes.is_sized || attributes.size == 0 {
+        return attributes;
+    }
+    let has_known_offsets =
+        node.is_log() || begins_at_opening(node) || matches!(node, Node::Of(_, Item::Records(_)));
+    let least = if forecast.is_some() && has_known_offsets { 0 } else { MIN_UNSURE_BYTES };
+    // With an odd number of pages, larger reads don't end at the estimate by chance. See `cut_copies`.
+    attributes.size = attributes.size.max(least) | PAGE;
+    // An earlier answer may raise the estimate.
+    attributes = fs.open_files.reported_sizes.answer_stat(stat.caller, attributes);
+    fs.open_files.cut_copies.note_estimate(stat.caller, node, attributes.size);
     attributes
+}
+
+/// Returns the exact size of a file of which little is left to measure. So `wc -c` also prepares the copy of a log that grows.
+fn finish_measuring(
+    fs: &Fs,
+    call: &Call<'_>,
+    stat: &Stat<'_>,
+    node: &Node,
+    forecast: Forecast,
+) -> Option<u64> {
+    // Nothing grows in a bucket, but only a read tells that its last segment has no more records.
+    let was_measured = call.source.has_far_files() && fs.open_files.reported_sizes.exact(stat.ino).is_some();
+    let is_cheap = forecast.measured > 0 && (was_measured || forecast.rest_stored <= CHEAP_BYTES);
+    is_cheap.then(|| exact_size(fs, call, stat, node).ok())??
 }
 
 /// Answers `stat` without measuring. `followed` are the inodes of tails that the caller can read on.
@@ -152,13 +220,17 @@ pub(crate) fn unmeasured(
         Err(gone) => return stat_of_deleted(fs, call, ino, &node).ok_or(gone),
         Ok(attributes) => attributes,
     };
-    // A small text is made at each open, and `stat` must give the size of the text that is being read.
-    if fs.names.inodes.opens(ino) > 0
-        && let Some(size) = fs.open_files.handles.len_of_bytes(ino)
+    take_size_of_open_text(fs, &mut attributes);
+    Ok(attributes)
+}
+
+/// A small text is made at each open, and the kernel must get the size of the text that is being read.
+pub(crate) fn take_size_of_open_text(fs: &Fs, attributes: &mut Attributes) {
+    if fs.names.inodes.opens(attributes.ino) > 0
+        && let Some(size) = fs.open_files.handles.len_of_bytes(attributes.ino)
     {
         attributes.set_size(Some(size));
     }
-    Ok(attributes)
 }
 
 /// Returns the attributes of an open file whose source was deleted. The bytes stay readable while the file is open.
@@ -172,98 +244,4 @@ fn stat_of_deleted(fs: &Fs, call: &Call<'_>, ino: u64, node: &Node) -> Option<At
         _ => return None,
     };
     Some(Attributes::new(ino, size, mtime, fs.rights.owner_of(call, node)))
-}
-
-/// Finds the size of a file, however long that takes.
-fn exact_size(fs: &Fs, call: &Call<'_>, stat: &Stat<'_>, node: &Node) -> Result<Option<u64>, FsError> {
-    let handles = &fs.open_files.handles;
-    let open = match node {
-        _ if fs.names.inodes.opens(stat.ino) == 0 => None,
-        // These files may grow, so their contents are renewed. The measurement must not pin their segments either.
-        Node::Of(_, Item::Records(_) | Item::Dump(_)) | Node::OfAll(_, AllItem::Records(_)) => {
-            fs.contents.shared_file(call, handles, node)?
-        }
-        _ => handles.content_of(|handle| handle.ino == stat.ino),
-    };
-    let content = open.map_or_else(|| opening::content(fs, call, stat.ino, node), Ok)?;
-    match &content {
-        Content::Bytes(text) => {
-            return Ok(Some(fs.open_files.reported_sizes.promise(stat.caller, stat.ino, text)));
-        }
-        Content::Manifest(_) => return manifest_size(call, stat, &content).map(Some),
-        _ if !fs.source.read_cost().is_far() => measure(fs, stat, &content)?,
-        // A download runs in the request's own thread, so that it ends with its caller.
-        _ => {
-            let last = fs.open_files.reported_sizes.last_exact(stat.caller, stat.ino);
-            download(fs, call, stat, node, &content, last.map_or(0, |last| last.size))?;
-        }
-    }
-    // This adds the records that came meanwhile, or meets the error at which the measurement has ended.
-    retry_if_transactions_changed(|| Ok(content.size(Effort::All)?))
-}
-
-/// Measures a file of a local source in the background.
-fn measure(fs: &Fs, stat: &Stat<'_>, content: &Content) -> Result<(), FsError> {
-    let (measurable, directory) = (Measurable::File(content.clone()), fs.data_directory_of(stat.ino));
-    let measurement = fs.open_files.measuring.begin(stat.ino, &directory, measurable);
-    let wait = |deadline| fs.waiting(stat.is_wanted).wait_for(&measurement, WaitsFor::Size, deadline);
-    if wait(Some(Instant::now() + fs.options.measure_wait)) {
-        return Ok(());
-    }
-    if fs.open_files.reported_sizes.last_exact(stat.caller, stat.ino).is_none() && (stat.is_wanted)() {
-        tracing::warn!(
-            ino = stat.ino,
-            "measuring takes longer than measure_wait, and a program waits for the size; `topicfs index` avoids that"
-        );
-        if wait(None) {
-            return Ok(());
-        }
-    }
-    Err(given_up())
-}
-
-/// Downloads a file in steps from position `from` on, as long as the caller waits.
-fn download(
-    fs: &Fs,
-    call: &Call<'_>,
-    stat: &Stat<'_>,
-    node: &Node,
-    content: &Content,
-    from: u64,
-) -> Result<(), FsError> {
-    let _wait = Requests::of_process().waits(WaitsFor::Size);
-    let mut at = from + DOWNLOAD_STEP;
-    while !content.read(call, at, 1)?.is_empty() {
-        if !(stat.is_wanted)() {
-            return Err(given_up());
-        }
-        if at == DOWNLOAD_STEP
-            && node.is_log()
-            && !fs.open_files.end_readers.contains(stat.ino)
-            && is_named_tail(stat.caller)
-        {
-            let directory = node.directory_in_messages();
-            tracing::warn!(
-                "this `tail` downloads the whole log of {directory}; the file {directory}/tail has only the last records"
-            );
-        }
-        at += DOWNLOAD_STEP;
-    }
-    Ok(())
-}
-
-/// Generates a manifest to its end, as long as the caller waits.
-fn manifest_size(call: &Call<'_>, stat: &Stat<'_>, manifest: &Content) -> Result<u64, FsError> {
-    let mut size = 0;
-    while (stat.is_wanted)() {
-        match manifest.read(call, size, usize::MAX)?.len() {
-            0 => return Ok(size),
-            len => size += len as u64,
-        }
-    }
-    Err(given_up())
-}
-
-fn given_up() -> FsError {
-    FsError::Source { path: "measuring a file".to_owned(), source: std::io::ErrorKind::TimedOut.into() }
 }

@@ -3,18 +3,25 @@
 //! | module | content |
 //! |---|---|
 //! | [`stat`] | the attributes that are cheap to find |
-//! | `exact`, `estimates`, `callers` | gives each program the size that it needs: an exact one, or an estimate |
+//! | `exact`, `callers`, `blocks` | gives each program the size that it needs, and the disk space |
+//! | `measuring`, `size_waits` | finds an exact size while a program waits, and reports that |
+//! | `forecast`, `profiles`, `estimates` | estimates a size from samples, or without them |
 //! | `cut_copies`, `low_estimates` | fails a copy that stops at an estimate; warns of an estimate that was too small |
 //! | [`sizes`], [`caching`] | the sizes that the kernel assumes, and how long it may cache what |
 //! | [`rights`], `xattrs` | owner, group and mode; extended attributes |
 
+pub(crate) mod blocks;
 pub mod caching;
 pub(crate) mod callers;
 pub(super) mod cut_copies;
 pub(super) mod estimates;
 pub(super) mod exact;
+pub(super) mod forecast;
 pub(super) mod low_estimates;
+mod measuring;
+pub(super) mod profiles;
 pub mod rights;
+pub(super) mod size_waits;
 pub mod sizes;
 pub mod stat;
 pub(crate) mod xattrs;

@@ -56,6 +56,8 @@ struct KernelSize {
     answered: u64,
     /// The last size that was no guess.
     exact: Option<u64>,
+    /// Whether the kernel may still have a guess, since it drops some answers.
+    has_guess: bool,
     /// Set from the first `open` to the last `release`.
     open: Option<Box<OpenFile>>,
     /// A text whose size a thread got before opening the file.
@@ -95,6 +97,7 @@ impl ReportedSizes {
             return None;
         }
         (open.raise_at, open.opened) = (known.is_none().then_some(PAGE), Instant::now());
+        file.has_guess |= known.is_none();
         let size = known.unwrap_or_else(|| file.answered.max(1).next_multiple_of(PAGE));
         (size > file.answered).then(|| {
             file.answered = size;
@@ -130,6 +133,27 @@ impl ReportedSizes {
             });
         }
         self.answer(attributes)
+    }
+
+    /// Lets the next estimate of a closed file be smaller than the earlier ones, since it has better evidence.
+    pub(super) fn forget_guesses(&self, ino: u64) {
+        if let Some(file) = self.files.lock().get_mut(&ino).filter(|file| file.open.is_none()) {
+            file.answered = file.exact.unwrap_or(0);
+        }
+    }
+
+    /// Whether the kernel may still have a guess for an open file.
+    pub(crate) fn may_have_guess(&self, ino: u64) -> bool {
+        self.files.lock().get(&ino).is_some_and(|file| file.has_guess && file.open.is_some())
+    }
+
+    pub(crate) fn note_exact_in_kernel(&self, ino: u64) {
+        self.files.lock().entry(ino).and_modify(|file| file.has_guess = false);
+    }
+
+    /// Returns the last exact size that any program got.
+    pub(crate) fn exact(&self, ino: u64) -> Option<u64> {
+        self.files.lock().get(&ino)?.exact
     }
 
     /// Returns the last answer with an exact size that `caller` got while the file was open.
@@ -174,6 +198,7 @@ impl ReportedSizes {
             _ => attributes.size = attributes.size.max(file.answered),
         }
         file.answered = attributes.size;
+        file.has_guess |= !attributes.is_sized;
         attributes
     }
 

@@ -29,6 +29,7 @@ use crate::units::Offset;
 use crate::view::dump::entry::ShownParts;
 use crate::view::dump::file::{DumpFile, Named};
 use crate::view::dump::kind::Kind;
+use crate::view::files::progress::Progress;
 use crate::view::files::record_file::RecordFile;
 use crate::view::find::filtered::Filtered;
 use crate::view::find::key_history::KeyHistory;
@@ -125,6 +126,14 @@ impl ContentCache {
     /// The content of a file, if it is kept.
     fn get<T: Cacheable>(&self, node: &Node) -> Option<Arc<T>> {
         self.contents.lock().get(node)
+    }
+
+    /// Returns how far a file is measured. This reads nothing.
+    pub(crate) fn progress(&self, node: &Node) -> Progress {
+        (self.get::<RecordFile>(node).map(|file| file.progress()))
+            .or_else(|| self.get::<Filtered>(node).map(|file| file.progress()))
+            .or_else(|| self.get::<Merged>(node).map(|file| file.progress()))
+            .unwrap_or_default()
     }
 
     /// Keeps the content of a file, unless another thread has done so: returns the one that is kept, for all readers to share.

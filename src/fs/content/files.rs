@@ -38,7 +38,7 @@ pub fn control_file(fs: &Fs, file: ControlFile) -> Vec<u8> {
     }
 }
 
-/// Lists the indexes that are being built: partition, kind, bytes read, bytes in total, and percent.
+/// Lists the indexes that are being built, and the sizes that programs wait for: path, kind, bytes read, bytes in total, and percent.
 fn builds(fs: &Fs) -> Vec<u8> {
     let mut out = String::new();
     for (path, view) in fs.views.all() {
@@ -47,6 +47,7 @@ fn builds(fs: &Fs) -> Vec<u8> {
             out.push_str(&format!("{path}\tby-key\t{done}\t{total}\t{percent}%\n"));
         }
     }
+    out.push_str(&fs.open_files.size_waits.lines());
     out.into_bytes()
 }
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use memchr::memmem;
 use parking_lot::Mutex;
 
-use crate::fs::attributes::callers::proc_text;
+use crate::fs::attributes::callers::{name_of, proc_text};
 use crate::fs::log_ends::options::TailOptions;
 
 /// The executable with all of uutils' programs is smaller.
@@ -63,7 +63,7 @@ pub(in crate::fs) fn is_named_tail(caller: u32) -> bool {
 
 /// Calls `work` with the arguments of the thread `caller`, if it was started as `tail`.
 fn with_tail_arguments<T>(caller: u32, work: fn(&[&str]) -> T) -> Option<T> {
-    proc_text(caller, "comm").filter(|name| matches!(name.trim_end(), "tail" | "busybox" | "coreutils"))?;
+    name_of(caller).filter(|name| matches!(name.as_str(), "tail" | "busybox" | "coreutils"))?;
     let line = proc_text(caller, "cmdline")?;
     let words = Vec::from_iter(line.split_terminator('\0'));
     let (program, rest) = words.split_first()?;

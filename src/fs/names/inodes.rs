@@ -48,6 +48,11 @@ impl Inodes {
         (ino, entry.lookups == 1)
     }
 
+    /// Counts another look-up of an inode that the kernel has.
+    pub(in crate::fs) fn look_up_again(&self, ino: u64) {
+        self.known.lock().entry(ino).and_modify(|known| known.lookups += 1);
+    }
+
     /// Adds `node` under another number than its own, which one look-up has returned.
     pub(super) fn add_as(&self, ino: u64, node: Node) {
         self.known.lock().insert(ino, KnownNode::new(node, 1));

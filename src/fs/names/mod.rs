@@ -16,6 +16,7 @@
 //! | `unreadable` | stand-ins for the names of a partition that can't be read |
 //! | [`walk`], [`suggest`] | follows paths without a mount; suggests names for a path that does not exist |
 //! | `records` | the files of records that commands read for a topic, or with their flags |
+//! | `paths` | turns a node back into a path |
 //! | `absent` | says why a file is missing or empty |
 
 mod absent;
@@ -35,6 +36,7 @@ pub mod listing;
 pub mod lookup;
 pub mod node;
 pub(super) mod offsets;
+pub(super) mod paths;
 mod records;
 pub(super) mod source_files;
 pub mod suggest;

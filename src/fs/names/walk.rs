@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::catalog::coordinators::next_records::NextRecords;
 use crate::decode::places::without_waiting;
-use crate::fs::attributes::{Attributes, estimates, stat};
+use crate::fs::attributes::{Attributes, estimates, exact, stat};
 use crate::fs::call::Call;
 use crate::fs::content::opening;
 use crate::fs::coordinators::answers::Depth;
@@ -273,7 +273,7 @@ impl Fs {
         let find = |effort| stat::attributes(self, &call, 0, node, effort);
         // A file whose schemas only a registry has gets an estimate.
         let attributes = without_waiting(|| find(effort)).unwrap_or_else(|| find(Effort::Bytes(0)))?;
-        Ok(estimates::estimated(&call, node, attributes))
+        Ok(exact::estimate_for_listing(self, &call, node, attributes))
     }
 
     /// Returns advice for a file that shows the bytes of values with a schema. `None` for all other files.

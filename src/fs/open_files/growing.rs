@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::fs::call::Call;
-use crate::fs::names::grammar::{self, ViewName};
-use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
+use crate::fs::names::node::{AllItem, Item, Node};
+use crate::fs::names::paths::path_of;
 use crate::fs::open_files::watches::Watches;
 
 /// The shortest time between two touches of a file.
@@ -95,7 +95,12 @@ impl Growing {
         if !self.is_enabled.load(Ordering::Acquire) {
             return;
         }
-        let Some(path) = growing_path(call, node) else { return };
+        let grows = match node {
+            Node::Of(_, Item::Records(records)) => records.end.is_none(),
+            Node::OfAll(_, AllItem::Records(records)) => records.ends.is_none(),
+            _ => false,
+        };
+        let Some(path) = grows.then(|| path_of(call, node)).flatten() else { return };
         let Some(watches) = Watches::of(call, node).map(Arc::new) else { return };
         let mut files = self.files.lock();
         let open = files.entry(ino).or_insert_with(|| {
@@ -104,30 +109,4 @@ impl Growing {
         });
         open.opens += 1;
     }
-}
-
-/// Returns the path of a growing file.
-fn growing_path(call: &Call<'_>, node: &Node) -> Option<String> {
-    let (topic, label, isolation, stem) = match node {
-        Node::Of(key, Item::Records(records)) if records.end.is_none() => {
-            let stem = match records.kind {
-                RecordsKind::Log => "log".to_owned(),
-                RecordsKind::Tail => "tail".to_owned(),
-                RecordsKind::Segment => format!("by-segment/{}", grammar::padded(records.start)),
-                RecordsKind::Range => return None,
-            };
-            (&key.topic, &*key.label, key.isolation, stem)
-        }
-        Node::OfAll(key, AllItem::Records(records)) if records.ends.is_none() => {
-            let stem = if records.kind == AllKind::Tail { "tail" } else { "log" };
-            (&key.topic, "all", key.isolation, stem.to_owned())
-        }
-        _ => return None,
-    };
-    let view = ViewName {
-        label,
-        is_committed: isolation != call.isolation_of(topic),
-        is_decoded: node.is_decoded(),
-    };
-    Some(format!("{topic}/{view}/{}", grammar::listed_name(&stem, node.format()?, call.formats())))
 }

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use crate::fs::metrics::requests::Requests;
 use crate::fs::open_files::handles::Content;
 use crate::log::LogError;
+use crate::threads::allowance::Allowance;
 use crate::threads::background::Kind;
 use crate::threads::signal::Signal;
 use crate::units::Timestamp;
@@ -122,7 +123,11 @@ impl Measuring {
         let queue = MEASURE.queue((Arc::as_ptr(&self.shared), directory));
         for direction in [Direction::Forward, Direction::Backward] {
             let (shared, measurement) = (self.shared.clone(), measurement.clone());
-            queue.run(move || shared.measure(ino, &measurement, direction));
+            let allowance = Allowance::of_thread();
+            queue.run(move || {
+                let _allowance = allowance.enter();
+                shared.measure(ino, &measurement, direction);
+            });
         }
         measurement
     }

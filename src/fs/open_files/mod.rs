@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`handles`] | the open files by handle number |
+//! | `openers` | the handles of `less`, `tail` and the like |
 //! | [`waiting`], [`measuring`] | requests that wait for sizes and indexes; finding these in the background |
 //! | [`follow`] | files whose readers wait for new records |
 //! | [`growing`] | tells programs that watch a file of its growth |
@@ -12,6 +13,7 @@ pub mod follow;
 pub mod growing;
 pub mod handles;
 pub mod measuring;
+mod openers;
 pub mod waiting;
 pub(crate) mod watches;
 
@@ -21,12 +23,14 @@ use std::time::Duration;
 
 use crate::fs::attributes::cut_copies::CutCopies;
 use crate::fs::attributes::low_estimates::LowEstimates;
+use crate::fs::attributes::size_waits::SizeWaits;
 use crate::fs::attributes::sizes::ReportedSizes;
 use crate::fs::log_ends::readers::EndReaders;
 use crate::fs::open_files::follow::FollowFile;
 use crate::fs::open_files::growing::Growing;
 use crate::fs::open_files::handles::{Content, Handles};
 use crate::fs::open_files::measuring::Measuring;
+use crate::fs::open_files::openers::Openers;
 use crate::storage::files::SourceFile;
 use crate::threads::signal::Signal;
 
@@ -34,7 +38,9 @@ use crate::threads::signal::Signal;
 #[derive(Debug)]
 pub struct OpenFiles {
     pub(super) handles: Handles,
-    pub(super) reported_sizes: ReportedSizes,
+    pub(crate) reported_sizes: ReportedSizes,
+    pub(crate) openers: Openers,
+    pub(super) size_waits: SizeWaits,
     pub(super) measuring: Measuring,
     pub(super) end_readers: EndReaders,
     pub(crate) cut_copies: CutCopies,
@@ -51,6 +57,8 @@ impl OpenFiles {
         Self {
             handles: Handles::default(),
             reported_sizes: ReportedSizes::default(),
+            openers: Openers::default(),
+            size_waits: SizeWaits::default(),
             measuring: Measuring::new(signal),
             end_readers: EndReaders::default(),
             cut_copies: CutCopies::default(),

@@ -21,7 +21,7 @@ use crate::fs::open_files::measuring::{Measurable, Measurement, Measuring};
 use crate::view::scope::Isolation;
 
 /// How many bytes of the source a request may read itself.
-const NEAR_BYTES: u64 = 16 * 1024 * 1024;
+pub(in crate::fs) const NEAR_BYTES: u64 = 16 * 1024 * 1024;
 /// How often a waiting request checks whether its caller is still there.
 const LOOK_FOR_CALLER: Duration = Duration::from_millis(500);
 

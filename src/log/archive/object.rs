@@ -21,6 +21,7 @@ use crate::storage::cache::{DiskCache, Entry};
 use crate::storage::files::attached::stored::{StoredFile, Version};
 use crate::storage::files::attached::tree::{Content, hash};
 use crate::storage::files::{ReadAt, horizon};
+use crate::threads::allowance;
 use crate::threads::background::Kind;
 
 const KIB: u64 = 1024;
@@ -93,6 +94,8 @@ struct Part {
     result: OnceLock<Result<Entry, (ErrorKind, String)>>,
     /// Set when a reader or the pool has taken on the work.
     is_wanted: OnceLock<()>,
+    /// Set when the download has counted towards a reader's limit.
+    is_counted: OnceLock<()>,
 }
 
 impl Remote {
@@ -272,6 +275,10 @@ impl Object {
 
     fn read_from(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let part = self.plan(position, buffer.len() as u64);
+        if part.saved.is_none() && part.is_counted.get().is_none() {
+            self.spend(part.range.end - part.range.start)?;
+            let _ = part.is_counted.set(());
+        }
         let len =
             usize::try_from(part.range.end - position).map_or(buffer.len(), |left| left.min(buffer.len()));
         let place = self.remote.cache.open(self.result(&part)?);
@@ -279,9 +286,16 @@ impl Object {
             // The cache has evicted the part. It may be too small to keep one, so this read bypasses it.
             self.state().remove(&part);
             self.state().remove_evicted();
+            self.spend(len as u64)?;
             self.remote.bucket.read(&self.listed, position, &mut buffer[..len])?;
         }
         Ok(len)
+    }
+
+    /// Obeys `download_limit` for logs and tar files. Other requests would inherit a refused checkpoint or index as an unreadable one.
+    fn spend(&self, bytes: u64) -> io::Result<()> {
+        let has_records = self.is_log() || self.grain() == LOG_GRAIN && self.listed.len > LARGEST_PART;
+        if has_records { allowance::spend(bytes) } else { Ok(()) }
     }
 }
 
@@ -357,7 +371,13 @@ impl State {
 
 impl Part {
     const fn new(range: Range<u64>, saved: Option<u32>) -> Self {
-        Self { range, saved, result: OnceLock::new(), is_wanted: OnceLock::new() }
+        Self {
+            range,
+            saved,
+            result: OnceLock::new(),
+            is_wanted: OnceLock::new(),
+            is_counted: OnceLock::new(),
+        }
     }
 
     /// Parses the result of [`name_in_cache`].

@@ -49,6 +49,8 @@ use crate::log::LogError;
 use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::log::segment::Segment;
 use crate::log::sidecar::Sidecars;
+use crate::log::source::on_demand::Lasting;
+use crate::threads::allowance::{self, Allowance};
 use crate::threads::sys;
 use crate::units::Offset;
 
@@ -134,6 +136,10 @@ impl KeyIndex {
                 Err(LogError::Stale { .. }) if attempt < ATTEMPTS => attempt += 1,
                 result => {
                     self.total.store(0, Ordering::Relaxed);
+                    // A refused index must not slow down later readers of the log.
+                    if self.known.lock().segments.is_none() {
+                        partition.list_all_runs(Lasting::NoLonger);
+                    }
                     return result;
                 }
             }
@@ -185,6 +191,7 @@ impl KeyIndex {
         partition: &Partition,
         options: BuildOptions<'_>,
     ) -> Result<Entries, LogError> {
+        partition.list_all_runs(Lasting::ForGood);
         let segments = partition.segments()?;
         work.drop_stale(&segments);
         work.load(&self.space, partition, &segments, options.cache);
@@ -202,11 +209,13 @@ impl KeyIndex {
                 for segment in partition.segments_in(segments, ALL_OFFSETS)? {
                     let todo = work.todo(&[segment?]);
                     self.scan(work, &todo, 0, options.cache, &read)?;
+                    allowance::expect(|| partition.missing_bytes());
                 }
                 let segments = partition.fetched_segments()?;
                 (segments.clone(), work.todo(&segments))
             }
             false => {
+                allowance::expect(|| if partition.has_far_files() { bytes } else { 0 });
                 // A cluster fetches the following partitions ahead only while it learns which ones were read.
                 todo.first().inspect(|first| partition.read_on(first.base..ALL_OFFSETS.end));
                 (segments, todo)
@@ -240,7 +249,9 @@ impl KeyIndex {
         if bytes <= AT_ONCE {
             return scan();
         }
+        let allowance = Allowance::of_thread();
         let in_background = || {
+            let _allowance = allowance.enter();
             sys::lower_io_priority();
             scan()
         };

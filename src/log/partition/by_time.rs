@@ -3,6 +3,7 @@
 //! A live cluster knows the answer. In a bucket, the time indexes lead to it, and they are trusted as a broker trusts them.
 //! On a disk the headers of all batches are read instead, see [`times`](crate::log::segment::times).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::format::batch::Decoder;
@@ -55,6 +56,26 @@ impl Partition {
             }
         }
         Ok(Some(None))
+    }
+
+    /// Returns offsets between which the log reaches a time, if its timestamps are in order. This is for estimates, and scans nothing.
+    pub(crate) fn offsets_around(&self, time: Timestamp) -> Option<Range<Offset>> {
+        if self.makes_segments() {
+            let found = self.find_time(TimeQuery::AtOrAfter(time)).ok()??;
+            let offset = found.map_or(Offset(i64::MAX), |(offset, _)| offset);
+            return Some(offset..offset);
+        }
+        let segments = self.segments().ok()?;
+        if segments.iter().any(|segment| segment.is_fetched() && !segment.is_read_by_range()) {
+            return None;
+        }
+        let earlier = segments
+            .partition_point(|segment| time_hint::first_time(segment).is_some_and(|first| first < time));
+        let segment = segments.get(earlier.saturating_sub(1))?;
+        Some(
+            indexed_floor(segment, time)
+                .map_or(segment.base..segment.next_segment_offset(), |floor| floor..floor),
+        )
     }
 
     /// Searches a live log from its start. A broker fails on times of deleted records, so the first batch is usually the answer.

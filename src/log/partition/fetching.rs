@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::log::LogError;
 use crate::log::partition::{LocatedBatch, Partition, find_in_segment};
 use crate::log::segment::Segment;
-use crate::log::source::on_demand::{Detail, OnDemand, Reads};
+use crate::log::source::on_demand::{Detail, Lasting, OnDemand, Reads, UnlistedRuns};
 use crate::storage::files::horizon::Horizon;
 use crate::threads::side_by_side::Crew;
 use crate::units::Offset;
@@ -117,6 +117,22 @@ impl Partition {
         self.shared.source.on_demand()
     }
 
+    pub(crate) fn unlisted_runs(&self) -> Option<&dyn UnlistedRuns> {
+        self.on_demand().and_then(|_| self.shared.source.services().unlisted_runs)
+    }
+
+    /// Makes a live cluster list all that it has fetched, see [`UnlistedRuns`].
+    pub(crate) fn list_all_runs(&self, lasting: Lasting) {
+        self.unlisted_runs().inspect(|runs| runs.list_all(&self.info, lasting));
+    }
+
+    /// Estimates the bytes that a live cluster lists as missing, from the batches before them.
+    pub(in crate::log) fn missing_bytes(&self) -> u64 {
+        let segments = self.segments().unwrap_or_default();
+        let missing = segments.iter().filter(|segment| segment.is_missing());
+        missing.filter_map(|segment| segment.estimated_len().ok()).fold(0, u64::saturating_add)
+    }
+
     /// Returns the segment that holds `offsets.start`, after fetching it. The rest of `offsets` may be fetched ahead. `None` if
     /// the log ends before.
     ///
@@ -187,6 +203,7 @@ impl Partition {
 
     /// Like [`Self::segments`], but fetches all segments of a live cluster.
     pub(crate) fn fetched_segments(&self) -> Result<Arc<[Arc<Segment>]>, LogError> {
+        self.list_all_runs(Lasting::ForGood);
         let listed = self.segments()?;
         if !listed.iter().any(|segment| segment.is_missing() && !segment.is_local()) {
             return Ok(listed);

@@ -383,6 +383,11 @@ impl Segment {
         self.cost != Cost::Local
     }
 
+    /// Whether the segment is a plain file on this machine.
+    pub(crate) fn is_on_disk(&self) -> bool {
+        !self.is_fetched() && !self.shared.source.read_cost().is_far()
+    }
+
     /// Whether the segment stands for offsets that were not fetched yet, see [`Cost::Missing`].
     pub(crate) fn is_missing(&self) -> bool {
         self.cost == Cost::Missing

@@ -52,7 +52,7 @@ pub(crate) fn entry(index: &impl ReadAt, number: u64) -> Option<StoredTimeEntry>
 }
 
 /// Returns a timestamp of the first batch.
-fn first_time(segment: &Segment) -> Option<Timestamp> {
+pub(in crate::log) fn first_time(segment: &Segment) -> Option<Timestamp> {
     let header = first_header(&segment.open().ok()?.0).ok()??;
     let first = if header.has_delete_horizon { header.max_timestamp } else { header.base_timestamp };
     (first.0 >= 0).then_some(first)

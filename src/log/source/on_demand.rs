@@ -4,6 +4,7 @@
 //! [`Cost::Missing`](super::Cost::Missing). A reader says which offsets it wants, and then finds them in the next listing.
 
 use std::cell::Cell;
+use std::fmt::Debug;
 use std::ops::Range;
 
 use crate::log::LogError;
@@ -71,6 +72,29 @@ pub trait OnDemand {
 
     /// Notes what the [`caller`] does. One answer of the source serves a whole walk over directories.
     fn note_visit(&self, visit: Visit<'_>);
+}
+
+/// The segments that a live cluster has fetched, but lists as missing since they were not used recently. [`OnDemand::fetch`] lists such a
+/// run again, with the same id and the same bytes.
+pub(crate) trait UnlistedRuns: Debug + Sync {
+    /// Returns the offset after a segment of an earlier listing. `None` if it was deleted or replaced.
+    fn end_of(&self, segment: &SegmentInfo) -> Option<Offset>;
+
+    /// Returns the start and the end of the last unlisted run that was found to be outdated since the previous call.
+    fn take_dropped(&self, partition: &PartitionInfo) -> Option<(Offset, Offset)>;
+
+    fn list_all(&self, partition: &PartitionInfo, lasting: Lasting);
+}
+
+/// How long all runs of a partition stay listed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lasting {
+    /// Ends an earlier demand.
+    #[default]
+    NoLonger,
+    UntilNextFetch,
+    /// For an index that would otherwise scan the runs again.
+    ForGood,
 }
 
 /// How often a process needs a fetched record.

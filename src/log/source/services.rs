@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use crate::client::{Cluster, Config, ConfigSource, Traffic};
 use crate::format::uuid::Uuid;
+use crate::log::source::on_demand::UnlistedRuns;
 
 /// The optional parts of a source. The default has none.
 #[derive(Debug, Default)]
@@ -22,6 +23,7 @@ pub struct Services<'a> {
     pub appends: Option<&'a Cluster>,
     /// Reports the replicas of partitions, and the configurations of many topics at once.
     pub(crate) brokers: Option<&'a Cluster>,
+    pub(crate) unlisted_runs: Option<&'a dyn UnlistedRuns>,
     /// Counts the requests over the network.
     pub traffic: Option<Traffic>,
 }
@@ -64,6 +66,7 @@ impl<'a> Services<'a> {
             coordinators: Some(cluster),
             appends: Some(cluster),
             brokers: Some(cluster),
+            unlisted_runs: None,
             traffic: Some(cluster.traffic()),
         }
     }
@@ -71,7 +74,14 @@ impl<'a> Services<'a> {
     pub(crate) const fn is_empty(&self) -> bool {
         matches!(
             self,
-            Self { configs: None, coordinators: None, appends: None, brokers: None, traffic: None }
+            Self {
+                configs: None,
+                coordinators: None,
+                appends: None,
+                brokers: None,
+                unlisted_runs: None,
+                traffic: None
+            }
         )
     }
 }

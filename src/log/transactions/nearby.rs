@@ -65,7 +65,9 @@ impl NearbyTransactions {
         if resumed.is_none() {
             *state = ScanState::default();
         }
-        let first = resumed.or_else(|| listed(segment.uid)).ok_or_else(|| segment.stale())?;
+        let unlisted = || partition.unlisted_runs()?.end_of(segment).map(|_| segment.base);
+        let first =
+            resumed.or_else(|| listed(segment.uid)).or_else(unlisted).ok_or_else(|| segment.stale())?;
         for next in partition.segments_in(segments.clone(), first..Offset(i64::MAX))? {
             let next = &next?;
             let scanned = match state.at.filter(|(uid, _)| *uid == next.uid) {

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -59,6 +59,8 @@ pub struct Reader {
     pub(super) reading_ahead: Mutex<()>,
     /// Whether a read has found the end without an error. `tail -f` finds it again and again.
     pub(crate) has_ended: AtomicBool,
+    /// The position after the furthest byte that was read.
+    pub(crate) furthest: AtomicU64,
 }
 
 #[derive(Debug, Default)]

@@ -20,7 +20,8 @@ use crate::view::caches::segment_map::{BlockInFile, SegmentMap};
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::ahead::{BlockToRender, Reader};
 use crate::view::files::measuring::Goal;
-use crate::view::files::record_file::parts::{NextPart, Part};
+use crate::view::files::progress::Progress;
+use crate::view::files::record_file::parts::{NextPart, Part, Parts};
 use crate::view::files::render::Edge;
 use crate::view::formats::format::Format;
 use crate::view::records::partition_view::PartitionView;
@@ -42,7 +43,7 @@ pub struct RecordFile {
     is_within_segment: bool,
     /// Whether the file begins shortly before the end of a stored log.
     is_near_end: bool,
-    parts: Mutex<Vec<Arc<Part>>>,
+    parts: Mutex<Parts>,
     ends: Mutex<Ends>,
 }
 
@@ -118,7 +119,7 @@ impl RecordFile {
             let part = match effort {
                 Effort::Bytes(_) => match self.listed_part(snapshot, index)? {
                     NextPart::Listed(part) => Some(part),
-                    NextPart::Missing(_) => return Ok(None),
+                    NextPart::Missing(_) | NextPart::Closed(_) => return Ok(None),
                     NextPart::End => None,
                 },
                 Effort::All | Effort::Background => self.part(snapshot, index)?,
@@ -153,15 +154,19 @@ impl RecordFile {
         let mut ends = self.ends();
         if part.sealed_len().is_some() && ends.ends.len() == index {
             ends.ends.push(end);
+            if self.view.partition.unlisted_runs().is_some() {
+                self.parts.lock().pass(index);
+            }
         }
     }
 
     fn ends(&self) -> MutexGuard<'_, Ends> {
         let generation = self.view.partition.generation();
         let mut ends = self.ends.lock();
-        let last = ends.ends.len().checked_sub(1).and_then(|last| self.parts.lock().get(last).cloned());
+        let last = ends.ends.len().checked_sub(1).and_then(|last| self.parts.lock().open(last).cloned());
         if ends.generation != generation || last.is_some_and(|last| last.sealed_len().is_none()) {
-            *ends = Ends { generation, ends: Vec::new() };
+            ends.generation = generation;
+            ends.ends.truncate(self.parts.lock().forget_last_positions());
         }
         ends
     }
@@ -207,10 +212,28 @@ impl RecordFile {
         let (index, start) = self.part_before(from);
         let mut left = from - start;
         left == 0
-            || self.parts.lock().iter().skip(index).any(|part| {
-                left = left.saturating_sub(part.known_len(self.format));
+            || self.parts.lock().known_lens(index, self.format).any(|len| {
+                left = left.saturating_sub(len);
                 left == 0
             })
+    }
+
+    pub(crate) fn progress(&self) -> Progress {
+        let (index, start) = self.part_before(u64::MAX);
+        let parts = self.parts.lock();
+        let len = start + parts.known_lens(index, self.format).sum::<u64>();
+        let next = parts.last().map_or(self.start, |last| {
+            let last_block = last.map.at_output(self.format, last.map.output(self.format).saturating_sub(1));
+            last_block.map_or(last.from, |in_file| in_file.block.last().next())
+        });
+        // The map may be measured far beyond the file's end.
+        if self.end.is_some_and(|end| end < next) {
+            return Progress {
+                len: start,
+                next_offsets: Vec::from_iter(parts.open(index).map(|part| part.from)),
+            };
+        }
+        Progress { len, next_offsets: vec![next] }
     }
 
     /// Counts the segments that would have to be fetched to measure the rest of the file.

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -17,6 +18,7 @@ use crate::view::caches::segment_map::SegmentMap;
 use crate::view::caches::spool::Spool;
 use crate::view::error::{ViewError, damaged};
 use crate::view::files::measuring::Goal;
+use crate::view::files::progress::Progress;
 use crate::view::files::render::{for_each_batch, for_each_record, visit_measured};
 use crate::view::find::passing::{Candidate, Passing, Step, Walk};
 use crate::view::formats::format::Format;
@@ -137,6 +139,16 @@ impl Filtered {
                 None => return Ok(None),
             }
         }
+    }
+
+    /// A step holds the lock while it downloads, and a listing must not wait for that. So nothing counts as measured meanwhile.
+    pub(crate) fn progress(&self) -> Progress {
+        let found = self.found.try_lock_for(Duration::from_millis(50));
+        let Some(found) = found else {
+            return Progress { len: 0, next_offsets: vec![self.passing.range.start] };
+        };
+        let next = if found.is_done { self.passing.range.end } else { found.walk.finished_to() };
+        Progress { len: found.size(), next_offsets: vec![next] }
     }
 
     /// Whether byte `at` is known, or can be found by reading at most `distance` bytes of the source.

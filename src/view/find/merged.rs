@@ -41,6 +41,7 @@ use crate::storage::files::memory;
 use crate::units::Offset;
 use crate::view::caches::layout::to_index;
 use crate::view::error::ViewError;
+use crate::view::files::progress::Progress;
 use crate::view::find::merged::backwards::{Advice, Backwards};
 use crate::view::find::merged::positions::Positions;
 use crate::view::find::merged::reader::{Reader, Round};
@@ -150,6 +151,17 @@ impl Merged {
             size = size.saturating_add(part.saturating_sub(header));
         }
         Ok(Some(size))
+    }
+
+    /// Returns how far the file is merged, or how far its partitions are measured if that is more.
+    pub(crate) fn progress(&self) -> Progress {
+        let mut measured = Progress::default();
+        for share in self.shares().iter() {
+            let own = share.growing.as_ref().map_or_else(|| share.records.progress(), |file| file.progress());
+            measured.len += own.len;
+            measured.next_offsets.extend(own.next_offsets);
+        }
+        std::cmp::max_by_key(self.positions.lock().progress(), measured, |progress| progress.len)
     }
 
     /// Counts the segments that would have to be fetched to measure a growing file, apart from the last one of each partition.

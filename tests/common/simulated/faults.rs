@@ -17,6 +17,8 @@ const RETRIED: [ResponseError; 4] = [
 pub enum Fault {
     /// A quota mutes the connection for so many milliseconds. A throttled fetch has no partitions.
     Throttle(ApiKey, u16),
+    /// A busy broker answers after so many milliseconds.
+    Delay(ApiKey, u16),
     /// One partition of an answer has this error.
     Error(ApiKey, ResponseError),
     /// The connection ends in the middle of an answer.

@@ -126,6 +126,7 @@ impl State {
             let log = &self.logs[requested.partition as usize];
             log.refusal(broker, requested.current_leader_epoch).is_some()
                 || log.is_lagging()
+                || self.is_computed && requested.fetch_offset < log.end
                 || !matches!(outcome(log, requested), Outcome::Batches(batches) if batches.is_empty())
         };
         session.partitions.is_empty() || session.partitions.iter().any(|one| has_news(&one.requested))
@@ -169,6 +170,12 @@ impl State {
             Outcome::Diverged(epoch, end) => {
                 Ok(data
                     .with_diverging_epoch(EpochEndOffset::default().with_epoch(epoch).with_end_offset(end)))
+            }
+            Outcome::Batches(_) if self.is_computed => {
+                let bytes = self.compute(requested, room.bytes, room.is_empty.into());
+                room.bytes = room.bytes.saturating_sub(bytes.len());
+                room.is_empty &= bytes.is_empty();
+                Ok(data.with_records(Some(bytes.into())))
             }
             Outcome::Batches(batches) if self.cuts_anew && !batches.is_empty() => {
                 Ok(data.with_records(Some(self.cut_anew(requested).into())))

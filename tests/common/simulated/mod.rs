@@ -2,6 +2,7 @@
 //! commits the faults that a test orders. Its user may neither describe configurations nor log directories.
 
 mod answers;
+pub mod computed;
 mod faults;
 mod fetch;
 mod groups;
@@ -57,6 +58,9 @@ pub struct State {
     pub retention: Option<(Traffic, i64)>,
     /// With a value, the cluster has a group, which so many more listings miss.
     pub handover: Option<usize>,
+    /// Each answer takes so long.
+    pub round_trip: Duration,
+    is_computed: bool,
     traffic: Traffic,
     ports: Vec<i32>,
     sessions: fetch::Sessions,
@@ -86,6 +90,8 @@ impl SimulatedCluster {
             hides_history: false,
             retention: None,
             handover: None,
+            round_trip: Duration::ZERO,
+            is_computed: false,
             writes: Writes::default(),
             traffic: Traffic::default(),
             ports: Vec::new(),
@@ -144,8 +150,13 @@ impl Shared {
     fn answer(&self, broker: usize, request: &Received) -> Reply {
         let mut state = self.state.lock();
         let muted_until = state.count_request();
+        let delay = state.take_fault(|fault| match fault {
+            Fault::Delay(api, ms) if api == request.api => Some(Duration::from_millis(ms.into())),
+            _ => None,
+        });
+        let delay = delay.unwrap_or(state.round_trip);
         MutexGuard::unlocked(&mut state, || {
-            std::thread::sleep(muted_until.saturating_duration_since(Instant::now()));
+            std::thread::sleep(delay + muted_until.saturating_duration_since(Instant::now()));
         });
         if state.is_silent {
             return Reply::Silence;

@@ -1,5 +1,6 @@
 //! The parts of a [`RecordFile`], and the segment with which it continues.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -7,11 +8,39 @@ use std::sync::{Arc, OnceLock};
 use crate::log::LogError;
 use crate::log::partition::{Continuity, Partition};
 use crate::log::segment::Segment;
+use crate::log::source::SegmentId;
 use crate::units::Offset;
 use crate::view::caches::segment_map::SegmentMap;
 use crate::view::files::record_file::RecordFile;
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
+
+/// Of a cluster's parts that readers have passed, so many stay open. A terabyte has over 100,000, each with a map of some kilobytes.
+const OPEN_PARTS: usize = 8;
+
+/// The known parts of a file. The last one is always open.
+#[derive(Debug, Default)]
+pub(super) struct Parts {
+    slots: Vec<Slot>,
+    /// The indexes of the open parts that may be closed, the oldest first.
+    passed: VecDeque<usize>,
+    /// No part from this index on was ever closed.
+    closed_below: usize,
+}
+
+#[derive(Debug)]
+enum Slot {
+    Open(Arc<Part>),
+    Closed(ClosedPart),
+}
+
+/// All that is needed to make a part again, and to prove that it has the same bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ClosedPart {
+    segment: SegmentId,
+    from: Offset,
+    len: u64,
+}
 
 /// The records of one segment that belong to the file.
 #[derive(Debug)]
@@ -36,6 +65,7 @@ pub(super) enum NextPart {
     Listed(Arc<Part>),
     /// The file goes on with these offsets, which have to be fetched first.
     Missing(Range<Offset>),
+    Closed(ClosedPart),
     End,
 }
 
@@ -46,17 +76,46 @@ impl RecordFile {
             match self.listed_part(snapshot, index)? {
                 NextPart::Listed(part) => return Ok(Some(part)),
                 NextPart::End => return Ok(None),
+                NextPart::Closed(closed) => return self.reopen(snapshot, index, closed).map(Some),
                 // No lock is held, so `stat` doesn't wait for the download.
                 NextPart::Missing(offsets) => drop(self.view.partition.fetch_segment(offsets)?),
             }
         }
     }
 
+    fn reopen(&self, snapshot: &Snapshot, index: usize, closed: ClosedPart) -> Result<Arc<Part>, LogError> {
+        let partition = &self.view.partition;
+        let continuity = Continuity::new(partition);
+        let segment = partition.fetch_segment(closed.from..self.current_end(snapshot))?;
+        let segment =
+            segment.filter(|segment| segment.id == closed.segment).ok_or_else(|| partition.stale())?;
+        let part = Part::new(
+            self.map_from(snapshot, &segment, closed.from)?,
+            closed.from,
+            continuity,
+            OnceLock::new(),
+        );
+        if !Self::is_final(snapshot, &part) {
+            return Err(LogError::TransactionsChanged { path: segment.path.clone() });
+        }
+        if self.measured_len(snapshot, &part, &mut { u64::MAX })? != Some(closed.len) {
+            return Err(partition.stale());
+        }
+        let mut parts = self.parts.lock();
+        if let Some(slot @ Slot::Closed(_)) = parts.slots.get_mut(index) {
+            *slot = Slot::Open(part.clone());
+            parts.pass(index);
+        }
+        Ok(part)
+    }
+
     /// Like [`Self::part`], but never fetches.
     pub(super) fn listed_part(&self, snapshot: &Snapshot, index: usize) -> Result<NextPart, LogError> {
         let mut parts = self.parts.lock();
-        if let Some(part) = parts.get(index) {
-            return Ok(NextPart::Listed(part.clone()));
+        match parts.slots.get(index) {
+            Some(Slot::Open(part)) => return Ok(NextPart::Listed(part.clone())),
+            Some(Slot::Closed(closed)) => return Ok(NextPart::Closed(*closed)),
+            None => {}
         }
         if self.is_within_segment && !parts.is_empty() {
             return Ok(NextPart::End);
@@ -90,9 +149,8 @@ impl RecordFile {
                 true => (self.map_from(snapshot, segment, from)?, OnceLock::new()),
                 false => (snapshot.segment_map(segment), OnceLock::from(0)),
             };
-        let (is_entered, cut, sealed_len) = (AtomicBool::new(false), OnceLock::new(), OnceLock::new());
-        let part = Arc::new(Part { map, from, is_entered, continuity, skip, cut, sealed_len });
-        parts.push(part.clone());
+        let part = Part::new(map, from, continuity, skip);
+        parts.slots.push(Slot::Open(part.clone()));
         Ok(NextPart::Listed(part))
     }
 
@@ -165,9 +223,64 @@ impl RecordFile {
     }
 }
 
+impl Parts {
+    const fn is_empty(&self) -> bool {
+        self.slots.is_empty()
+    }
+
+    pub(super) fn last(&self) -> Option<&Arc<Part>> {
+        self.open(self.slots.len().checked_sub(1)?)
+    }
+
+    pub(super) fn open(&self, index: usize) -> Option<&Arc<Part>> {
+        if let Slot::Open(part) = self.slots.get(index)? { Some(part) } else { None }
+    }
+
+    /// Returns the lengths of the parts from `index` on, as far as they are measured.
+    pub(super) fn known_lens(&self, index: usize, format: Format) -> impl Iterator<Item = u64> {
+        self.slots.iter().skip(index).map(move |slot| match slot {
+            Slot::Open(part) => part.known_len(format),
+            Slot::Closed(closed) => closed.len,
+        })
+    }
+
+    /// Notes that a part's position in the file is saved, so that only its own readers need it. May close an older part.
+    pub(super) fn pass(&mut self, index: usize) {
+        self.passed.push_back(index);
+        if self.passed.len() > OPEN_PARTS
+            && let Some(oldest) = self.passed.pop_front().filter(|oldest| oldest + 1 < self.slots.len())
+            && let Some(part) = self.open(oldest)
+            && let Some(len) = part.sealed_len()
+        {
+            self.slots[oldest] =
+                Slot::Closed(ClosedPart { segment: part.map.segment.id, from: part.from, len });
+            self.closed_below = self.closed_below.max(oldest + 1);
+        }
+    }
+
+    /// Notes that the positions of the last parts have to be found again. Returns how many parts keep theirs.
+    pub(super) fn forget_last_positions(&mut self) -> usize {
+        self.passed.retain(|index| *index < self.closed_below);
+        self.closed_below
+    }
+}
+
 impl Part {
+    fn new(map: Arc<SegmentMap>, from: Offset, continuity: Continuity, skip: OnceLock<u64>) -> Arc<Self> {
+        let is_entered = AtomicBool::new(false);
+        Arc::new(Self {
+            map,
+            from,
+            is_entered,
+            continuity,
+            skip,
+            cut: OnceLock::new(),
+            sealed_len: OnceLock::new(),
+        })
+    }
+
     /// The part's length as far as it is measured.
-    pub(super) fn known_len(&self, format: Format) -> u64 {
+    fn known_len(&self, format: Format) -> u64 {
         let skip = self.skip.get().copied().unwrap_or(0);
         self.sealed_len.get().copied().unwrap_or_else(|| self.map.output(format).saturating_sub(skip))
     }

@@ -13,6 +13,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::format::batch::{Batch, Decoder};
 use crate::log::LogError;
+use crate::threads::allowance::Allowance;
 use crate::units::Offset;
 use crate::view::caches::rendered::Rendered;
 use crate::view::error::ViewError;
@@ -124,7 +125,11 @@ impl Chunks {
             && state.ready_weight() <= self.lead() / 2;
         if has_room && !state.is_queued && matches!(state.rest, Rest::At(_)) {
             let chunks = Arc::downgrade(self);
-            let fill = move || while chunks.upgrade().is_some_and(|chunks| chunks.add_chunk()) {};
+            let allowance = Allowance::of_thread();
+            let fill = move || {
+                let _allowance = allowance.enter();
+                while chunks.upgrade().is_some_and(|chunks| chunks.add_chunk()) {}
+            };
             state.is_queued = self.share.records.passing().view.shared.ahead.add(self.topic(), fill);
         }
     }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::units::Offset;
+use crate::view::files::progress::Progress;
 use crate::view::find::merged::reader::{Checkpoint, Reader};
 use crate::view::find::merged::share::Share;
 
@@ -50,6 +51,11 @@ impl Positions {
         let merged = self.checkpoints.last().map_or(0, |last| last.at);
         let read = self.readers.iter().map(|reader| reader.at).max().unwrap_or(0);
         at <= merged.max(read).saturating_add(distance.max(self.spacing))
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        let last = self.checkpoints.last();
+        last.map(|last| Progress { len: last.at, next_offsets: last.offsets.to_vec() }).unwrap_or_default()
     }
 
     /// Returns a reader at or before position `at`, as close as possible. It continues either a kept reader

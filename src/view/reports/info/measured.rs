@@ -8,6 +8,7 @@ use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::segment::Segment;
 use crate::log::source::ReadCost;
+use crate::log::source::on_demand::Lasting;
 use crate::units::Offset;
 use crate::view::caches::layout::Block;
 use crate::view::caches::segment_map::SegmentMap;
@@ -65,6 +66,9 @@ impl Bounds {
 impl Measured {
     /// Measures from the log start on, using earlier measurements. Reads at most `budget` bytes.
     pub(super) fn of(snapshot: &Snapshot, mut budget: u64) -> Result<Self, LogError> {
+        snapshot.partition.list_all_runs(Lasting::UntilNextFetch);
+        let snapshot =
+            &if snapshot.partition.makes_segments() { snapshot.listed_anew() } else { snapshot.clone() };
         let bounds = Bounds { start: snapshot.start()?, end: snapshot.end()? };
         let counts = Some(RecordCounts::default());
         let mut measured = Self { measured_to: bounds.start, counts, ..Self::default() };

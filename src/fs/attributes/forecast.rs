@@ -1,0 +1,74 @@
+//! Predicts the size of a file of records from its measured part, and from samples of the rest.
+
+use std::ops::Range;
+
+use crate::fs::attributes::estimates;
+use crate::fs::attributes::profiles::Sampling;
+use crate::fs::call::Call;
+use crate::fs::mounted::Fs;
+use crate::fs::names::node::{AllItem, AllKind, AllRecords, Item, Node};
+use crate::fs::names::tails::begins_at_opening;
+use crate::units::Offset;
+use crate::view::files::progress::Progress;
+use crate::view::records::snapshot::Snapshot;
+
+/// Finding a period in a bucket takes some requests for each partition. A file with more partitions counts as their whole logs.
+const MAX_SEARCHED_IN_BUCKET: usize = 4;
+
+/// The sizes of a file in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::fs) struct Forecast {
+    pub(super) measured: u64,
+    /// The output after the measured part.
+    pub(super) rest: u64,
+    /// The batches that have to be read to measure the rest.
+    pub(in crate::fs) rest_stored: u64,
+}
+
+impl Forecast {
+    /// `None` if the file has no records, or its topic no samples.
+    pub(in crate::fs) fn of(fs: &Fs, call: &Call<'_>, node: &Node, sampling: Sampling) -> Option<Self> {
+        let format = node.shown(node.format()?);
+        let selections = estimates::selections(call, node).ok()?;
+        // Such a tail begins elsewhere when it is opened again.
+        let progress = if begins_at_opening(node) { Progress::default() } else { fs.contents.progress(node) };
+        let may_search = match sampling {
+            Sampling::Local => !call.source.read_cost().is_far(),
+            Sampling::Anywhere => !call.source.has_far_files() || selections.len() <= MAX_SEARCHED_IN_BUCKET,
+        };
+        let mut rest = format.header().len() as f64;
+        let mut rest_stored = 0.0;
+        for (index, (key, offsets)) in selections.into_iter().enumerate() {
+            let log = call.partition(&key).ok()?;
+            let mut offsets = if may_search { narrowed(call, node, &log, offsets) } else { offsets };
+            offsets.start =
+                progress.next_offsets.get(index).map_or(offsets.start, |next| offsets.start.max(*next));
+            let sizes = fs.profiles.predict(&log, format, &offsets, sampling)?;
+            rest += sizes.output;
+            rest_stored += sizes.stored;
+        }
+        Some(Self { measured: progress.len, rest: rest as u64, rest_stored: rest_stored as u64 })
+    }
+
+    /// Returns a size that is probably not too small, even if the samples are off.
+    pub(super) const fn generous_size(self) -> u64 {
+        self.measured.saturating_add(self.rest.saturating_mul(2))
+    }
+}
+
+/// Narrows the offsets that a file may have to those that it probably has.
+fn narrowed(call: &Call<'_>, node: &Node, log: &Snapshot, offsets: Range<Offset>) -> Range<Offset> {
+    let period = match node {
+        Node::Of(_, Item::Timed(timed)) => timed.period,
+        Node::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Period(period), .. })) => *period,
+        _ if begins_at_opening(node) => {
+            let count = call.of_topic(&log.partition.name.topic).options.tail_records;
+            let start = log.start().map_or(offsets.start, |start| start.max(offsets.start));
+            return start..Offset(start.0.saturating_add_unsigned(count));
+        }
+        _ => return offsets,
+    };
+    let start = log.partition.offsets_around(period.from).map_or(offsets.start, |around| around.start);
+    let end = log.partition.offsets_around(period.to).map_or(offsets.end, |around| around.end);
+    start.max(offsets.start)..end.min(offsets.end)
+}
