@@ -10,7 +10,7 @@ use crate::fs::options::topic_options::TopicRule;
 /// Runs `topicfs config`.
 ///
 /// # Errors
-/// If [`check`] fails.
+/// If `check` fails.
 pub fn run(args: &ConfigArgs) -> anyhow::Result<ExitCode> {
     match &args.command {
         ConfigCommand::Check(args) => check(args),

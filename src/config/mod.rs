@@ -1,6 +1,6 @@
 //! The user's configuration: defaults, then the options of a named source, then a YAML file, then `-o` options.
 //!
-//! [`keys`] defines all options in two tables: one for options that can differ between topics, one for the
+//! `keys` defines all options in two tables: one for options that can differ between topics, one for the
 //! rest. The YAML file and `-o` both set values through these tables. The effective configuration
 //! (`.topicfs/config.yaml`) and the help text are generated from them.
 //!

@@ -2,7 +2,7 @@
 //!
 //! A change is only a hint to look again: watchers learn that something has changed, but not what. inotify doesn't report changes by
 //! other machines (NFS, SMB), and misses some below an overlay. On these file systems, and if a watch can't be created, a directory
-//! counts as changed every [`POLL_INTERVAL`]. On others it does so every [`FALLBACK_INTERVAL`], in case a hint gets lost. Nothing runs while no
+//! counts as changed every `POLL_INTERVAL`. On others it does so every `FALLBACK_INTERVAL`, in case a hint gets lost. Nothing runs while no
 //! directory is watched.
 
 use std::collections::{HashMap, HashSet};

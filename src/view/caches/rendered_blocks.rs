@@ -4,7 +4,7 @@
 //! much memory, the least recently used one is dropped, since rendering it again is cheap. A large block would have to
 //! be rendered again for each of its pieces. So it moves to a file without a name, in the space for unpacked segments,
 //! and is read from there. If that space is full, it is rendered again. A huge block is rendered directly into such a
-//! file, see [`Spool`].
+//! file, see `Spool`.
 
 use std::collections::VecDeque;
 use std::io;

@@ -21,7 +21,7 @@ use crate::view::formats::renderer::{Renderer, Rendering};
 use crate::view::records::damage::Problems;
 use crate::view::scope::Scope;
 
-/// The state of a partition that outlives a request. A request reads the partition through a [`Snapshot`].
+/// The state of a partition that outlives a request. A request reads the partition through a `Snapshot`.
 #[derive(Debug)]
 pub struct PartitionView {
     /// The partition, which has the segments.

@@ -1,6 +1,6 @@
 //! Turns a batch into its visible records. All files and commands that show records get them here.
 //!
-//! A [`BatchReader`] hides markers and aborted transactions, leaves out records outside its range, bounds the memory for
+//! A `BatchReader` hides markers and aborted transactions, leaves out records outside its range, bounds the memory for
 //! decompression, prepares the schemas that the records name, and says whether the batch is damaged.
 
 use std::collections::BTreeSet;
