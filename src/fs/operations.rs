@@ -71,6 +71,12 @@ impl Fs {
         Ok((self.open_files.reported_sizes.answer_unseen(attributes), name_ttl))
     }
 
+    /// Whether the thread `caller` may go by a guess that the kernel still has for an open file.
+    pub(crate) fn may_use_guess(&self, caller: u32, ino: u64, purpose: Purpose) -> bool {
+        self.open_files.reported_sizes.may_have_guess(ino)
+            && (purpose == Purpose::SeekFromEnd || SizeNeed::of(caller) != SizeNeed::Streams)
+    }
+
     /// Counts a look-up by which the mount tells the kernel an exact size. Returns its answer.
     pub(crate) fn look_up_again(&self, attributes: Attributes) -> Attributes {
         self.names.inodes.look_up_again(attributes.ino);

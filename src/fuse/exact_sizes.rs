@@ -48,7 +48,7 @@ pub(super) fn get_attributes(
     }
     let found = call("getattr", ino, || fs.stat_for(caller, ino, purpose, &|| answer.is_wanted()));
     match (found.map(|found| blocks::shown_to(caller, found)), exact_sizes) {
-        (Ok(found), Some(sizes)) if found.is_sized && fs.open_files.reported_sizes.may_have_guess(ino) => {
+        (Ok(found), Some(sizes)) if found.is_sized && fs.may_use_guess(caller, ino, purpose) => {
             sizes.answer(fs.clone(), ino, purpose, found, answer);
         }
         (found, _) => answer.send(found, reply_attributes),

@@ -16,7 +16,7 @@ use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 
 const KEPT_TOPICS: usize = 1024;
-/// So many partitions of a topic are sampled.
+/// So many partitions of a topic are sampled for a program that may copy.
 const LOCAL_PARTITIONS: usize = 16;
 const REMOTE_PARTITIONS: usize = 4;
 /// A partition that is this many times as long as the sampled ones is sampled too.
@@ -100,7 +100,11 @@ impl Profiles {
             return Some(own.clone());
         }
         let is_local = log.segments().ok()?.iter().all(|segment| segment.is_on_disk());
-        let has_room = known.len() < if is_local { LOCAL_PARTITIONS } else { REMOTE_PARTITIONS };
+        let has_room = match sampling {
+            // `du` of a whole broker must not read from each of its partitions.
+            Sampling::Local => known.is_empty(),
+            Sampling::Anywhere => known.len() < if is_local { LOCAL_PARTITIONS } else { REMOTE_PARTITIONS },
+        };
         let is_due = has_room || known.iter().all(|old| old.places < places.count() / MUCH_LONGER);
         let profile = match sampling {
             Sampling::Anywhere if is_due => Profile::sample(log, places, format),
