@@ -9,7 +9,7 @@ use std::ffi::{OsStr, OsString};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use fuser::ReplyAttr;
 use parking_lot::Mutex;
@@ -51,8 +51,20 @@ pub(super) fn get_attributes(
         (Ok(found), Some(sizes)) if found.is_sized && fs.may_use_guess(caller, ino, purpose) => {
             sizes.answer(fs.clone(), ino, purpose, found, answer);
         }
+        (found, None) if purpose == Purpose::SeekFromEnd && fs.may_use_guess(caller, ino, purpose) => {
+            warn_of_unknown_mountpoint();
+            answer.send(found, reply_attributes);
+        }
         (found, _) => answer.send(found, reply_attributes),
     }
+}
+
+/// A Rust program that mounts an `Adapter` by itself doesn't tell it the mountpoint.
+fn warn_of_unknown_mountpoint() {
+    static WARNING: Once = Once::new();
+    WARNING.call_once(|| {
+        tracing::warn!("in this mount, the first seek to the end of a file may return an estimate; `topicfs mount` avoids that");
+    });
 }
 
 impl ExactSizes {
