@@ -133,7 +133,7 @@ pub(crate) fn estimate_for_listing(
     node: &Node,
     attributes: Attributes,
 ) -> Attributes {
-    let forecast = (!attributes.is_sized).then(|| Forecast::of(fs, call, node, Sampling::Local)).flatten();
+    let forecast = (!attributes.is_sized).then(|| Forecast::for_listing(fs, call, node)).flatten();
     estimate_from(fs, call, node, attributes, forecast)
 }
 

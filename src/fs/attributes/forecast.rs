@@ -28,10 +28,23 @@ pub(in crate::fs) struct Forecast {
 impl Forecast {
     /// `None` if the file has no records, or its topic no samples.
     pub(in crate::fs) fn of(fs: &Fs, call: &Call<'_>, node: &Node, sampling: Sampling) -> Option<Self> {
-        let format = node.shown(node.format()?);
-        let selections = estimates::selections(call, node).ok()?;
         // Such a tail begins elsewhere when it is opened again.
         let progress = if begins_at_opening(node) { Progress::default() } else { fs.contents.progress(node) };
+        Self::after(&progress, fs, call, node, sampling)
+    }
+
+    /// Ignores the measured part of a remote file. Its readers may hold their locks during an outage, and a listing must not wait for them.
+    pub(super) fn for_listing(fs: &Fs, call: &Call<'_>, node: &Node) -> Option<Self> {
+        if call.source.read_cost().is_far() {
+            Self::after(&Progress::default(), fs, call, node, Sampling::Local)
+        } else {
+            Self::of(fs, call, node, Sampling::Local)
+        }
+    }
+
+    fn after(progress: &Progress, fs: &Fs, call: &Call<'_>, node: &Node, sampling: Sampling) -> Option<Self> {
+        let format = node.shown(node.format()?);
+        let selections = estimates::selections(call, node).ok()?;
         let may_search = match sampling {
             Sampling::Local => !call.source.read_cost().is_far(),
             Sampling::Anywhere => !call.source.has_far_files() || selections.len() <= MAX_SEARCHED_IN_BUCKET,

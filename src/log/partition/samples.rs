@@ -167,9 +167,10 @@ impl Sample {
 
 /// Returns where the batches of the active segment end, if that needs no download.
 fn cheap_end(segment: &Segment) -> Option<(Position, Offset)> {
-    let is_cheap =
-        segment.is_on_disk() || segment.has_files_beside() && segment.has_known_end() && segment.is_local();
-    let end = (segment.is_active() && is_cheap).then(|| segment.end_within(SEARCH_BYTES).ok())???;
+    let is_cheap = || {
+        segment.is_on_disk() || segment.has_files_beside() && segment.is_local() && segment.has_known_end()
+    };
+    let end = (segment.is_active() && is_cheap()).then(|| segment.end_within(SEARCH_BYTES).ok())???;
     Some((end.position, end.next_offset))
 }
 

@@ -141,7 +141,7 @@ impl Filtered {
         }
     }
 
-    /// A step holds the lock while it downloads, and a listing must not wait for that. So nothing counts as measured meanwhile.
+    /// A step holds the lock while it downloads, and an estimate must not wait for that. So nothing counts as measured meanwhile.
     pub(crate) fn progress(&self) -> Progress {
         let found = self.found.try_lock_for(Duration::from_millis(50));
         let Some(found) = found else {
