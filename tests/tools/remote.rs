@@ -85,7 +85,6 @@ small_rclone() {
 }
 "#;
 
-/// What a tool has printed and fetched.
 struct Outcome {
     printed: String,
     fetched_bytes: usize,
