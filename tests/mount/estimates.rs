@@ -95,6 +95,32 @@ fn estimates_are_believable_in_archives_and_for_parts_of_a_log() {
 }
 
 #[test]
+#[ignore = "needs a server"]
+fn a_tail_goes_by_the_last_records_however_large_their_batches_are() {
+    let Some(store) = Store::start() else { return };
+    for (first_width, per_batch) in [(500, 5000), (5, 900), (5000, 900)] {
+        let batch = |number: i64| {
+            let value = vec![b'a'; if number < 2 { first_width } else { 500 }];
+            let record = |index| ShownRecord::new(number * per_batch + index, FIRST_TIME, value.clone());
+            batches::encode(&Plan::of((0..per_batch).map(record).collect(), Compression::Lz4))
+        };
+        let segments = [0..2, 2..20].map(|numbers| Segment {
+            base: numbers.start * per_batch,
+            entries: numbers.flat_map(batch).collect(),
+        });
+        let directory = Directory::of(&Model { segments: segments.into(), ..Model::default() });
+        // A copy keeps the batches, and has indexes.
+        let scratch = made_by(&format!("topicfs salvage -o d {}", directory.spec()));
+        let local = scratch.path().join("d");
+        store.upload(&local, &format!("d{first_width}"));
+        for source in [local.display().to_string(), format!("s3://logs/d{first_width}")] {
+            let Some(mounted) = store.mount(&source, "") else { return };
+            assert_believable(&mounted, &["0/tail.tsv"], &format!("{first_width}, {source}"));
+        }
+    }
+}
+
+#[test]
 fn a_wide_terabyte_takes_a_few_samples_and_a_listing_none() {
     let cluster = SimulatedCluster::computed(1000, TERABYTE / 1000);
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };

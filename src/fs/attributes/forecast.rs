@@ -9,6 +9,7 @@ use crate::fs::mounted::Fs;
 use crate::fs::names::node::{AllItem, AllKind, AllRecords, Item, Node};
 use crate::fs::names::tails::begins_at_opening;
 use crate::units::Offset;
+use crate::view::files::profile::Excerpt;
 use crate::view::files::progress::Progress;
 use crate::view::records::snapshot::Snapshot;
 
@@ -53,10 +54,12 @@ impl Forecast {
         let mut rest_stored = 0.0;
         for (index, (key, offsets)) in selections.into_iter().enumerate() {
             let log = call.partition(&key).ok()?;
-            let mut offsets = if may_search { narrowed(call, node, &log, offsets) } else { offsets };
+            let mut offsets = if may_search { narrowed(node, &log, offsets) } else { offsets };
             offsets.start =
                 progress.next_offsets.get(index).map_or(offsets.start, |next| offsets.start.max(*next));
-            let sizes = fs.profiles.predict(&log, format, &offsets, sampling)?;
+            let last_records =
+                begins_at_opening(node).then(|| call.of_topic(&key.topic).options.tail_records);
+            let sizes = fs.profiles.predict(&log, format, &Excerpt { offsets, last_records }, sampling)?;
             rest += sizes.output;
             rest_stored += sizes.stored;
         }
@@ -70,15 +73,10 @@ impl Forecast {
 }
 
 /// Narrows the offsets that a file may have to those that it probably has.
-fn narrowed(call: &Call<'_>, node: &Node, log: &Snapshot, offsets: Range<Offset>) -> Range<Offset> {
+fn narrowed(node: &Node, log: &Snapshot, offsets: Range<Offset>) -> Range<Offset> {
     let period = match node {
         Node::Of(_, Item::Timed(timed)) => timed.period,
         Node::OfAll(_, AllItem::Records(AllRecords { kind: AllKind::Period(period), .. })) => *period,
-        _ if begins_at_opening(node) => {
-            let count = call.of_topic(&log.partition.name.topic).options.tail_records;
-            let start = log.start().map_or(offsets.start, |start| start.max(offsets.start));
-            return start..Offset(start.0.saturating_add_unsigned(count));
-        }
         _ => return offsets,
     };
     let start = log.partition.offsets_around(period.from).map_or(offsets.start, |around| around.start);

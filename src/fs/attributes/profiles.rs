@@ -1,6 +1,5 @@
 //! Keeps the samples of each topic, and limits their number. A partition that isn't sampled goes by the longest one that is.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,8 +9,7 @@ use parking_lot::Mutex;
 use crate::decode::places::without_waiting;
 use crate::log::partition::{ALL_OFFSETS, Places};
 use crate::storage::bounded;
-use crate::units::Offset;
-use crate::view::files::profile::{Profile, Sizes};
+use crate::view::files::profile::{Excerpt, Profile, Sizes};
 use crate::view::formats::format::Format;
 use crate::view::records::snapshot::Snapshot;
 
@@ -55,12 +53,12 @@ impl Default for Profiles {
 }
 
 impl Profiles {
-    /// Predicts the sizes of these offsets. `None` if the topic has no samples.
+    /// Predicts the sizes of a part of a log. `None` if the topic has no samples.
     pub(super) fn predict(
         &self,
         log: &Snapshot,
         format: Format,
-        offsets: &Range<Offset>,
+        excerpt: &Excerpt,
         sampling: Sampling,
     ) -> Option<Sizes> {
         let places = Places::new(&log.partition, log.segments().ok()?).ok()?;
@@ -69,12 +67,13 @@ impl Profiles {
         }
         let sampled = self.choose(log, &places, format, sampling)?;
         let profile = sampled.profile.as_ref()?;
-        let sizes = profile.predict(&places, offsets);
+        let sizes = profile.predict(&places, excerpt);
         // This partition may have larger records than the sampled one. A smaller reported size proves nothing, since it leaves tiered
         // segments out.
         let is_borrowed = sampled.label != log.partition.label && log.partition.makes_segments();
         let reported = is_borrowed.then(|| log.partition.stored_bytes(0)).flatten().unwrap_or(0);
-        let factor = (reported as f64 / profile.predict(&places, &ALL_OFFSETS).stored).max(1.0);
+        let whole = Excerpt { offsets: ALL_OFFSETS, last_records: None };
+        let factor = (reported as f64 / profile.predict(&places, &whole).stored).max(1.0);
         Some(Sizes { output: sizes.output * factor, stored: sizes.stored * factor })
     }
 

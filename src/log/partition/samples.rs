@@ -68,6 +68,13 @@ impl<'a> Places<'a> {
         self.ends.last().copied().unwrap_or(0)
     }
 
+    /// Returns the number of these offsets that the log may have.
+    pub(crate) fn count_offsets(&self, offsets: &Range<Offset>) -> u64 {
+        let log_end = self.segments.last().and_then(|last| cheap_end(last));
+        let end = log_end.map_or(offsets.end, |(_, next)| offsets.end.min(next));
+        end.0.saturating_sub(offsets.start.0).max(0).unsigned_abs()
+    }
+
     /// Returns about where these offsets lie. In doubt, the range is wider.
     pub(crate) fn of(&self, offsets: &Range<Offset>) -> Range<u64> {
         self.around(offsets.start).start..self.around(offsets.end).end

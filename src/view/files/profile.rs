@@ -43,6 +43,13 @@ pub(crate) struct Sizes {
     pub(crate) stored: f64,
 }
 
+/// The records of a log that a file has.
+pub(crate) struct Excerpt {
+    pub(crate) offsets: Range<Offset>,
+    /// Set for a tail, which has only so many of the last records.
+    pub(crate) last_records: Option<u64>,
+}
+
 impl Profile {
     /// Takes the samples. `None` if the start of the log can't be read.
     pub(crate) fn sample(view: &PartitionView, places: &Places<'_>, format: Format) -> Option<Self> {
@@ -78,16 +85,18 @@ impl Profile {
         (doubt > TOLERANCE * self.integral(&(0.0..1.0), |sizes| sizes.output)).then_some(index)
     }
 
-    /// Predicts the sizes of these offsets in a log.
-    pub(crate) fn predict(&self, places: &Places<'_>, offsets: &Range<Offset>) -> Sizes {
+    /// Predicts the sizes of a part of a log.
+    pub(crate) fn predict(&self, places: &Places<'_>, Excerpt { offsets, last_records }: &Excerpt) -> Sizes {
         let count = places.count().max(1) as f64;
         let own = places.of(offsets);
         let shares = own.start as f64 / count..own.end as f64 / count;
+        let records = places.count_offsets(offsets).min(last_records.unwrap_or(u64::MAX)) as f64;
+        let first_share = if last_records.is_some() { 1.0 } else { shares.start };
+        let first_near = self.0.partition_point(|point| point.share < first_share).saturating_sub(1);
         let predict = |size: fn(Sizes) -> f64| {
-            // The places of a few offsets may be those of their whole segment.
-            let largest = self.0.iter().map(|point| size(point.per_offset)).fold(0.0, f64::max);
-            let most = largest * offsets.end.0.saturating_sub(offsets.start.0).max(0) as f64;
-            most.min(count * self.integral(&shares, size))
+            // The places of a few offsets may be those of their whole segment, or of several large batches.
+            let largest = self.0[first_near..].iter().map(|point| size(point.per_offset)).fold(0.0, f64::max);
+            (largest * records).min(count * self.integral(&shares, size))
         };
         Sizes { output: predict(|sizes| sizes.output), stored: predict(|sizes| sizes.stored) }
     }
