@@ -18,9 +18,10 @@ const TORN: &str = "transactions: unknown: the disks have only parts";
 const CONSISTENT: &str = "transactions: consistent";
 
 /// Copies the broker's disk after each transaction, into the directories `0` to `3`.
+/// The patterns must not match a file that the broker renames, such as `partition.metadata.tmp`.
 fn record_disks(session: &Session) {
     session.run(&format!(
-        "keep() {{ mkdir $1; (cd $DATA; find . -name '*.log' -o -name '*meta*' -type f | xargs cp --parents -t $OLDPWD/$1); }}
+        "keep() {{ mkdir $1; (cd $DATA; cp --parents -t $OLDPWD/$1 meta.properties */partition.metadata */*.log); }}
         seq 5 | kcat -P -b ${{K#kafka://}} -t in; keep 0
         $FORWARD app in 1 out {REPARTITION}; keep 1
         $FORWARD app {REPARTITION} 2 out other; keep 2
