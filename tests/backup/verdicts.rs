@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::Path;
 
 use kafka_protocol::records::Compression;
 
 use super::Session;
 use super::restore::guarded_broker;
-use crate::common::batches::Plan;
+use crate::common::batches::{Plan, plain_batch};
 use crate::common::kafka::{Broker, Kafka};
 use crate::common::mounted::{Mounted, has, wait_until};
 use crate::common::python;
@@ -15,6 +16,7 @@ use crate::common::shown::ShownRecord;
 
 const REPARTITION: &str = "app-x-repartition";
 const TORN: &str = "transactions: unknown: the disks have only parts";
+const JOURNAL: &str = "__transaction_state-0/00000000000000000000.log";
 const CONSISTENT: &str = "transactions: consistent";
 
 /// Copies the broker's disk after each transaction, into the directories `0` to `3`.
@@ -32,6 +34,52 @@ fn record_disks(session: &Session) {
 /// Makes `d` of the copy `late`, except for one topic.
 fn mix_disks(session: &Session, late: u8, early: u8, topic: &str) {
     session.run(&format!("rm -rf d flat; cp -r {late} d; cp -r {early}/{topic}-* d"));
+}
+
+fn number_in(bytes: &[u8]) -> i64 {
+    bytes.iter().fold(0, |number, byte| number * 256 + i64::from(*byte))
+}
+
+fn batches_of(segment: &Path) -> Vec<Vec<u8>> {
+    let bytes = fs::read(segment).unwrap();
+    let mut rest = bytes.as_slice();
+    std::iter::from_fn(|| Some(rest.split_off(..12 + number_in(rest.get(8..12)?) as usize)?.to_vec()))
+        .collect()
+}
+
+/// Appends thousands of records about another transactional id, `pause_ms` after the last batch.
+fn extend_journal(data: &Path, thousands: i64, pause_ms: i64) {
+    let mut batches = batches_of(&data.join(JOURNAL));
+    let last = batches.last().unwrap().clone();
+    let end = number_in(&last[..8]) + number_in(&last[23..27]) + 1;
+    let leader_epoch = &last[12..16];
+    let time = number_in(&last[35..43]) + pause_ms;
+    let tombstone =
+        |offset| ShownRecord { value: None, ..ShownRecord::new(offset, time, "").with_key(*b"\0\0\0\x01x") };
+    let batch = plain_batch((0..1000).map(tombstone));
+    for index in 0..thousands {
+        batches
+            .push([&(end + 1000 * index).to_be_bytes(), &batch[8..12], leader_epoch, &batch[16..]].concat());
+    }
+    fs::write(data.join(JOURNAL), batches.concat()).unwrap();
+}
+
+/// For an hour, a coordinator has failed to write the last marker into `other`.
+fn check_old_prepare(session: &Session) {
+    mix_disks(session, 3, 3, "out");
+    let data = session.path("d");
+    // The journal ends with the Complete record, and with that of the next producer.
+    for (segment, lost) in [(JOURNAL, 2), ("other-0/00000000000000000000.log", 1)] {
+        let batches = batches_of(&data.join(segment));
+        fs::write(data.join(segment), batches[..batches.len() - lost].concat()).unwrap();
+    }
+    extend_journal(&data, 5, 0);
+    extend_journal(&data, 1, 3_600_000);
+    session.says(
+        0,
+        "topicfs salvage --flatten --dry-run -o flat d",
+        "an unfinished transaction reaches back",
+    );
 }
 
 fn check_disks(session: &Session) {
@@ -82,11 +130,13 @@ fn check_hidden_group(kafka: &mut Kafka, boot: &str, session: &Session) {
     session.says(0, "topicfs backup --json $R hidden", r#"{"verdict":"consistent"}"#);
 }
 
-/// One transaction is older than the first margin of the cut. No coordinator knows the other.
+/// One transaction has been open for more records than a reading may keep. No coordinator knows the other.
 fn check_open_transactions(kafka: &mut Kafka, broker: &Broker, boot: &str, session: &Session) {
     kafka.run(&["commit-in-transaction", boot, "app", "in", "5"]);
     (0..15).for_each(|_| _ = kafka.run(&["transact", boot, "other", "1"]));
+    kafka.run(&["acl", boot, "ALLOW", "READ", "GROUP", "later"]);
     broker.stop(kafka);
+    extend_journal(&broker.data(), 1300, 0);
     let hanging = Plan {
         producer: 999_999,
         is_transactional: true,
@@ -98,6 +148,7 @@ fn check_open_transactions(kafka: &mut Kafka, broker: &Broker, boot: &str, sessi
     broker.start(kafka);
     session.run("$FORWARD later in 1 stuck");
     assert_eq!(kafka.run(&["records", boot, "stuck", "read_committed"])["records"], serde_json::json!([]));
+    session.says(0, "topicfs backup --json $R as-reader in", r#"{"verdict":"consistent"}"#);
     session.says(0, "topicfs backup --json $K b", r#"{"verdict":"consistent"}"#);
     assert_eq!(session.run(r#"topicfs groups --json b app | jq 'select(.topic == "in").offset'"#), "1\n");
     session.run("holds 1 5 --committed b in; holds 1 1 --committed b stuck");
@@ -153,6 +204,7 @@ fn consistent_is_claimed_only_with_proof() {
     }
     record_disks(&session);
     check_disks(&session);
+    check_old_prepare(&session);
     check_moved_files(&mut kafka, &boot, &session);
     check_hidden_group(&mut kafka, &boot, &session);
     check_open_transactions(&mut kafka, &broker, &boot, &session);

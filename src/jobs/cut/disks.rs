@@ -11,6 +11,7 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 
 use super::evidence::{Doubt, Evidence, MAX_SKEW_MS};
+use super::lookback::Lookback;
 use super::reading::{self, Reading};
 use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions};
@@ -79,7 +80,8 @@ fn find(fs: &Fs, topics: &[&str], has_transactions: &dyn Fn(&str) -> bool) -> Re
     }
     let groups = groups.by_topic.iter().map(|(topic, commits)| (topic.as_str(), commits)).collect();
     let logs = disks.read_logs(has_transactions)?;
-    let cut = reading::until_cut(&groups, |margin| disks.read_internal_topics(&logs, margin), |_, _| true)?;
+    let read = |margin, lookback: &Lookback| disks.read_internal_topics(&logs, margin, lookback);
+    let cut = reading::until_cut(fs, &disks.journals, &groups, read, |_, _| true)?;
     for plan in &disks.logs {
         if is_cleaned_for_hidden(plan, &logs, &cut)? || lacks_input(plan, &groups, &cut) {
             return Err(Doubt::Removed(plan.snapshot.partition.name.clone()));
@@ -174,15 +176,22 @@ impl<'a> Disks<'a> {
         reading.run(self.fs)
     }
 
-    fn read_internal_topics<'b>(&self, logs: &'b Evidence<'_>, margin: i64) -> Result<Evidence<'b>, Doubt> {
+    fn read_internal_topics<'b>(
+        &self,
+        logs: &'b Evidence<'_>,
+        margin: i64,
+        lookback: &Lookback,
+    ) -> Result<Evidence<'b>, Doubt> {
         let trails =
             logs.trails.iter().map(|(name, trail)| (name.clone(), Cow::Borrowed(&**trail))).collect();
         let mut reading =
             Reading::new(Evidence { trails, horizon: Some(self.horizon), ..Evidence::default() });
         reading.long_ago = Some((self.long_ago(), self.settled.clone()));
         for plan in &self.journals {
-            let offsets = offset_at(plan, self.long_ago())?.plus(-margin)..plan.offsets.end;
-            reading.add_journal(plan, offsets, self.settled[&plan.snapshot.partition.name.partition]);
+            let partition = plan.snapshot.partition.name.partition;
+            let recent = offset_at(plan, self.long_ago())?;
+            let needed = lookback.first_prepare(partition).unwrap_or(recent);
+            reading.add_journal(plan, needed.plus(-margin)..plan.offsets.end, self.settled[&partition]);
         }
         for plan in &self.commit_logs {
             let recent = offset_at(plan, self.long_ago())?;

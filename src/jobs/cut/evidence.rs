@@ -1,7 +1,7 @@
 //! All that a cut goes by, and the reasons why that may not be enough.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::clocks::Leader;
 use super::commit_log::CommitLog;
@@ -9,7 +9,7 @@ use super::journal::Journal;
 use super::trail::Trail;
 use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::jobs::observer::path_of;
-use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
 
 /// The largest clock skew between brokers that the cut of disks allows for. A live cluster may have any skew.
 pub(super) const MAX_SKEW_MS: i64 = 30_000;
@@ -21,6 +21,8 @@ pub(super) struct Evidence<'a> {
     pub(super) journals: BTreeMap<PartitionId, Journal>,
     pub(super) commits: BTreeMap<PartitionId, CommitLog>,
     pub(super) leaders: HashMap<TopicPartition, Leader>,
+    /// The producers of old open transactions for which no coordinator writes markers.
+    pub(super) unprepared: HashSet<ProducerId>,
     /// On disks, any log may lack what was written from this time on. The journals of a live cluster end after all other logs.
     pub(super) horizon: Option<Timestamp>,
 }
@@ -105,18 +107,34 @@ impl Evidence<'_> {
         Ok(())
     }
 
+    /// Returns the open transactions that may have a Prepare record before the journals, each with its first offset.
+    pub(super) fn unknown_open_transactions(
+        &self,
+    ) -> impl Iterator<Item = (&TopicPartition, ProducerId, Offset)> {
+        // An open transaction that no coordinator knows will never commit.
+        let has_unread = self.journals.values().any(|journal| !journal.unread.is_empty());
+        let open = self.trails.iter().flat_map(|(name, trail)| {
+            trail.open.iter().map(move |(producer, first)| (name, *producer, *first))
+        });
+        open.filter(move |(_, producer, _)| {
+            has_unread && !self.is_known(*producer) && !self.unprepared.contains(producer)
+        })
+    }
+
+    fn is_known(&self, producer: ProducerId) -> bool {
+        self.journals.values().any(|journal| journal.producers.contains(&producer))
+    }
+
     fn check_producers(&self) -> Result<(), Doubt> {
-        let has_unread = self.journals.values().any(|journal| journal.has_unread);
-        let is_known = |producer| self.journals.values().any(|journal| journal.producers.contains(&producer));
+        if let Some((name, _, first)) = self.unknown_open_transactions().next() {
+            return Err(Doubt::UnknownProducer(name.clone(), first));
+        }
         // Disks that don't know the producer of such a marker lack a journal.
         let witnessed = self.horizon.map_or(0..0, |horizon| horizon.0 - MAX_SKEW_MS..horizon.0);
         for (name, trail) in &self.trails {
-            // An open transaction that no coordinator knows will never commit.
-            let open = trail.open.iter().filter(|_| has_unread).map(|(producer, first)| (*producer, *first));
-            let ended = trail.markers.iter().filter(|marker| witnessed.contains(&marker.stamp.time.0));
-            let mut all = open.chain(ended.map(|marker| (marker.producer, marker.offset)));
-            if let Some((_, offset)) = all.find(|(producer, _)| !is_known(*producer)) {
-                return Err(Doubt::UnknownProducer(name.clone(), offset));
+            let mut ended = trail.markers.iter().filter(|marker| witnessed.contains(&marker.stamp.time.0));
+            if let Some(marker) = ended.find(|marker| !self.is_known(marker.producer)) {
+                return Err(Doubt::UnknownProducer(name.clone(), marker.offset));
             }
         }
         Ok(())

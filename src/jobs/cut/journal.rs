@@ -11,14 +11,14 @@ use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 pub(super) struct Journal {
     /// The offsets behind the last one that compaction has removed.
     pub(super) offsets: Range<Offset>,
-    /// Whether the log has records before those that were read.
-    pub(super) has_unread: bool,
+    /// The offsets of the log before those that were read.
+    pub(super) unread: Range<Offset>,
     /// A transaction that is complete before this offset has all its markers in the logs.
     pub(super) settled_below: Offset,
     pub(super) chains: BTreeMap<String, Chain>,
     /// Also those before `offsets`.
     pub(super) producers: HashSet<ProducerId>,
-    first: Option<Stamp>,
+    pub(super) first: Option<Stamp>,
     pub(super) last: Option<Stamp>,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Transaction {
 
 impl Journal {
     pub(super) fn new(start: Offset, log_start: Offset, settled_below: Offset) -> Self {
-        Self { offsets: start..start, has_unread: start > log_start, settled_below, ..Self::default() }
+        Self { offsets: start..start, unread: log_start..start, settled_below, ..Self::default() }
     }
 
     /// Goes on at `next`. Of the records before compacted offsets, only a transaction that waits for its markers counts.

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use super::clocks::Leader;
 use super::evidence::{Doubt, Evidence, internal};
+use super::lookback::Lookback;
 use super::reading::{self, MARGINS, Reading};
 use super::rules::{Cut, Groups};
 use super::trail::{Earlier, Positions, Trail};
@@ -72,36 +73,37 @@ impl<'a> Watch<'a> {
         Ok(Self { commit_logs, journals, ..self })
     }
 
-    /// Only an old open transaction is worth a long search. Other doubts pass sooner with later ends.
+    /// Most doubts pass sooner with later ends than with wider margins.
     pub(in crate::jobs) fn cut(
         &self,
         trails: &[(&TopicPartition, &Trail)],
         groups: &Groups<'_>,
     ) -> Result<Cut, Doubt> {
-        let is_worth_more = |doubt: &Doubt, margin| match doubt {
-            Doubt::UnknownProducer(..) => true,
-            Doubt::Unmatched(_) => margin == MARGINS[0],
-            _ => false,
-        };
-        reading::until_cut(groups, |margin| self.read(trails, margin), is_worth_more)
+        let is_worth_more =
+            |doubt: &Doubt, margin| matches!(doubt, Doubt::Unmatched(_)) && margin == MARGINS[0];
+        let read = |margin, lookback: &Lookback| self.read(trails, margin, lookback);
+        reading::until_cut(self.fs, &self.journals, groups, read, is_worth_more)
     }
 
-    fn read<'b>(&self, trails: &[(&TopicPartition, &'b Trail)], margin: i64) -> Result<Evidence<'b>, Doubt> {
+    fn read<'b>(
+        &self,
+        trails: &[(&TopicPartition, &'b Trail)],
+        margin: i64,
+        lookback: &Lookback,
+    ) -> Result<Evidence<'b>, Doubt> {
         let trails = trails.iter().map(|(name, trail)| ((*name).clone(), Cow::Borrowed(*trail))).collect();
         let mut reading = Reading::new(Evidence { trails, leaders: self.leaders(), ..Evidence::default() });
         let own = |positions: &Positions, plan: &Plan| {
             positions.get(&plan.snapshot.partition.name.partition).copied().unwrap_or_default()
         };
         for plan in &self.journals {
-            reading.add_journal(
-                plan,
-                own(&self.begun, plan).plus(-margin)..plan.offsets.end,
-                own(&self.settled, plan),
-            );
+            let prepare = lookback.first_prepare(plan.snapshot.partition.name.partition);
+            let needed = prepare.unwrap_or_else(|| own(&self.begun, plan));
+            reading.add_journal(plan, needed.plus(-margin)..plan.offsets.end, own(&self.settled, plan));
         }
         for plan in &self.commit_logs {
             let stable = own(&self.stable_commits, plan);
-            let offsets = stable.plus(-margin.min(MARGINS[1]))..plan.offsets.end;
+            let offsets = stable.plus(-margin)..plan.offsets.end;
             reading
                 .add_commit_log(plan, offsets, stable, Earlier::Finished)
                 .add_anchor_at(stable, &self.begun);

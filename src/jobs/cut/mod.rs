@@ -8,14 +8,14 @@
 //! | `trail` | the recent markers of a partition |
 //! | `journal`, `commit_log` | the recent records of `__transaction_state`, and of `__consumer_offsets` |
 //! | `evidence` | all of these together, and the reasons why they may not be enough |
+//! | `lookback` | the search for the last records of old open transactions |
 //! | `matching`, `clocks` | finds the transactions that each marker may belong to; the differences of the brokers' clocks |
 //! | `rules` | chooses the transactions that are left out |
 //! | `reading` | reads the evidence |
 //! | `live`, `disks` | the cut of a running cluster, and of dead brokers' disks |
 //! | `verdict` | the verdict on any source of a restore |
 //!
-//! An *anchor* orders a partition and `__transaction_state` without a clock: the partition had reached its offset before the
-//! coordinators went beyond its positions. A transaction is *settled* if it was complete before any of the logs ended.
+//! `docs/development/internals-cut.md` has a worked example, the terms, and the reasons why the rules suffice.
 //!
 //! The rules do no I/O, so a seeded model tests them.
 
@@ -25,6 +25,7 @@ pub(crate) mod disks;
 pub(super) mod evidence;
 mod journal;
 pub(super) mod live;
+mod lookback;
 mod matching;
 #[cfg(test)]
 mod model;

@@ -113,6 +113,11 @@ impl Model {
         self.tick = until;
     }
 
+    /// Stops a producer and its coordinator for good, wherever they are in a transaction.
+    pub(super) fn stall_a_producer(&mut self) {
+        self.random.choice(&mut self.producers).unwrap().wakes_at = i64::MAX;
+    }
+
     fn is_rare(&mut self, one_in: u32) -> bool {
         !self.is_regular && self.random.u32(..one_in) == 0
     }

@@ -1,12 +1,14 @@
 //! Reads the evidence for a cut from any source.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::clocks::Stamp;
 use super::commit_log::{CommitLog, Key};
 use super::evidence::{Doubt, Evidence};
 use super::journal::Journal;
+use super::lookback::Lookback;
 use super::rules::{self, Cut, Groups};
 use super::trail::{Earlier, Positions, Trail};
 use crate::catalog::coordinators::last_records::is_offset_commit;
@@ -20,18 +22,18 @@ use crate::jobs::observer::path_of;
 use crate::log::LogError;
 use crate::log::backup::topics::Commit;
 use crate::log::transactions::events::TxnEvent;
-use crate::reader::piece::{Piece, Turn};
+use crate::reader::piece::{NO_END, Piece, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::{InBatch, Order, Work};
-use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 use crate::view::records::visible::BatchDamage;
 use crate::view::scope::Isolation;
 
 /// So many offsets are read before those that a cut surely needs. A doubt leads to the next margin.
 pub(super) const MARGINS: [i64; 4] = [128, 2048, 32_768, i64::MAX];
-/// The most records of the internal topics in one reading. Each takes about 200 bytes.
-const MAX_RECORDS: usize = 1_000_000;
+/// The most records of the internal topics in one reading: a million, and the second margin of 100 partitions. Each takes about 200 bytes.
+const MAX_RECORDS: usize = 1_250_000;
 const TURN_BATCHES: usize = 4096;
 
 /// One reading of some logs.
@@ -71,22 +73,64 @@ pub(super) fn plans(fs: &Fs, topics: &[&str]) -> Result<Vec<Plan>, Doubt> {
 
 /// Reads with ever wider margins until there is a cut. `is_worth_more` judges the doubt that a margin has left.
 pub(super) fn until_cut<'a>(
+    fs: &Fs,
+    journals: &[Plan],
     groups: &Groups<'_>,
-    read: impl Fn(i64) -> Result<Evidence<'a>, Doubt>,
+    read: impl Fn(i64, &Lookback) -> Result<Evidence<'a>, Doubt>,
     is_worth_more: fn(&Doubt, i64) -> bool,
 ) -> Result<Cut, Doubt> {
     let mut last = Doubt::TooMany;
+    let mut lookback = Lookback::default();
+    let mut has_searched = false;
     for margin in MARGINS {
-        let evidence = match read(margin) {
+        let mut evidence = match read(margin, &lookback) {
             Err(Doubt::TooMany) => break,
             evidence => evidence?,
         };
+        if !has_searched && let Err(doubt @ Doubt::UnknownProducer(..)) = evidence.check() {
+            has_searched = true;
+            lookback = look_back(fs, journals, &evidence)?.ok_or(doubt)?;
+            if evidence.journals.keys().any(|partition| lookback.first_prepare(*partition).is_some()) {
+                // Two readings at once would double the memory.
+                drop(evidence);
+                evidence = read(margin, &lookback)?;
+            }
+        }
+        evidence.unprepared = lookback.unprepared();
         match rules::find(&evidence, groups) {
             Err(doubt) if is_worth_more(&doubt, margin) => last = doubt,
             result => return result,
         }
     }
     Err(last)
+}
+
+/// Returns a finished search, or `None` if it would take too many records.
+fn look_back(fs: &Fs, journals: &[Plan], evidence: &Evidence<'_>) -> Result<Option<Lookback>, Doubt> {
+    let mut lookback = Lookback::new(evidence);
+    while let Some(step) = lookback.next_step() {
+        rounds::read(fs, &Decoding, windows(journals, &step), &mut lookback)?;
+        if lookback.is_beyond_limit() {
+            return Ok(None);
+        }
+    }
+    // A producer without a record has expired, unless the cleaner has kept only a newer record of it.
+    if !lookback.has_found_all() {
+        let newer =
+            evidence.journals.iter().map(|(partition, journal)| (*partition, journal.offsets.end..NO_END));
+        let pieces = windows(&plans(fs, &[TRANSACTIONS_TOPIC])?, &newer.collect());
+        rounds::read(fs, &Decoding, pieces, &mut lookback)?;
+    }
+    if lookback.is_beyond_limit() { Err(Doubt::Overtaken) } else { Ok(Some(lookback)) }
+}
+
+fn windows(plans: &[Plan], wanted: &BTreeMap<PartitionId, Range<Offset>>) -> Vec<Piece> {
+    let window = |(lane, plan): (usize, &Plan)| {
+        let own = wanted.get(&plan.snapshot.partition.name.partition)?;
+        let offsets = own.start..own.end.min(plan.offsets.end);
+        (!offsets.is_empty()).then(|| plan.window(lane, offsets))
+    };
+    plans.iter().enumerate().filter_map(window).collect()
 }
 
 impl<'a> Reading<'a> {
@@ -141,13 +185,7 @@ impl<'a> Reading<'a> {
         let stamp =
             Stamp { time: header.max_timestamp, leader_epoch: header.leader_epoch.map(|epoch| epoch.0) };
         for (offset, content) in records {
-            let undecodable = || {
-                Doubt::Unreadable(format!(
-                    "{}: the record at offset {offset} can't be decoded",
-                    path_of(name)
-                ))
-            };
-            match content.ok_or_else(undecodable)? {
+            match content.ok_or_else(|| undecodable(name, offset))? {
                 Content::State(state) => {
                     journals.entry(name.partition).or_default().add(offset, stamp, state);
                 }
@@ -189,10 +227,7 @@ impl Receiver<Vec<DecodedBatch>> for Reading<'_> {
     type Error = Doubt;
 
     fn take(&mut self, piece: &Piece, turn: Turn<Vec<DecodedBatch>>) -> Result<(), Doubt> {
-        // A crash leaves half a batch, which only makes the log end earlier.
-        if let Some(gap) = turn.gaps.iter().find(|gap| gap.is_fault() && !gap.is_torn_end()) {
-            return Err(Doubt::Unreadable(gap.to_string()));
-        }
+        check_gaps(&turn)?;
         self.records += turn.output.iter().map(|batch| batch.records.len()).sum::<usize>();
         let name = &piece.snapshot.partition.name;
         turn.output.into_iter().try_for_each(|batch| self.add_batch(name, batch))?;
@@ -205,6 +240,28 @@ impl Receiver<Vec<DecodedBatch>> for Reading<'_> {
 
     fn is_done(&self) -> bool {
         false
+    }
+}
+
+impl Receiver<Vec<DecodedBatch>> for Lookback {
+    type Error = Doubt;
+
+    fn take(&mut self, piece: &Piece, turn: Turn<Vec<DecodedBatch>>) -> Result<(), Doubt> {
+        check_gaps(&turn)?;
+        let name = &piece.snapshot.partition.name;
+        for DecodedBatch { header, records, .. } in turn.output {
+            self.count(name.partition, header.max_timestamp, records.len() as i64);
+            for (offset, content) in records {
+                if let Content::State(Some(state)) = content.ok_or_else(|| undecodable(name, offset))? {
+                    self.add(name.partition, offset, &state)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_done(&self) -> bool {
+        self.is_beyond_limit()
     }
 }
 
@@ -242,6 +299,16 @@ impl Work for Decoding {
     fn is_full(&self, batches: &Self::Output) -> bool {
         batches.len() >= TURN_BATCHES
     }
+}
+
+fn check_gaps(turn: &Turn<Vec<DecodedBatch>>) -> Result<(), Doubt> {
+    // A crash leaves half a batch, which only makes the log end earlier.
+    let fault = turn.gaps.iter().find(|gap| gap.is_fault() && !gap.is_torn_end());
+    fault.map_or(Ok(()), |gap| Err(Doubt::Unreadable(gap.to_string())))
+}
+
+fn undecodable(name: &TopicPartition, offset: Offset) -> Doubt {
+    Doubt::Unreadable(format!("{}: the record at offset {offset} can't be decoded", path_of(name)))
 }
 
 fn state_in(record: &Record<'_>) -> Option<Content> {

@@ -4,17 +4,20 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use super::clocks::Stamp;
 use super::commit_log::CommitLog;
-use super::evidence::{Evidence, MAX_SKEW_MS, internal};
+use super::evidence::{Doubt, Evidence, MAX_SKEW_MS, internal};
 use super::journal::Journal;
+use super::lookback::Lookback;
 use super::model::{Model, START_MS, home_of};
 use super::rules::{self, Cut};
 use super::trail::{Earlier, Positions, Trail};
+use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::catalog::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::log::backup::topics::{Commit, Commits, change_commits};
 use crate::log::transactions::events::TxnEventKind;
 use crate::size::scaled;
-use crate::units::{Offset, Timestamp, TopicPartition};
+use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
 
 type Ends = BTreeMap<TopicPartition, Offset>;
 
@@ -185,6 +188,28 @@ impl Model {
         Case { starts: Ends::new(), groups: self.groups(&ends), ends, evidence }
     }
 
+    /// Searches for the old open transactions, as `reading` does.
+    fn look_back(&self, evidence: &mut Evidence<'_>) {
+        let mut lookback = Lookback::new(evidence);
+        while let Some(step) = lookback.next_step() {
+            for (partition, offsets) in step {
+                let log = &self.logs[&internal(TRANSACTIONS_TOPIC, partition)];
+                for offset in offsets.start.0..offsets.end.0 {
+                    lookback
+                        .add(partition, Offset(offset), log[offset as usize].state.as_ref().unwrap())
+                        .unwrap();
+                }
+            }
+        }
+        evidence.unprepared = lookback.unprepared();
+        for (partition, journal) in &mut evidence.journals {
+            if let Some(prepare) = lookback.first_prepare(*partition) {
+                let name = internal(TRANSACTIONS_TOPIC, *partition);
+                *journal = self.journal(&name, prepare..journal.offsets.end, 0, journal.settled_below);
+            }
+        }
+    }
+
     /// Takes recent markers out of some trails: an application purges its input, or the cleaner leaves a hole after them.
     fn remove_markers(&mut self, case: &mut Case) {
         for (name, end) in case.ends.iter().filter(|(name, _)| is_saved(&name.topic)) {
@@ -324,6 +349,98 @@ fn a_cut_that_names_no_assumption_is_right_even_if_clocks_jump() {
         }
     }
     assert!(checked > 10);
+}
+
+#[test]
+fn a_cut_is_never_wrong_if_open_transactions_are_older_than_the_journals() {
+    let mut checked = [0, 0];
+    let mut needed_prepare = 0;
+    for seed in 0..400 {
+        let source = seed as usize % 2;
+        let mut model = Model::new(seed, &[3000], &[0, 1000]);
+        model.pass(60);
+        model.stall_a_producer();
+        model.pass(100);
+        let mut case = [Model::back_up, Model::lose_disks][source](&mut model);
+        if !matches!(case.evidence.check(), Err(Doubt::UnknownProducer(..))) {
+            continue;
+        }
+        // Some cases must go wrong without a search, or the law would prove nothing.
+        case.evidence.unprepared = Lookback::new(&case.evidence).unprepared();
+        needed_prepare += usize::from(case.cut().is_some_and(|cut| model.judge(&case, &cut, 0).is_err()));
+        case.evidence.unprepared.clear();
+        model.look_back(&mut case.evidence);
+        if let Some(cut) = case.cut() {
+            assert_eq!(model.judge(&case, &cut, 0), Ok(()), "seed {seed}: {cut:?}");
+            checked[source] += 1;
+        }
+    }
+    assert!(checked.iter().all(|count| *count > 10) && needed_prepare > 3, "{checked:?}, {needed_prepare}");
+}
+
+const BUSY_END: Offset = Offset(5_000_000_000);
+
+/// Returns a search for one producer in 50 long partitions, and that producer's record.
+fn search_of_busy_cluster() -> (Lookback, TransactionalId) {
+    let producer = ProducerId(7);
+    let mut trail = Trail::default();
+    trail.open.insert(producer, Offset(0));
+    let mut evidence = Evidence::default();
+    evidence.trails.insert(internal("0", 0), Cow::Owned(trail));
+    for partition in 0..50 {
+        let mut journal = Journal::new(BUSY_END, Offset(0), BUSY_END);
+        journal.add(BUSY_END, Stamp { time: Timestamp(START_MS), leader_epoch: None }, None);
+        evidence.journals.insert(partition, journal);
+    }
+    let state = TransactionalId {
+        id: "sink".to_owned(),
+        producer,
+        epoch: 0,
+        state: "Ongoing".to_owned(),
+        started: None,
+        partitions: BTreeSet::new(),
+        timeout_ms: None,
+    };
+    (Lookback::new(&evidence), state)
+}
+
+/// The transaction is a minute old. All earlier records are hardly older, which is the worst case.
+#[test]
+fn a_search_goes_back_by_a_million_records_however_the_partitions_share_them() {
+    for seed in 0..500 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut newer = [0; 50];
+        let busy = random.usize(1..=50);
+        let shares = random.choice([1, 4, 50, 1000]).unwrap();
+        (0..shares).for_each(|_| newer[random.usize(..busy)] += 1_000_000 / shares);
+        let home = random.usize(..busy);
+        let wanted = BUSY_END.plus(-1 - newer[home]);
+        let (mut lookback, state) = search_of_busy_cluster();
+        let mut steps = 0;
+        while let Some(step) = lookback.next_step() {
+            for (partition, offsets) in step {
+                let age = (BUSY_END.0 - offsets.start.0) * 60_000 / (newer[partition as usize] + 1);
+                lookback.count(
+                    partition,
+                    Timestamp(START_MS - age.min(60_001)),
+                    offsets.end.0 - offsets.start.0,
+                );
+                if partition as usize == home && offsets.contains(&wanted) {
+                    lookback.add(partition, wanted, &state).unwrap();
+                }
+            }
+            steps += 1;
+            assert!(steps <= 20 && !lookback.is_beyond_limit(), "seed {seed}");
+        }
+        assert!(lookback.has_found_all(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_search_crosses_compacted_offsets_in_few_steps_and_notices_the_cleaner() {
+    let (mut lookback, state) = search_of_busy_cluster();
+    assert_eq!(std::iter::from_fn(|| lookback.next_step()).take(9).count(), 3);
+    assert!(matches!(lookback.add(0, BUSY_END.next(), &state), Err(Doubt::Overtaken)));
 }
 
 /// The input of such a commit may lie behind the ends, and so may its output.
