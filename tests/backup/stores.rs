@@ -58,6 +58,12 @@ fn a_mounted_bucket_without_links_takes_a_single_writer() {
             .start();
         wait_until("the bucket is mounted", || session.command("mountpoint -q m").outcome().0 == 0);
         check_single_writer(&session, "");
+        // rclone 1.60 refuses a link with EIO. On a disk, that error is no reason for the advice.
+        if has("strace") {
+            let backup = "strace -f -o trace -e inject=renameat2:error=EINVAL -e inject=linkat:error=EIO topicfs backup d";
+            session.says(2, &format!("{backup} m/other"), ADVICE);
+            session.says(2, &format!("{backup} disk"), "write: Input/output error");
+        }
         mount.signal("TERM");
         mount.end();
     }

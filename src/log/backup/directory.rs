@@ -17,6 +17,9 @@ use crate::storage::files::disk::give_to_owner;
 pub(crate) const SINGLE_WRITER_ADVICE: &str =
     "If runs never overlap, add --single-writer. Two runs at once could then destroy the backup";
 
+/// The type that `statfs` reports for FUSE.
+const FUSE_MAGIC: rustix::fs::FsWord = 0x6573_5546;
+
 /// Who may write to a backup at the same time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Writers {
@@ -49,9 +52,9 @@ impl Directory<'_> {
         drop(file);
         self.create_all(directory_of(path))?;
         match self.writers {
-            Writers::Many => draft.persist_noclobber(path).map_err(|failed| {
-                explain(failed.error, "has neither hard links nor a rename that refuses a taken name")
-            })?,
+            Writers::Many => {
+                draft.persist_noclobber(path).map_err(|failed| explain_naming(failed.error, &failed.path))?;
+            }
             Writers::Single if fs::metadata(&draft)?.len() == bytes => draft.persist(path)?,
             Writers::Single => return Err(io::Error::other("the file system has not stored the whole file")),
         }
@@ -91,6 +94,18 @@ impl Directory<'_> {
 
 fn is_unsupported(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS | libc::EOPNOTSUPP | libc::EPERM))
+}
+
+/// Some FUSE file systems, such as older versions of `rclone mount`, answer a hard link with EIO. On a disk that means damage.
+fn explain_naming(error: io::Error, draft: &Path) -> io::Error {
+    const LACK: &str = "neither hard links nor a rename that refuses a taken name";
+    let is_fuse = || rustix::fs::statfs(draft).is_ok_and(|found| found.f_type == FUSE_MAGIC);
+    if error.raw_os_error() == Some(libc::EIO) && is_fuse() {
+        return io::Error::other(format!(
+            "the file system has failed, or has {LACK} ({error}). {SINGLE_WRITER_ADVICE}"
+        ));
+    }
+    explain(error, &format!("has {LACK}"))
 }
 
 fn explain(error: io::Error, lack: &str) -> io::Error {
