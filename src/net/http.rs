@@ -8,7 +8,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use rustls::ClientConfig;
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use ureq::config::Config;
 use ureq::http::{Request, Response, Uri, header};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
@@ -50,7 +50,10 @@ pub(crate) struct Endpoint {
 
 /// Sends many requests to one server, from any number of threads.
 #[derive(Debug)]
-pub(super) struct Session(Agent);
+pub(super) struct Session {
+    agent: Agent,
+    patience: Duration,
+}
 
 #[derive(Debug, Clone, Copy)]
 enum TimeLimit {
@@ -169,7 +172,7 @@ impl Endpoint {
 
     /// Returns a client that keeps its connections. A request fails if the server is silent for `patience`.
     pub(super) fn session(&self, patience: Duration) -> Result<Session, &'static str> {
-        self.agent(TimeLimit::Patience(patience)).map(Session)
+        self.agent(TimeLimit::Patience(patience)).map(|agent| Session { agent, patience })
     }
 
     /// Sends a request for this URL.
@@ -221,9 +224,14 @@ impl Endpoint {
 }
 
 impl Session {
-    /// Returns as soon as the headers of the answer have arrived.
-    pub(super) fn send(&self, request: Request<impl ureq::AsSendBody>) -> Result<Response<Body>, HttpError> {
-        Ok(self.0.run(request)?)
+    /// Returns as soon as the headers of the answer have arrived. The server may be silent for `extra_time` longer than usual.
+    pub(super) fn send(
+        &self,
+        request: Request<impl ureq::AsSendBody>,
+        extra_time: Duration,
+    ) -> Result<Response<Body>, HttpError> {
+        let patience = self.patience.saturating_add(extra_time);
+        Ok(self.agent.run(self.agent.configure_request(request).timeout_per_read(Some(patience)).build())?)
     }
 }
 
@@ -298,7 +306,7 @@ impl<In: Transport> Connector<In> for RouteConnector {
                 socket
             }
         };
-        Ok(Some(Either::B(Buffered::new(socket, |socket| Socket::is_open(socket), details).boxed())))
+        Ok(Some(Either::B(Buffered::new(socket, details).boxed())))
     }
 }
 
@@ -320,15 +328,44 @@ impl<In: Transport> Connector<In> for TlsConnector {
         };
         let socket = TransportAdapter::new(plain.boxed(), details.current_time.clone());
         let stream = tls::handshake(socket, details.uri.host().unwrap_or_default(), config)?;
-        Ok(Some(Either::B(Buffered::new(stream, |stream| stream.sock.get_mut().is_open(), details).boxed())))
+        Ok(Some(Either::B(Buffered::new(stream, details).boxed())))
+    }
+}
+
+/// A connection with or without TLS.
+trait Stream: Read + Write + Send + Sync + 'static {
+    /// Whether it can serve another request.
+    fn is_usable(&mut self) -> bool;
+
+    /// Takes over the patience of the current request, for reads and writes.
+    fn obey(&mut self, timeout: NextTimeout);
+}
+
+impl Stream for Socket {
+    fn is_usable(&mut self) -> bool {
+        self.is_open()
+    }
+
+    fn obey(&mut self, timeout: NextTimeout) {
+        if let Some(patience) = timeout.per_read {
+            self.set_patience(*patience);
+        }
+    }
+}
+
+impl Stream for StreamOwned<ClientConnection, TransportAdapter> {
+    fn is_usable(&mut self) -> bool {
+        self.sock.get_mut().is_open()
+    }
+
+    fn obey(&mut self, timeout: NextTimeout) {
+        self.sock.set_timeout(timeout);
     }
 }
 
 /// A stream in the form that `ureq` needs.
 struct Buffered<S> {
     stream: S,
-    /// Tells whether the stream can serve another request.
-    is_open: fn(&mut S) -> bool,
     buffers: LazyBuffers,
     is_tls: bool,
     /// A server may answer before it has read the body, and then stop reading (RFC 9112, section 9.5). So the rest of the
@@ -337,20 +374,21 @@ struct Buffered<S> {
 }
 
 impl<S> Buffered<S> {
-    fn new(stream: S, is_open: fn(&mut S) -> bool, details: &ConnectionDetails<'_>) -> Self {
+    fn new(stream: S, details: &ConnectionDetails<'_>) -> Self {
         let buffers =
             LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
         // `TlsConnector` always follows `RouteConnector`.
-        Self { stream, is_open, buffers, is_tls: details.needs_tls(), write_error: None }
+        Self { stream, buffers, is_tls: details.needs_tls(), write_error: None }
     }
 }
 
-impl<S: Read + Write + Send + Sync + 'static> Transport for Buffered<S> {
+impl<S: Stream> Transport for Buffered<S> {
     fn buffers(&mut self) -> &mut dyn Buffers {
         &mut self.buffers
     }
 
-    fn transmit_output(&mut self, len: usize, _: NextTimeout) -> Result<(), ureq::Error> {
+    fn transmit_output(&mut self, len: usize, timeout: NextTimeout) -> Result<(), ureq::Error> {
+        self.stream.obey(timeout);
         if self.write_error.is_some() {
             return Ok(());
         }
@@ -361,7 +399,8 @@ impl<S: Read + Write + Send + Sync + 'static> Transport for Buffered<S> {
         Ok(())
     }
 
-    fn await_input(&mut self, _: NextTimeout) -> Result<bool, ureq::Error> {
+    fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, ureq::Error> {
+        self.stream.obey(timeout);
         let len = match (self.stream.read(self.buffers.input_append_buf()), self.write_error) {
             (Ok(0) | Err(_), Some(kind)) => return Err(io::Error::from(kind).into()),
             (read, _) => read?,
@@ -371,7 +410,7 @@ impl<S: Read + Write + Send + Sync + 'static> Transport for Buffered<S> {
     }
 
     fn is_open(&mut self) -> bool {
-        self.write_error.is_none() && (self.is_open)(&mut self.stream)
+        self.write_error.is_none() && self.stream.is_usable()
     }
 
     fn is_tls(&self) -> bool {

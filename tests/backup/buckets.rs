@@ -1,6 +1,7 @@
 //! Backups in a real S3 server.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use super::{Session, crashes, runs};
 use crate::common::process::lossy;
@@ -69,4 +70,28 @@ fn the_server_encrypts_all_objects_on_request() {
     }
     store.front.answer(|_, answer| Some(lossy(&answer).replace("X-Amz-Server-Side", "X-Other").into()));
     session.says(2, "topicfs backup --sse AES256 d $B", "without encryption");
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn uploads_wait_for_a_slow_gateway_but_not_for_a_dead_one() {
+    let Some(session) = Session::with_bucket() else { return };
+    let front = &session.store.as_ref().unwrap().front;
+    let uploads = || front.take_requests().iter().filter(|(line, _)| line.contains(".log ")).count();
+    session.run(
+        "mkdir d; seq -f %01000.0f 13000 | topicfs append --create -o compression.type=uncompressed d t/0
+        for n in 1 2; do mkdir d/t-$n; cp d/t-0/*.log d/t-$n; done",
+    );
+    // The front answers one request at a time, so the second upload hears nothing for more than half of the time limit.
+    front.answer(|head, answer| {
+        if head.contains(".log ") {
+            std::thread::sleep(Duration::from_millis(1600));
+        }
+        Some(answer)
+    });
+    session.run("topicfs backup -o cluster_timeout=5s d $B");
+    assert_eq!(uploads(), 3);
+
+    front.answer(|head, answer| (!head.contains(".log ")).then_some(answer));
+    session.says(2, "add u 1 5; topicfs backup -o cluster_timeout=2s d $B", "has given no usable answer");
 }

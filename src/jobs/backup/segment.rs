@@ -1,5 +1,6 @@
 //! Writes segments, and publishes them on other threads while reading goes on.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 
 use parking_lot::Mutex;
@@ -9,10 +10,8 @@ use crate::log::backup::inventory::{LogId, SavedSegment};
 use crate::log::backup::names::{self, RunNumber, SegmentName};
 use crate::log::backup::store::{Draft, Store};
 use crate::log::transactions::events::TxnEvents;
+use crate::net::s3::MAX_UPLOADS;
 use crate::units::Offset;
-
-/// Each syncs or uploads one segment at a time.
-const PUBLISHING_THREADS: usize = 16;
 
 /// A segment that is being written.
 pub(super) struct OpenSegment {
@@ -58,12 +57,18 @@ impl Publisher<'_> {
         let (queue, waiting) = sync_channel::<(Draft, String)>(0);
         let waiting = Mutex::new(waiting);
         let failure = Mutex::new(None);
+        let has_failed = AtomicBool::new(false);
         let next = || waiting.lock().recv().ok();
         std::thread::scope(|scope| {
-            for _ in 0..PUBLISHING_THREADS {
+            // Each thread syncs or uploads one segment at a time.
+            for _ in 0..MAX_UPLOADS {
                 scope.spawn(|| {
                     while let Some((draft, key)) = next() {
-                        if let Err(error) = store.publish(draft, &key) {
+                        // After a failure the run ends, and must not wait for a dead server again.
+                        if !has_failed.load(Ordering::Relaxed)
+                            && let Err(error) = store.publish(draft, &key)
+                        {
+                            has_failed.store(true, Ordering::Relaxed);
                             failure.lock().get_or_insert(error);
                         }
                     }

@@ -5,11 +5,13 @@
 //! | `server` | the user's options, and the URL that follows from them |
 //! | `listing` | the pages of a listing |
 //! | `writing` | the only requests that change a bucket |
+//! | `uplink` | how many uploads run at once, and how long each may take |
 //! | `refusal` | explains the server's errors |
 
 mod listing;
 mod refusal;
 mod server;
+mod uplink;
 pub(crate) mod writing;
 
 use std::fs::File;
@@ -31,6 +33,8 @@ pub(crate) use listing::{Depth, ListedObject};
 use refusal::{Action, Refusal};
 pub(crate) use server::{Addressing, S3Options};
 use server::{Location, Server};
+pub(crate) use uplink::MAX_UPLOADS;
+use uplink::{Uplink, Upload};
 
 /// The beginning of a bucket's address: `s3://BUCKET/PREFIX`.
 pub(crate) const SCHEME: &str = "s3://";
@@ -53,6 +57,7 @@ pub(crate) struct Bucket {
     requester_pays: bool,
     contact: Mutex<Contact>,
     gate: Gate,
+    uplink: Uplink,
     traffic: Mutex<BucketTraffic>,
 }
 
@@ -106,6 +111,7 @@ impl Bucket {
             requester_pays: options.requester_pays,
             contact: Mutex::default(),
             gate: Gate::new(MAX_REQUESTS),
+            uplink: Uplink::new(timeout),
             traffic: Mutex::default(),
         })
     }
@@ -216,8 +222,12 @@ impl Bucket {
             Some(result) => return result.map_err(|failure| failure.error),
             None => "earlier requests have failed".to_owned(),
         };
-        let message =
-            format!("{} has given no usable answer for {:?}: {cause}", self.server.read(), self.timeout);
+        let advice = request.body.map_or("", |_| ". If the link is slow, raise -o cluster_timeout");
+        let message = format!(
+            "{} has given no usable answer for {:?}: {cause}{advice}",
+            self.server.read(),
+            self.timeout
+        );
         Err(io::Error::new(ErrorKind::TimedOut, message))
     }
 
@@ -229,19 +239,32 @@ impl Bucket {
         // An upload on a slow link may take longer than the limit, so its time counts from the first failure.
         let mut deadline = request.body.is_none().then(|| Instant::now() + self.timeout);
         let mut pauses = Pauses::new();
+        let file = request.body.map(File::metadata).transpose().map_err(Failure::lasting)?;
+        let upload = file.map(|file| self.uplink.enqueue(file.len()));
+        let upload = upload.as_ref();
         loop {
+            let turn = upload.map_or(Ok(Duration::ZERO), Upload::wait_for_turn);
+            let extra_time = turn.map_err(|cause| Failure::passing(io::Error::other(cause)))?;
+            let begun = Instant::now();
             let server = self.server.read().clone();
-            let answer = self.attempt(&server, request, deadline.unwrap_or(Instant::now() + self.timeout));
+            let answer = self.attempt(&server, request, deadline.unwrap_or(begun + self.timeout), extra_time);
             let failure = match answer.and_then(&mut receive) {
-                Ok(received) => return Ok(received),
+                Ok(received) => {
+                    upload.inspect(|upload| upload.note_success());
+                    return Ok(received);
+                }
                 Err(failure) => failure,
             };
+            upload.inspect(|upload| upload.note_failure(begun.elapsed()));
             self.traffic.lock().failures += 1;
             let named = retry::Failure {
                 error: format!("{server}: {}", failure.error),
                 retry_after: failure.retry_after,
             };
             if !pauses.sleep_after(&named, *deadline.get_or_insert(Instant::now() + self.timeout)) {
+                if let Some(upload) = upload.filter(|_| failure.is_passing()) {
+                    upload.give_up(failure.error.to_string());
+                }
                 return Err(failure);
             }
         }
@@ -252,6 +275,7 @@ impl Bucket {
         server: &Server,
         Request { action, target, headers, body }: Request<'_>,
         deadline: Instant,
+        extra_time: Duration,
     ) -> Result<Response<Body>, Failure> {
         let mut request = server.request(action.method(), target, headers)?;
         if self.requester_pays {
@@ -266,7 +290,7 @@ impl Bucket {
             Action::Read => self.traffic.lock().reads += 1,
             Action::Create | Action::Delete => {}
         }
-        let answer = server.send(request, body).map_err(|error| self.unreached(server, error))?;
+        let answer = server.send(request, body, extra_time).map_err(|error| self.unreached(server, error))?;
         *self.contact.lock() = Contact::Proven;
         if answer.status().is_success() {
             return Ok(answer);

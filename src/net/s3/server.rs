@@ -167,10 +167,17 @@ impl Server {
         Ok(request.body(())?.into_parts().0)
     }
 
-    pub(super) fn send(&self, request: Parts, body: Option<&File>) -> Result<Response<Body>, HttpError> {
-        let Some(mut file) = body else { return self.session.send(Request::from_parts(request, ())) };
+    pub(super) fn send(
+        &self,
+        request: Parts,
+        body: Option<&File>,
+        extra_time: Duration,
+    ) -> Result<Response<Body>, HttpError> {
+        let Some(mut file) = body else {
+            return self.session.send(Request::from_parts(request, ()), extra_time);
+        };
         file.rewind().map_err(HttpError::Io)?;
-        self.session.send(Request::from_parts(request, file))
+        self.session.send(Request::from_parts(request, file), extra_time)
     }
 }
 
