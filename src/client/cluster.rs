@@ -57,6 +57,8 @@ struct Shared {
     preferred: Mutex<Option<String>>,
     reach: Reach,
     produced: AtomicU64,
+    /// The last result of [`Cluster::may_hide_groups`], and its time.
+    hides_groups: Mutex<Option<(Instant, bool)>>,
 }
 
 #[derive(Debug, Clone)]
@@ -93,6 +95,7 @@ impl Cluster {
             preferred: Mutex::default(),
             reach: Reach::default(),
             produced: AtomicU64::new(0),
+            hides_groups: Mutex::default(),
         };
         Self { shared: Arc::new(shared), timeout, counts_unreplicated: false }
     }
@@ -140,6 +143,10 @@ impl Cluster {
     /// Whether round trips are as short as within a data centre.
     pub(crate) fn is_near(&self) -> bool {
         self.shared.context.is_near.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn hides_groups(&self) -> &Mutex<Option<(Instant, bool)>> {
+        &self.shared.hides_groups
     }
 
     pub(super) fn count_produced(&self) {

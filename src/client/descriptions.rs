@@ -1,7 +1,5 @@
 //! The members of groups. Each kind of group has its own request.
 
-use std::collections::BTreeMap;
-
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest,
@@ -57,24 +55,6 @@ impl Cluster {
         })?;
         check(code)
             .or_else(|error| if error.kind() == ErrorKind::NotAuthorized { Err(error) } else { Ok(()) })
-    }
-
-    /// Asks each broker which of these groups it coordinates. They need not exist, and `__consumer_offsets` is not created.
-    pub(crate) fn coordinators_of(
-        &self,
-        names: &[String],
-    ) -> Result<BTreeMap<String, BrokerId>, ClientError> {
-        let ids = names.iter().map(|name| StrBytes::from_string(name.clone()).into());
-        let request = DescribeGroupsRequest::default().with_groups(ids.collect());
-        let answers = self.each_broker("DescribeGroups", |attempt, broker| {
-            let mut groups = self.ask(attempt, broker, &request)?.groups;
-            groups.retain(|group| !check(group.error_code).is_err_and(|error| error.is_passing()));
-            Ok(groups.iter().map(|group| (group.group_id.to_string(), broker)).collect())
-        });
-        // In some services each broker answers for all groups, and metadata lists the brokers in any order.
-        let mut found = answers?.found;
-        found.sort_unstable();
-        Ok(found.into_iter().collect())
     }
 
     /// Describes groups of the same kind.

@@ -170,7 +170,7 @@ impl ClientError {
     }
 
     /// Adds an explanation to the name of the code.
-    pub(super) fn because(mut self, explanation: &str) -> Self {
+    pub(crate) fn because(mut self, explanation: &str) -> Self {
         if !explanation.is_empty() {
             self.reason = format!("{}: {explanation}", self.reason).into();
         }
@@ -222,7 +222,7 @@ impl ClientError {
     }
 
     /// The message without the broker and the request.
-    pub(super) fn reason(&self) -> &str {
+    pub(crate) fn reason(&self) -> &str {
         &self.reason
     }
 

@@ -27,6 +27,7 @@
 //! | `acls`, `rights` | the cluster's ACLs; what the user may do |
 //! | `named` | requests about many topics or groups |
 //! | `groups`, `descriptions`, `streams`, `transactions` | what the coordinators know |
+//! | `probes` | which broker coordinates a group that need not exist |
 //! | `commits` | moves the offsets of a group |
 //! | `produce`, `deleting` | writes batches; deletes the first records of partitions |
 //! | `partial`, `any_broker` | asks every broker, or the first one that answers |
@@ -68,6 +69,7 @@ mod offsets;
 mod options;
 mod partial;
 mod pool;
+pub(crate) mod probes;
 mod produce;
 mod properties;
 mod reach;

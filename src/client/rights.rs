@@ -97,6 +97,6 @@ impl Cluster {
     }
 }
 
-fn is_denied(code: i16) -> bool {
+pub(super) fn is_denied(code: i16) -> bool {
     check(code).is_err_and(|error| error.kind() == ErrorKind::NotAuthorized)
 }

@@ -17,8 +17,6 @@ use crate::view::reports::coordinators::gaps;
 
 /// How long coordinators may take to hand their groups over after an election.
 pub(super) const HANDOVER_TIME: Duration = Duration::from_secs(5);
-/// A user who may describe this group may describe any.
-pub(super) const ANY_GROUP: &str = "topicfs.any-group";
 
 #[derive(Debug, Default)]
 pub(super) struct GroupOffsets {
@@ -50,10 +48,10 @@ pub(super) fn read(fs: &Fs) -> GroupOffsets {
     {
         offsets = read_once(fs);
     }
-    if cluster.check_group_right(ANY_GROUP).is_err_and(|error| error.kind() == ErrorKind::NotAuthorized) {
+    if cluster.may_hide_groups() {
         offsets.warnings.push(
             "groups for which the user lacks the right DESCRIBE are left out, and brokers hide their names. \
-             Without DESCRIBE on __consumer_offsets, a change of coordinators may hide a new group too"
+             A coordinator that fails or changes may hide a new group too"
                 .to_owned(),
         );
         offsets.may_lack_groups = true;

@@ -8,9 +8,10 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use crate::catalog::coordinators::OFFSETS_TOPIC;
+use crate::client::probes::{HIDDEN_PARTITIONS, probe_names};
 use crate::client::{At, BrokerId, ClientError, Cluster, Committed, ErrorKind};
 use crate::fs::mounted::Fs;
-use crate::jobs::commits::{self, ANY_GROUP, GroupOffsets, HANDOVER_TIME};
+use crate::jobs::commits::{self, GroupOffsets, HANDOVER_TIME};
 use crate::log::backup::topics::Commit;
 use crate::net::retry::Pauses;
 use crate::threads::side_by_side::Crew;
@@ -18,9 +19,6 @@ use crate::units::{LeaderEpoch, TopicPartition};
 
 /// How long the groups are read again while their coordinators change.
 const SETTLING_TIME: Duration = Duration::from_secs(30);
-/// The made-up groups cover a `__consumer_offsets` with so many partitions. Kafka's default is 50.
-const PROBES: u8 = 248;
-const VACANCY: &str = "groups may be missing, since a part of __consumer_offsets has no coordinator";
 
 /// A state that changes with each handover.
 #[derive(PartialEq, Eq)]
@@ -36,21 +34,13 @@ enum Coordinators {
 pub(super) fn read(fs: &Fs, earlier: &BTreeSet<&String>) -> GroupOffsets {
     let Some(cluster) = fs.source.services().coordinators else { return commits::read(fs) };
     let cluster = cluster.with_timeout(HANDOVER_TIME);
-    let begun = Instant::now();
-    let deadline = begun + SETTLING_TIME;
+    let deadline = Instant::now() + SETTLING_TIME;
     let mut pauses = Pauses::new();
     loop {
         let before = Coordinators::of(&cluster);
         let mut groups = commits::read(fs);
         if before == Coordinators::Unknown && is_short(&cluster, &groups) {
             groups = commits::read(fs);
-        }
-        if before.has_vacancy() {
-            if pauses.sleep_before(begun + HANDOVER_TIME, &VACANCY) {
-                continue;
-            }
-            groups.warnings.push(VACANCY.to_owned());
-            groups.may_lack_groups = true;
         }
         if before != Coordinators::Unknown && Coordinators::of(&cluster) != before {
             groups.faults.push("groups may be missing, since their coordinators keep changing".to_owned());
@@ -73,23 +63,13 @@ impl Coordinators {
         if !epochs.is_empty() {
             return Self::Epochs(epochs);
         }
-        // Brokers log each name that they deny.
-        if cluster.check_group_right(ANY_GROUP).is_err() {
+        if cluster.may_hide_groups() {
             return Self::Unknown;
         }
-        let owners = cluster.coordinators_of(&probe_names()).ok().filter(|owners| !owners.is_empty());
-        owners.map_or(Self::Unknown, Self::Probed)
+        let answers = cluster.coordinators_of(&probe_names(HIDDEN_PARTITIONS)).into_iter().flatten();
+        let owners: BTreeMap<_, _> = answers.filter_map(|(name, owner)| Some((name, owner.ok()?))).collect();
+        if owners.is_empty() { Self::Unknown } else { Self::Probed(owners) }
     }
-
-    fn has_vacancy(&self) -> bool {
-        matches!(self, Self::Probed(owners) if owners.len() < PROBES.into())
-    }
-}
-
-/// Java's hash codes of these names are consecutive, so each partition has one of them.
-fn probe_names() -> Vec<String> {
-    let digit = |value: u8| char::from(b'A' + value);
-    (0..PROBES).map(|number| format!("{ANY_GROUP}.{}{}", digit(number / 31), digit(number % 31))).collect()
 }
 
 /// Returns the leader epochs of `__consumer_offsets`, once its leaders have confirmed them. Empty if the user may not see it.

@@ -244,9 +244,10 @@ fn retention_before_any_request_is_a_fault_only_for_records_that_no_run_has() {
 
 #[test]
 fn a_handover_hides_no_new_group_although_the_topic_of_offsets_is_hidden() {
-    for (missing_listings, text) in [(4, r#""groups":1,"#), (usize::MAX, "has no coordinator")] {
+    for (missing_listings, status, text) in [(4, 0, r#""groups":1,"#), (usize::MAX, 1, "has no coordinator")]
+    {
         let cluster = SimulatedCluster::start(1, 0);
         cluster.with(|state| state.handover = Some(missing_listings));
-        session_of(&cluster).says(0, "topicfs backup --json $S b", text);
+        session_of(&cluster).says(status, "topicfs backup --json $S b", text);
     }
 }

@@ -9,6 +9,7 @@ mod coordinators;
 mod copy;
 mod events;
 mod exact;
+mod failed_coordinators;
 mod formatters;
 mod groups;
 mod hanging_transactions;

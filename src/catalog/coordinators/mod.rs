@@ -5,6 +5,7 @@
 //! | `entries` | the names of the topics, and the form of the answers |
 //! | `written` | reads the topics in which coordinators write everything down |
 //! | `reported` | asks the coordinators of a live cluster |
+//! | `vacancies` | finds the groups for which a live cluster has no coordinator |
 //! | `saved` | the groups in a backup |
 //! | [`last_records`] | the last record of each key in one partition |
 //! | [`state_topic`] | all partitions of an internal topic in the source |
@@ -32,6 +33,7 @@ pub mod share_state;
 pub mod spread;
 pub mod state_topic;
 pub mod transactional_ids;
+pub(crate) mod vacancies;
 mod written;
 
 pub use entries::{

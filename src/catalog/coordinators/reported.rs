@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::catalog::coordinators::entries::{CoordinatorEntries, LogEnds, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -16,6 +17,7 @@ use crate::catalog::coordinators::open_transactions::{OpenTransactions, SEARCH};
 use crate::catalog::coordinators::share_state::ShareOffsets;
 use crate::catalog::coordinators::spread::{Spread, Undescribed, partition_of};
 use crate::catalog::coordinators::transactional_ids::TransactionalId;
+use crate::catalog::coordinators::vacancies::{self, NO_COORDINATOR, VACANCY};
 use crate::client::{self, At, Broker, BrokerId, ClientError, ErrorCode, FetchOptions, Partial};
 use crate::format::batch::Header;
 use crate::format::uuid::Uuid;
@@ -23,6 +25,7 @@ use crate::live::failure;
 use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::transactions::OpenTxn;
+use crate::net::retry::Pauses;
 use crate::threads::side_by_side::Crew;
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 
@@ -39,11 +42,13 @@ pub(super) struct Reporters {
     cluster: client::Cluster,
     /// Names the cluster in messages.
     path: Arc<Path>,
+    /// Whether the last listing of all groups has lacked a coordinator. An outage gets one warning.
+    had_vacancy: AtomicBool,
 }
 
 impl Reporters {
     pub(super) const fn new(cluster: client::Cluster, path: Arc<Path>) -> Self {
-        Self { cluster, path }
+        Self { cluster, path, had_vacancy: AtomicBool::new(false) }
     }
 
     /// With `only`, the result says if the user may not see that group, and there is no warning about others.
@@ -170,22 +175,42 @@ impl Reporters {
         }
     }
 
+    /// Lists the groups again while a coordinator is missing, since that is normal for a moment after an election.
     fn listed_groups(&self, only: Option<&[u8]>) -> Result<(Vec<client::Group>, Spread), LogError> {
-        let answer = self.cluster.groups();
-        let is_listed = |name| {
-            answer.iter().flat_map(|partial| &partial.found).any(|group| group.name.as_bytes() == name)
-        };
-        let missing = only.filter(|name| !is_listed(*name)).map(String::from_utf8_lossy);
-        if only.is_none() {
-            warn_of_silence(&answer);
+        let patience = DESCRIBE_TIMEOUT.min(self.cluster.settings().timeout);
+        let deadline = Instant::now() + patience;
+        let mut pauses = Pauses::new();
+        loop {
+            let answer = self.cluster.groups();
+            if only.is_none() {
+                warn_of_silence(&answer);
+            }
+            // A silent broker has had its time already.
+            let cluster = match &answer {
+                Ok(partial) if partial.errors.is_empty() => self.cluster.clone(),
+                _ => self.cluster.with_timeout(patience),
+            };
+            let (groups, mut spread) = self.listed(OFFSETS_TOPIC, answer)?;
+            let has_vacancy = match only {
+                None => vacancies::add_all(&cluster, &groups, &mut spread),
+                Some(name) if groups.iter().any(|group| group.name.as_bytes() == name) => Ok(false),
+                Some(name) => {
+                    vacancies::add_one(&cluster, &String::from_utf8_lossy(name), &groups, &mut spread)
+                }
+            };
+            let has_vacancy =
+                has_vacancy.map_err(|error| failure(&self.path, "ask the coordinators", &error))?;
+            if has_vacancy && pauses.sleep_before(deadline, &VACANCY) {
+                continue;
+            }
+            if only.is_none() {
+                let is_in_doubt = has_vacancy || vacancies::may_all_be_vacant(&cluster, &groups, &spread);
+                if !self.had_vacancy.swap(is_in_doubt, Ordering::Relaxed) && is_in_doubt {
+                    tracing::warn!("{}", if has_vacancy { VACANCY } else { NO_COORDINATOR });
+                }
+            }
+            return Ok((groups, spread));
         }
-        let (groups, mut spread) = self.listed(OFFSETS_TOPIC, answer)?;
-        // Brokers list only the groups that the user may see, and don't say if there are others.
-        let refused = missing.and_then(|name| {
-            Some(Undescribed { error: self.cluster.check_group_right(&name).err()?, name: name.into() })
-        });
-        spread.undescribed.extend(refused);
-        Ok((groups, spread))
     }
 
     /// The first offset of each partition that the groups read, and the offset after the last one. `None` if no broker

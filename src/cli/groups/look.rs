@@ -4,6 +4,7 @@ use anyhow::bail;
 
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::catalog::coordinators::groups::{Group, GroupType};
+use crate::catalog::coordinators::vacancies::may_be_new_cluster;
 use crate::cli::args::GroupsArgs;
 use crate::fs::coordinators::GroupsNow;
 use crate::fs::coordinators::answers::{Depth, why_unknown};
@@ -21,7 +22,9 @@ pub(super) fn look(fs: &Fs, args: &GroupsArgs, depth: Depth) -> anyhow::Result<G
         }
         groups => groups?,
     };
-    let missing = args.group.as_ref().filter(|_| groups.groups.is_empty());
+    // If the cluster seems to have no coordinator yet, the first commit creates one.
+    let is_first = args.reset.create && may_be_new_cluster(&groups.spread);
+    let missing = args.group.as_ref().filter(|_| groups.groups.is_empty() && !is_first);
     missing.and_then(|name| why_unknown(name, &groups.spread)).map_or(Ok(groups), |error| Err(error.into()))
 }
 

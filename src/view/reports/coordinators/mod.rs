@@ -65,7 +65,9 @@ pub fn gaps(names: &str, topic: &str, spread: &Spread) -> Vec<String> {
             "{names} in these partitions of {topic} are not known, because they can't be read here: {} (of {count}).",
             ranges(&spread.missing)
         )),
-        None => Some(format!("{names} may be missing: nothing here says how many partitions {topic} has.")),
+        None => Some(format!(
+            "{names} may be missing: a part of {topic} can't be read here, and nothing says which."
+        )),
     };
     let damaged = (!spread.damaged.is_empty()).then(|| {
         format!("Damage may hide newer records in these partitions of {topic}: {}.", ranges(&spread.damaged))
