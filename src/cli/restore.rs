@@ -223,7 +223,7 @@ fn print_offsets(plan: &Plan, request: &Request) {
         println!(
             "filling takes {}, {} of traffic to each replica, and about {} s of the brokers' processors",
             counted(count, "filler"),
-            human(bytes),
+            if bytes < 1024 { counted(bytes, "byte") } else { format!("{}iB", human(bytes)) },
             count.div_ceil(FILLERS_PER_SECOND)
         );
     }

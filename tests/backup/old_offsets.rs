@@ -118,6 +118,10 @@ fn check_interruptions(kafka: &mut Kafka, boot: &str) {
     fs::write(session.path(&format!("d/t-0/{end:020}.log")), Plan::marker(end, 0, true).bytes()).unwrap();
     session.says(2, &format!("{RESTORE} --resume"), "fillers can only come before the first record");
 
+    let (session, _) = killed(kafka, boot, "disturbed");
+    session.run("echo other | kcat -P -b ${K#kafka://} -t $T");
+    session.says(2, &format!("{RESTORE} --resume"), "others have written to partition 0 between its fillers");
+
     // This record has neither a key nor a value, and is still no filler.
     let session = session_for(boot, "foreign");
     write_log(&session, 50, 0);
@@ -130,6 +134,7 @@ fn check_refusals(kafka: &mut Kafka, boot: &str) {
     let session = session_for(boot, "fixed");
     write_log(&session, 50, 0);
     session.says(0, "topicfs restore d $K", "offsets change in t; --keep-offsets");
+    session.says(0, RESTORE, " bytes of traffic");
     session.says(2, &format!("{RESTORE} -X enable.idempotence=false"), "needs enable.idempotence");
     kafka.run(&["create", boot, "fixed", "1", "cleanup.policy=compact"]);
     session.says(2, RESTORE, "a compacted topic can't delete fillers");

@@ -70,6 +70,7 @@ fn a_restore_refuses_to_do_harm_and_gives_each_group_its_next_record() {
         retention_and_a_point_in_time,
         resuming,
         resuming_the_first_version,
+        resuming_an_emptied_topic,
     ]);
 }
 
@@ -244,6 +245,16 @@ fn resuming_the_first_version(kafka: &mut Kafka, boot: &str, session: &Session) 
         "add early 6 9; topicfs backup d b; topicfs restore --execute --resume b $K; holds 1 9 $K early",
     );
     assert_configs(kafka, boot, "early", &["retention.ms=99000000"]);
+}
+
+fn resuming_an_emptied_topic(kafka: &mut Kafka, boot: &str, session: &Session) {
+    let restore = "topicfs restore --execute d $K";
+    session.run(&format!("add emptied 1 5; {restore}"));
+    kafka.run(&["delete-records", boot, "emptied", "5"]);
+    session.says(0, &format!("{restore} --resume"), "Only a restore without --resume");
+    session.says(0, &format!("{restore}; holds 1 5 $K emptied"), "restored 5 records");
+    kafka.run(&["delete-records", boot, "emptied", "10"]);
+    session.says(0, &format!("rm -r state; {restore} --resume; holds 1 5 $K emptied"), "restored 5 records");
 }
 
 fn resuming(kafka: &mut Kafka, boot: &str, session: &Session) {

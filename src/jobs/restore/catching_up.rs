@@ -182,6 +182,10 @@ impl Restore<'_> {
         pair.left_out.extend(gaps.map(ToString::to_string));
         pair.is_exact = pair.place.end == pair.present.end.0;
         pair.place.end = pair.present.end.0;
+        if tail == Tail::Emptied && pair.place.records == 0 && pair.present.is_empty() {
+            // The load starts over, so the deleted records don't count.
+            pair.place.start = pair.place.end;
+        }
         pair.place.records = pair.place.end.abs_diff(pair.place.start);
         Ok(None)
     }

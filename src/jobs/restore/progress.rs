@@ -79,6 +79,7 @@ impl Restore<'_> {
             plan.faults.extend(topic.progress.state.left_out.iter().cloned());
             self.warn_of_expired_tombstones(topic);
             self.warn_of_late_retention(topic);
+            self.warn_if_emptied(topic);
         }
         Ok(())
     }
@@ -112,10 +113,13 @@ impl Restore<'_> {
                 place.start = present.end.0;
                 place.end = present.end.0;
             }
-            ensure!(
-                place.records > 0 || place.end <= present.end.0,
-                "an earlier attempt has begun to fill it, so add --keep-offsets"
-            );
+            if place.records == 0 && place.end > present.end.0 {
+                ensure!(
+                    self.request.keeps_offsets,
+                    "an earlier attempt has begun to fill it, so add --keep-offsets"
+                );
+                bail!("others have written to partition {partition} between its fillers");
+            }
         }
         Ok(state)
     }
@@ -226,6 +230,14 @@ impl Restore<'_> {
             self.observer.warn(format!(
                 "{name} has deleted records already. Only a restore into a new topic brings all of them back"
             ));
+        }
+    }
+
+    /// A saved state counts records as restored even if the destination has deleted them since.
+    fn warn_if_emptied(&self, topic @ TopicPlan { name, extent, progress, .. }: &TopicPlan) {
+        let skips_records = extent.ranges.iter().any(|(id, offsets)| offsets.start < topic.rest(*id).start);
+        if skips_records && progress.state.records() > 0 && !progress.has_records() {
+            self.observer.warn(format!("{name} has deleted all records of the earlier attempts. Only a restore without --resume loads them again"));
         }
     }
 
