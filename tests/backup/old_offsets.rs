@@ -220,6 +220,48 @@ fn check_compacted(kafka: &mut Kafka, boot: &str) {
     check_cleaner(kafka, boot, "compacted", &session, &committed);
 }
 
+/// The one record that follows the restore closes the first segment.
+fn check_compaction_lag(boot: &str) {
+    let session = session_for(boot, "lagging");
+    let restore = format!("{RESTORE} -o cleanup.policy=compact,max.compaction.lag.ms=1000");
+    let remedy = "-o lagging:min.cleanable.dirty.ratio=0.4";
+    session.run(r"mkdir d; printf 'k\t%s\n' {0..9} | topicfs append --create d t/0/append.tsv; expire 5");
+    session.says(0, &restore, remedy);
+    assert!(!session.run(&format!("{restore} {remedy} --execute 2>&1")).contains("the cleaner"));
+    session.run("sleep 1.1; echo other:10 | kcat -P -K: -b ${K#kafka://} -t $T");
+    wait_until("the old values are gone", || session.run("kcat -qeC -b ${K#kafka://} -t $T") == "9\n10\n");
+}
+
+/// The first plan of a migration names the topics that its last step may refuse, and both remedies work.
+fn check_two_steps(kafka: &mut Kafka, boot: &str) {
+    const WARNING: &str = "gaps in the new offsets of two-keyed, two-txn. Unless";
+    let session = session_for(boot, "");
+    for (topic, policy) in [("two-plain", "delete"), ("two-keyed", "compact"), ("two-txn", "delete")] {
+        kafka.run(&["create", boot, topic, "1", "retention.ms=-1", &format!("cleanup.policy={policy}")]);
+    }
+    let write = |kafka: &mut Kafka| {
+        kafka.run(&["scatter", boot, "two-txn", "36", "1", "lz4", "true"]);
+        session.run("for t in plain keyed; do echo k:v | kcat -P -K: -b ${K#kafka://} -t two-$t; done");
+        session.run("topicfs backup $K b 'two-*'");
+    };
+    let restore = |prefix: &str, source: &str| {
+        let renames = ["plain", "keyed", "txn"].map(|kind| format!("--rename two-{kind}={prefix}-{kind}"));
+        format!("topicfs restore {source} $K 'two-*' --keep-offsets --resume {}", renames.join(" "))
+    };
+    let [heeding, ignoring] = ["heeding", "ignoring"].map(|prefix| restore(prefix, "b") + " --execute");
+    write(kafka);
+    session.says(0, &restore("live", "$K"), WARNING);
+    session.says(0, &format!("{ignoring} --interim"), WARNING);
+    let first = session.run(&format!("{heeding} --interim --exclude two-keyed --exclude two-txn 2>&1"));
+    write(kafka);
+    let last = session.run(&format!("{heeding} 2>&1"));
+    assert!(!first.contains("refuse") && !last.contains("refuse"), "{first}{last}");
+    session.says(2, &ignoring, "Delete the topic in the destination");
+    kafka.run(&["delete-topic", boot, "ignoring-txn"]);
+    wait_until("the topic is gone", || !session.run("kcat -L -b ${K#kafka://}").contains("ignoring-txn"));
+    session.run(&ignoring);
+}
+
 #[test]
 #[ignore = "needs a JVM"]
 fn each_partition_ends_at_its_old_offset() {
@@ -231,6 +273,8 @@ fn each_partition_ends_at_its_old_offset() {
     check_interruptions(&mut kafka, boot);
     check_refusals(&mut kafka, boot);
     check_compacted(&mut kafka, boot);
+    check_compaction_lag(boot);
+    check_two_steps(&mut kafka, boot);
     check_confirmations(&mut kafka, boot, cluster.relay("1"));
     check_service_without_deletion(cluster.relay("1"));
     ["1", "100"].iter().for_each(|node| _ = kafka.run(&["stop", node]));

@@ -9,8 +9,13 @@ use super::offsets::Loaded;
 use super::plan::{CREW, Filling, Plan, Restore, TopicPlan};
 use super::scan::Scans;
 use crate::format::batch::Codec;
+use crate::jobs::backup::streams::is_repartition_topic;
+use crate::jobs::cleanup::Cleanup;
+use crate::jobs::selection::some_of;
 use crate::units::Offset;
 
+const MAX_LAG: &str = "max.compaction.lag.ms";
+const DIRTY_RATIO: &str = "min.cleanable.dirty.ratio";
 const REMEDY: &str = "without --keep-offsets, --offsets-file FILE maps the old offsets to new ones";
 
 impl Restore<'_> {
@@ -82,14 +87,31 @@ impl Restore<'_> {
             ensure!(
                 place.end == needed.0,
                 "partition {partition} would have to go on at offset {needed} to end at {old_end}, but it is at {}, and fillers can \
-                 only come before the first record. Restore into a new topic; or {REMEDY}",
+                 only come before the first record. Delete the topic in the destination, and repeat the restore; or {REMEDY}",
                 place.end
             );
             if place.first < place.start && place.records + scan.records() > 0 {
                 filling.exact_from.insert(*partition, scan.gapless_before(old_end));
             }
         }
+        topic.filling.expects_gaps = expects_gaps(topic, scans);
         self.make_fillers(topic).with_context(|| format!("--keep-offsets can't fill it ({REMEDY})"))
+    }
+
+    /// Names the effects of `--keep-offsets` that would only show after this attempt.
+    pub(super) fn warn_of_fillers(&self, topics: &[TopicPlan]) {
+        if let Some(names) = with_later_gaps(topics) {
+            self.observer.warn(format!(
+                "with --keep-offsets, a later --resume is refused if transactions, compaction or purging leave gaps in the new \
+                 offsets of {names}. Unless this is the last attempt, leave these topics out with --exclude until the last one"
+));
+        }
+        for TopicPlan { name, .. } in topics.iter().filter(|topic| delays_compaction(topic)) {
+            self.observer.warn(format!(
+                "{name}: after fillers, the cleaner ignores {MAX_LAG} for the first segment, so old values stay until a second \
+                 one is closed; -o {name}:{DIRTY_RATIO}=0.4 avoids that"
+));
+        }
     }
 
     fn make_fillers(&self, topic: &mut TopicPlan) -> anyhow::Result<()> {
@@ -108,6 +130,34 @@ impl Restore<'_> {
         topic.extent.codecs.extend((codec != Codec::None).then(|| codec.name()));
         Ok(())
     }
+}
+
+/// Names the topics that a later attempt may be unable to continue.
+pub(super) fn with_later_gaps(topics: &[TopicPlan]) -> Option<String> {
+    let affected = topics.iter().filter(|topic| topic.filling.expects_gaps);
+    let names = Vec::from_iter(affected.map(|topic| topic.source.topic.as_str()));
+    (!names.is_empty()).then(|| some_of(&names))
+}
+
+fn expects_gaps(topic: &TopicPlan, scans: &Scans) -> bool {
+    let may_grow = !topic.source.planned_ends.is_empty();
+    let skips_offsets = !topic.filling.exact_from.is_empty()
+        || topic.extent.awaits_transaction
+        || scans.values().any(|scan| scan.has_transactions)
+        || Cleanup::of(&topic.description).is_some_and(|cleanup| cleanup.compacts)
+        || is_repartition_topic(&topic.source.topic);
+    may_grow && skips_offsets && scans.values().any(|scan| scan.records() > 0)
+}
+
+/// Kafka takes a segment's age from its first batch, and a filler has no timestamp. It also counts the segment with the log start
+/// as both clean and dirty, which gives a ratio of 0.5.
+fn delays_compaction(TopicPlan { target, filling, .. }: &TopicPlan) -> bool {
+    let has_deadline = target.get(MAX_LAG).is_some_and(|ms| ms.parse() != Ok(i64::MAX));
+    let ratio = target.get(DIRTY_RATIO).and_then(|ratio| ratio.parse::<f64>().ok());
+    filling.fillers.is_some()
+        && target.cleanup().compacts
+        && has_deadline
+        && ratio.is_none_or(|ratio| ratio >= 0.5)
 }
 
 impl Loaded<'_> {

@@ -133,6 +133,8 @@ pub(crate) struct Extent {
     pub(super) has_transactions: bool,
     /// The first offset of each transaction that has no end, and of a cut.
     pub(super) open_transactions: Vec<(PartitionId, Offset)>,
+    /// Whether a partition ends before an open transaction, which a later attempt will load.
+    pub(super) awaits_transaction: bool,
     pub(super) codecs: BTreeSet<&'static str>,
 }
 
@@ -147,6 +149,8 @@ pub(crate) struct Filling {
     pub(super) fillers: Option<Fillers>,
     /// The partitions with gaps, each with the offset from which on its records keep theirs.
     pub(crate) exact_from: BTreeMap<PartitionId, Offset>,
+    /// Whether a later attempt may find gaps behind the records of this one.
+    pub(super) expects_gaps: bool,
 }
 
 /// The records that the destination has already.

@@ -73,6 +73,7 @@ impl<'a> Restore<'a> {
             self.find_progress(&mut plan, &lanes)?;
             self.plan_records(&mut plan, &lanes)?;
         }
+        self.warn_of_fillers(&plan.topics);
         self.warn_of_weakening(&mut plan);
         self.judge_transactions(&mut plan);
         self.note_outside_state(&mut plan);

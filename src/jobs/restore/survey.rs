@@ -101,6 +101,7 @@ impl Restore<'_> {
         let partition = &snapshot.partition;
         let name = path_of(&partition.name);
         topic.extent.ranges.insert(partition.name.partition, offsets.clone());
+        topic.extent.awaits_transaction |= planned.behind_open_transaction().is_some();
         if topic.source.is_live() || partition.is_in_use() {
             topic.source.planned_ends.insert(partition.name.partition, offsets.end);
             return Ok(planned
