@@ -96,6 +96,7 @@ pub mod recover;
 pub mod reindex;
 mod report;
 mod restore;
+mod restore_steps;
 pub mod salvage;
 mod splits;
 mod status;

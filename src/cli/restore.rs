@@ -13,6 +13,7 @@ use super::job::{Interruption, load_sides, print_faults};
 use super::ls::human;
 use super::messages::{counted, result_bytes};
 use super::report::print_json;
+use super::restore_steps::Steps;
 use super::status::FOUND_WRONG;
 use super::{local_time, own};
 use crate::config::Config;
@@ -20,7 +21,7 @@ use crate::fs::names::time_names::Clock;
 use crate::fs::names::typed_times::argument;
 use crate::jobs::restore::configs::listed;
 use crate::jobs::restore::execution::Outcome;
-use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, TopicPlan};
+use crate::jobs::restore::plan::{Plan, Request, Restore, Stage, Step, TopicPlan};
 use crate::jobs::selection::{Selection, some_of};
 use crate::mount::sys;
 use crate::reader::opening::open_uncached;
@@ -42,18 +43,17 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     if let Some(run) = source.source.backup().filter(|_| !args.report.json) {
         println!("{} was taken at {}", run.address(), cell(iso(run.stamp.time_ms.0)));
     }
+    let wording = Steps { args, run: source.source.backup().map(|run| run.address()) };
     let outcome = interruption.observe(|observer| {
         let restore = Restore::new(source, &destination, &request, observer)?;
         let plan = restore.plan()?;
         if args.report.json {
-            print_json(&json!({"plan": json_of(&plan, &request)}));
+            print_json(&json!({"plan": json_of(&plan, &request, &wording)}));
         } else {
-            print_plan(&plan);
+            print_plan(&plan, args);
             print_offsets(&plan, &request);
             print_transactions(&plan);
-            for step in plan.outside.iter().filter(|_| !args.execute) {
-                println!("afterwards: {step}");
-            }
+            print_caveats(&plan, &wording);
         }
         if !plan.obstacles.is_empty() {
             print_faults("refused", &plan.obstacles);
@@ -69,6 +69,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     let Outcome { records, groups, faults, steps } = outcome?;
     print_faults("not restored", &faults);
     if args.execute && args.report.json {
+        let steps = wording.all(&steps);
         print_json(
             &json!({"result": {"records": records, "groups": groups, "faults": faults, "next_steps": steps}}),
         );
@@ -80,7 +81,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
             begun.elapsed().as_secs_f64()
         );
         println!("next steps:");
-        for (number, step) in (1..).zip(steps) {
+        for (number, step) in (1..).zip(wording.shown(&steps)) {
             println!("{number}. {step}");
         }
     } else {
@@ -121,7 +122,7 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
     })
 }
 
-fn json_of(plan: &Plan, request: &Request) -> Value {
+fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>) -> Value {
     let of_topic =
         |topic @ TopicPlan { source, name, description, target, extent, filling, .. }: &TopicPlan| {
             json!({
@@ -150,11 +151,11 @@ fn json_of(plan: &Plan, request: &Request) -> Value {
         "unchecked": plan.unchecked,
         "obstacles": plan.obstacles,
         "faults": Vec::from_iter(plan.faults.iter().chain(&plan.unread)),
-        "next_steps": plan.outside,
+        "next_steps": wording.all(&plan.outside),
     })
 }
 
-fn print_plan(plan: &Plan) {
+fn print_plan(plan: &Plan, args: &RestoreArgs) {
     let row = |topic @ TopicPlan { source, name, description, target, .. }: &TopicPlan| {
         vec![
             if source.topic == *name { name.clone() } else { format!("{}={name}", source.topic) },
@@ -169,10 +170,19 @@ fn print_plan(plan: &Plan) {
         &["TOPIC", "ACTION", "PARTITIONS", "REPLICAS", "OFFSETS", "CONFIGURATION"],
         plan.topics.iter().map(row),
     ));
-    for (group, offsets) in plan.groups() {
-        println!("the group {group} gets {}", counted(offsets, "offset"));
+    let groups = plan.groups();
+    if args.verbose || groups.len() < 2 {
+        for (group, offsets) in groups {
+            println!("the group {group} gets {}", counted(offsets, "offset"));
+        }
+    } else {
+        println!(
+            "{} groups get their offsets: {}",
+            groups.len(),
+            some_of(&Vec::from_iter(groups.into_keys()))
+        );
     }
-    for TopicPlan { name, source, target, extent, conflicts, .. } in &plan.topics {
+    for TopicPlan { name, target, extent, conflicts, .. } in &plan.topics {
         if !target.loading.is_empty() {
             println!("{name}: during the load it has {}", listed(&target.loading));
         }
@@ -182,7 +192,7 @@ fn print_plan(plan: &Plan) {
                 counted(extent.overdue, "record")
             );
         }
-        if source.bounds.has_end() {
+        if extent.older_left_out > 0 {
             println!(
                 "{name}: --to leaves out {} behind a newer one",
                 counted(extent.older_left_out, "older record")
@@ -195,8 +205,22 @@ fn print_plan(plan: &Plan) {
     for acl in &plan.acls {
         println!("a new ACL: {acl}");
     }
-    for question in &plan.unchecked {
-        println!("not known beforehand: {question}");
+}
+
+/// With `--execute`, the steps come at the end instead.
+fn print_caveats(plan: &Plan, wording: &Steps<'_>) {
+    if !plan.obstacles.is_empty() {
+        return;
+    }
+    for step in wording.shown(&plan.outside).iter().filter(|_| !wording.args.execute) {
+        println!("afterwards: {step}");
+    }
+    if wording.args.verbose {
+        plan.unchecked.iter().for_each(|question| println!("not known beforehand: {question}"));
+    } else if plan.outside.iter().any(|step| matches!(step, Step::General(_))) {
+        println!("--verbose adds general caveats, such as for programs that keep state outside Kafka");
+    } else if !plan.unchecked.is_empty() {
+        println!("--verbose adds what the plan can't check");
     }
 }
 

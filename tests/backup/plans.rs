@@ -108,7 +108,7 @@ impl Clusters {
     fn restore(&self, numbers: &mut Numbers) -> Option<String> {
         let mut options = String::new();
         for _ in 0..8 {
-            let command = format!("topicfs restore b $NEW {options}");
+            let command = format!("topicfs restore --verbose b $NEW {options}");
             let (mut status, plan, mut said) = self.session.command(&command).outcome();
             if status == 0 {
                 (status, _, said) = self.session.command(&format!("{command} --execute")).outcome();
@@ -220,7 +220,7 @@ impl Clusters {
     fn check_lone_broker(&mut self) {
         let broker = Broker::new(&mut self.kafka);
         self.kafka.run(&["start", "lone", &broker.properties().to_string_lossy()]);
-        let restore = format!("topicfs restore b kafka://{}", broker.boot);
+        let restore = format!("topicfs restore --verbose b kafka://{}", broker.boot);
         self.session.says(0, &restore, "whether the brokers can create __consumer_offsets");
         self.session.says(2, &format!("{restore} --execute -o cluster_timeout=8s"), "or add --no-groups");
         self.session.run(&format!("{restore} --execute --no-groups"));

@@ -71,6 +71,8 @@ fn a_restore_refuses_to_do_harm_and_gives_each_group_its_next_record() {
         resuming,
         resuming_the_first_version,
         resuming_an_emptied_topic,
+        the_printed_comparison_works,
+        general_caveats_need_verbose,
     ]);
 }
 
@@ -151,6 +153,8 @@ fn a_damaged_backup(kafka: &mut Kafka, boot: &str, session: &Session) {
     for flag in ["", "--execute", "--resume", "--resume --execute"] {
         session.says(1, &format!("topicfs restore b $K {flag}"), "not restored: ");
     }
+    let steps = session.run("topicfs restore b $K --resume --execute || test $? = 1");
+    assert!(steps.contains("The restore is incomplete") && !steps.contains("Start the"), "{steps}");
     assert_eq!(consume(kafka, boot, "holed")[0].len(), 2);
 }
 
@@ -169,7 +173,7 @@ fn groups_at_all_offsets(kafka: &mut Kafka, boot: &str, session: &Session) {
     kafka.run(&["leave"]);
     session.says(
         0,
-        &format!("{restore}; test ! -e $DISK/new-0 -a ! -e map.csv"),
+        &format!("{restore} --verbose; test ! -e $DISK/new-0 -a ! -e map.csv"),
         "the group at-7 gets 3 offsets",
     );
     session.run(&format!("{restore} --execute"));
@@ -255,6 +259,41 @@ fn resuming_an_emptied_topic(kafka: &mut Kafka, boot: &str, session: &Session) {
     session.says(0, &format!("{restore}; holds 1 5 $K emptied"), "restored 5 records");
     kafka.run(&["delete-records", boot, "emptied", "10"]);
     session.says(0, &format!("rm -r state; {restore} --resume; holds 1 5 $K emptied"), "restored 5 records");
+}
+
+/// Both sides have other topics, and the backup gets a newer run before the command is pasted.
+fn the_printed_comparison_works(_: &mut Kafka, _: &str, session: &Session) {
+    let save = r#"for t in p1 q1 q2 r1 r2 s1; do add $t 1 3; done; topicfs backup d "it's b""#;
+    session.run(&format!("{save}; touch q-file; echo client.id=me > 'my client'"));
+    for (words, topics) in [
+        ("p1 -o as_of=@4000000000,retention.ms=-1 --command-config 'my client'", 1),
+        ("'q*' -X 'client.id=${env:K}' -o 'nocut,client_property=client.rack=x://a\\,hunter2@b'", 2),
+        ("'r*' --exclude r2", 1),
+        ("--exclude 'p*' --exclude 'q*' --exclude r1", 2),
+    ] {
+        let said = session.run(&format!(r#"topicfs restore --execute "it's b" $K {words} 2>&1; {save}"#));
+        assert!(!said.contains("hunter2"), "{said}");
+        let (_, command) = said.lines().find_map(|line| line.split_once("anybody writes: ")).unwrap();
+        assert_eq!(session.run(command).matches(": equal").count(), topics, "{command}");
+    }
+}
+
+fn general_caveats_need_verbose(_: &mut Kafka, _: &str, session: &Session) {
+    session.run("add brief 1 3; add terse 1 3; topicfs backup d b");
+    for (flags, has_flink, has_quota) in [
+        ("", false, false),
+        ("--verbose", true, true),
+        ("--json", true, true),
+        ("--keep-offsets", true, false),
+        ("--execute", false, false),
+        ("--execute --resume --json | tail -1", true, false),
+    ] {
+        let said = session.run(&format!("topicfs restore b $K {flags}"));
+        assert_eq!([said.contains("Flink"), said.contains("quota")], [has_flink, has_quota], "{said}");
+        assert!(has_flink || said.matches("--verbose").count() == 1, "{said}");
+        assert!(!said.contains("Debezium"), "{said}");
+    }
+    session.says(0, "add connect-offsets 1 1; topicfs restore d $K 'connect*'", "snapshot.mode=when_needed");
 }
 
 fn resuming(kafka: &mut Kafka, boot: &str, session: &Session) {

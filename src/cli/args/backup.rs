@@ -118,6 +118,9 @@ pub struct RestoreArgs {
     /// Continue although retention will delete restored records, in all topics or in this one; may be repeated
     #[arg(long, value_name = "TOPIC", num_args = 0..=1, require_equals = true, default_missing_value = "*")]
     pub(crate) allow_expired: Vec<String>,
+    /// Also print each consumer group, the general caveats, and what the plan can't check
+    #[arg(long)]
+    pub(crate) verbose: bool,
     /// The arguments `-o` and `--config`, which apply to both sides.
     #[command(flatten)]
     pub(crate) options: OptionArgs,

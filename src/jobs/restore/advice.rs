@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::offsets::Loaded;
-use super::plan::{Plan, Restore, Stage};
+use super::old_offsets::with_later_gaps;
+use super::plan::{Plan, Request, Restore, Stage, Step};
+use crate::format::names::INTERNAL_TOPICS;
 use crate::jobs::backup::streams::{is_owner, is_repartition_topic};
-use crate::jobs::selection::some_of;
+use crate::jobs::selection::{is_service_topic, some_of, topics_in};
 
 impl Plan {
     pub(super) fn note_unchecked(&mut self) {
@@ -42,79 +44,123 @@ impl Restore<'_> {
             let owners =
                 Vec::from_iter(groups.filter(|group| of_streams.iter().any(|topic| is_owner(group, topic))));
             let names = some_of(if owners.is_empty() { &of_streams } else { &owners });
-            plan.outside.push(format!("Delete the local state (state.dir) of each Kafka Streams instance, as for {names}. With it, results are wrong"));
+            plan.outside.push(Step::Needed(format!("Delete the local state (state.dir) of each Kafka Streams instance, as for {names}. With it, results are wrong")));
         }
         if self.source.source.has_local_files() || self.request.to.is_some() {
-            plan.outside.push(
+            plan.outside.push(self.for_stored_offsets(
                 "Set back the offsets that programs such as Flink and Spark store themselves, if they lie beyond the restored ends. \
-                 Such a program would skip new records"
-                    .to_owned(),
-            );
+                 Such a program would skip new records".to_owned()));
+            if let Some(topic) = plan
+                .topics
+                .iter()
+                .find(|topic| topic.name.contains("connect") && topic.name.contains("offset"))
+            {
+                plan.outside.push(Step::Needed(format!(
+"Give Debezium's connectors snapshot.mode=when_needed, since the database may have dropped the positions in {}", topic.name)));
+            }
+        }
+        if self.request.keeps_offsets && plan.has_transactions() {
+            plan.outside.push(Step::General("Give each exactly-once sink of Flink a new uid and transactional id prefix, and ignore unclaimed state".to_owned()));
         }
     }
 
-    /// Returns the steps in their order. `grown` are the topics that the source has added records to.
-    pub(super) fn steps(&self, plan: &Plan, loaded: &[Loaded<'_>], grown: &[&str]) -> Vec<String> {
-        if self.request.only == Some(Stage::Topics) {
-            return vec!["Give the brokers the files of `topicfs salvage --flatten`, and repeat the restore with --only groups".to_owned()];
+    /// Only the user's options show that some program stores offsets outside Kafka.
+    fn for_stored_offsets(&self, text: String) -> Step {
+        if self.request.keeps_offsets || self.request.offsets_file.is_some() {
+            Step::Needed(text)
+        } else {
+            Step::General(text)
         }
+    }
+
+    /// Returns the steps in their order, without any request. `grown` are the topics that the source has added records to.
+    pub(super) fn steps(
+        &self,
+        plan: &Plan,
+        loaded: &[Loaded<'_>],
+        grown: &[&str],
+        faults: &BTreeSet<String>,
+    ) -> Vec<Step> {
+        if self.request.only == Some(Stage::Topics) {
+            return vec![Step::Needed("Give the brokers the files of `topicfs salvage --flatten`, and repeat the restore with --only groups".to_owned())];
+        }
+        let if_refused = with_later_gaps(&plan.topics)
+            .map(|names| {
+                format!(". If that is refused for {names}, delete the refused topics in the destination")
+            })
+            .unwrap_or_default();
         if self.request.is_interim {
-            return vec!["Stop the applications, take another run, and repeat the restore with --resume and without --interim".to_owned()];
+            return vec![Step::Needed(format!(
+                "Stop the applications, take another run, and repeat the restore with --resume and without --interim{if_refused}"
+            ))];
         }
         let mut steps = Vec::new();
         if !grown.is_empty() {
-            steps.push(format!(
-                "Stop the producers of {} in the source, and repeat the restore with --resume",
+            steps.push(Step::Needed(format!(
+                "Stop the producers of {} in the source, and repeat the restore with --resume{if_refused}",
                 some_of(grown)
-            ));
+            )));
         }
+        steps.extend(self.comparison(plan));
+        steps.extend(self.correction_of_offsets(loaded));
+        steps.extend(plan.outside.iter().cloned());
+        steps.extend(plan.steps.iter().cloned().map(Step::Needed));
+        let start = if faults.is_empty() {
+            "Start the applications"
+        } else {
+            "The restore is incomplete. Keep the applications stopped until you have mended or accepted all that is not restored"
+        };
+        let groups = if plan.groups().is_empty() {
+            ". No group was set, so consumers begin by auto.offset.reset"
+        } else {
+            ""
+        };
+        steps.push(Step::Needed(format!("{start}{groups}")));
         let is_whole = self.request.selection.is_whole() && self.request.renames.is_empty();
-        if self.request.renames.is_empty()
-            && self.request.to.is_none()
-            && self.request.only.is_none()
-            && plan.topics.iter().all(|topic| topic.new_ids.is_empty())
-        {
-            let topics = if is_whole { "" } else { " TOPIC..." };
-            let cut = if self.request.cuts_disks {
-                " --cut"
-            } else if self.source.options.archives.nocut {
-                " -o nocut"
-            } else {
-                ""
-            };
-            steps.push(format!("Check the records before anybody writes: topicfs diff --ignore-offsets{cut} SOURCE DESTINATION{topics}"));
-        }
-        let moved: Vec<_> = loaded
-            .iter()
-            .filter(|topic| !topic.state.keeps_offsets())
-            .map(|topic| topic.plan.name.as_str())
-            .collect();
-        if !moved.is_empty() {
-            let map = if self.request.offsets_file.is_some() {
-                "The file of --offsets-file has"
-            } else {
-                "--resume --offsets-file FILE writes"
-            };
-            let effect = if self.request.keeps_offsets {
-                "With --keep-offsets, an old offset skips nothing, but repeats some records before a gap"
-            } else {
-                "A new restore with --keep-offsets would keep them"
-            };
-            steps.push(format!("Correct the offsets that programs store outside Kafka: they have changed in {}. {map} the map. {effect}", some_of(&moved)));
-        }
-        steps.extend(plan.outside.iter().chain(&plan.steps).cloned());
-        steps.push(match plan.groups().is_empty() {
-            true => {
-                "Start the applications. No group was set, so consumers begin by auto.offset.reset".to_owned()
-            }
-            false => "Start the applications".to_owned(),
-        });
         let cluster_id = self.remote.cluster.last_metadata().cluster_id.clone();
         if is_whole && self.source.source.backup().is_some_and(|run| run.holder.cluster_id != cluster_id) {
-            steps.push(
+            steps.push(Step::Needed(
                 "Give the destination a backup of its own, since this one refuses another cluster".to_owned(),
-            );
+            ));
         }
         steps
+    }
+
+    /// `diff` has no `--exclude`, and reports each topic that only one side has.
+    fn comparison(&self, plan: &Plan) -> Option<Step> {
+        let Request { selection, renames, to, only, .. } = self.request;
+        let rewrites_ids = plan.topics.iter().any(|topic| !topic.new_ids.is_empty());
+        if !renames.is_empty() || to.is_some() || only.is_some() || rewrites_ids {
+            return None;
+        }
+        let restored = BTreeSet::from_iter(plan.topics.iter().map(|topic| topic.name.as_str()));
+        let tree = self.source.source.tree();
+        let metadata = self.remote.cluster.last_metadata();
+        let has_others = topics_in(&tree)
+            .into_iter()
+            .chain(metadata.topics.iter().map(|topic| topic.name.as_str()))
+            .filter(|name| {
+                !restored.contains(name) && !INTERNAL_TOPICS.contains(name) && !is_service_topic(name)
+            })
+            .any(|name| selection.has(name) || selection.excludes(name));
+        Some(Step::Compare(has_others.then(|| restored.into_iter().map(str::to_owned).collect())))
+    }
+
+    fn correction_of_offsets(&self, loaded: &[Loaded<'_>]) -> Option<Step> {
+        let moved = loaded.iter().filter(|topic| !topic.state.keeps_offsets());
+        let names = Vec::from_iter(moved.map(|topic| topic.plan.name.as_str()));
+        if names.is_empty() {
+            return None;
+        }
+        let map = match &self.request.offsets_file {
+            Some(path) => format!("{} has", path.display()),
+            None => "--resume --offsets-file FILE writes".to_owned(),
+        };
+        let effect = if self.request.keeps_offsets {
+            "With --keep-offsets, an old offset skips nothing, but repeats some records before a gap"
+        } else {
+            "A new restore with --keep-offsets would keep them"
+        };
+        Some(self.for_stored_offsets(format!("Correct the offsets that programs store outside Kafka: they have changed in {}. {map} the map. {effect}", some_of(&names))))
     }
 }

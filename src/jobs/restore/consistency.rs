@@ -55,7 +55,7 @@ impl Plan {
         self.topics.iter().map(|topic| topic.source.topic.as_str()).collect()
     }
 
-    fn has_transactions(&self) -> bool {
+    pub(super) fn has_transactions(&self) -> bool {
         self.topics.iter().any(|topic| topic.extent.has_transactions)
     }
 }

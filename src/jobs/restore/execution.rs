@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context as _, ensure};
 
 use super::offsets::Loaded;
-use super::plan::{CREW, Plan, Restore, Stage, TopicPlan};
+use super::plan::{CREW, Plan, Restore, Stage, Step, TopicPlan};
 use crate::client::At;
 use crate::jobs::copy::offset_map::OffsetMap;
 use crate::jobs::copy::request::Request;
@@ -25,7 +25,7 @@ pub(crate) struct Outcome {
     /// All that the destination lacks.
     pub(crate) faults: BTreeSet<String>,
     /// The things that are left for the operator.
-    pub(crate) steps: Vec<String>,
+    pub(crate) steps: Vec<Step>,
 }
 
 /// A topic whose load can begin.
@@ -77,11 +77,11 @@ impl Restore<'_> {
             ..Outcome::default()
         };
         outcome.faults.extend(self.tighten_topics(&plan)?);
-        outcome.steps = self.steps(&plan, &[], &[]);
         if stage == Stage::Groups {
             outcome.groups = self.set_groups(plan.unchanged_commits(), &mut outcome.faults)?;
             outcome.faults.extend(self.create_acls(&plan));
         }
+        outcome.steps = self.steps(&plan, &[], &[], &outcome.faults);
         Ok(outcome)
     }
 
@@ -186,13 +186,14 @@ impl Restore<'_> {
             ));
         }
         outcome.groups = self.commit_groups(&loaded, &mut outcome.faults)?;
-        outcome.steps = self.steps(plan, &loaded, &self.grown_topics(plan)?);
+        let grown = self.grown_topics(plan)?;
         outcome
             .faults
             .extend(loaded.iter().filter(|_| self.request.keeps_offsets).filter_map(Loaded::check_ends));
         self.warn_of_later_expiry(&loaded);
         outcome.faults.extend(self.create_acls(plan));
         self.write_offsets_file(&loaded)?;
+        outcome.steps = self.steps(plan, &loaded, &grown, &outcome.faults);
         Ok(outcome)
     }
 

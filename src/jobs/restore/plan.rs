@@ -89,11 +89,21 @@ pub(crate) struct Plan {
     /// The questions that the destination can't answer beforehand.
     pub(crate) unchecked: Vec<String>,
     /// The steps for state outside Kafka, which no restore can mend.
-    pub(crate) outside: Vec<String>,
+    pub(crate) outside: Vec<Step>,
     /// The other things that the operator has to do afterwards.
     pub(super) steps: Vec<String>,
     /// All topics share one producer id.
     pub(super) producer: Option<(ProducerId, i16)>,
+}
+
+/// Something that is left for the operator.
+#[derive(Debug, Clone)]
+pub(crate) enum Step {
+    Needed(String),
+    /// Nothing in this restore shows that it applies.
+    General(String),
+    /// Compare both sides. It has the topics, unless the user's own TOPIC arguments select just those.
+    Compare(Option<Vec<String>>),
 }
 
 pub(crate) struct TopicPlan {

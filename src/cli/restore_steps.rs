@@ -1,0 +1,98 @@
+//! Words the steps after a restore, with a command that the user can paste into a shell.
+
+use super::args::{OptionArgs, RestoreArgs};
+use crate::jobs::restore::plan::Step;
+
+/// The restore that the steps follow.
+pub(super) struct Steps<'a> {
+    pub(super) args: &'a RestoreArgs,
+    /// The address of the restored run, if the source is a backup.
+    pub(super) run: Option<String>,
+}
+
+impl Steps<'_> {
+    pub(super) fn all(&self, steps: &[Step]) -> Vec<String> {
+        steps.iter().map(|step| self.text(step)).collect()
+    }
+
+    /// The general steps need `--verbose`.
+    pub(super) fn shown(&self, steps: &[Step]) -> Vec<String> {
+        let shown = steps.iter().filter(|step| self.args.verbose || !matches!(step, Step::General(_)));
+        shown.map(|step| self.text(step)).collect()
+    }
+
+    fn text(&self, step: &Step) -> String {
+        match step {
+            Step::Needed(text) | Step::General(text) => text.clone(),
+            Step::Compare(topics) => {
+                let topics = topics.as_ref().unwrap_or(&self.args.selection.topics);
+                format!("Check the records before anybody writes: {}", self.diff_command(topics))
+            }
+        }
+    }
+
+    fn diff_command(&self, topics: &[String]) -> String {
+        let (source, options) =
+            self.pinned_source().unwrap_or_else(|| (&self.args.source, self.args.options.clone()));
+        let operands = Vec::from_iter([source, &self.args.destination].into_iter().chain(topics));
+        let mut words = vec!["topicfs diff --ignore-offsets".to_owned()];
+        words.extend(self.args.cut.then(|| "--cut".to_owned()));
+        words.extend(option_words(&options));
+        words.extend(operands.iter().any(|word| word.starts_with('-')).then(|| "--".to_owned()));
+        words.extend(operands.into_iter().map(|word| quoted(word)));
+        words.join(" ")
+    }
+
+    /// Names the run itself, since a timer may add newer ones. That would lose the options of an `@NAME` or the rest of a list,
+    /// and conflict with an `as_of` in a configuration file.
+    fn pinned_source(&self) -> Option<(&String, OptionArgs)> {
+        let run = self
+            .run
+            .as_ref()
+            .filter(|_| !self.args.source.starts_with('@') && !self.args.source.contains(','))?;
+        let kept = settings(&self.args.options).filter(|setting| !setting.starts_with("as_of="));
+        let options = OptionArgs { options: kept.map(str::to_owned).collect(), ..self.args.options.clone() };
+        let (_, config) = options.load_for_destination(run).ok()?;
+        config.options.archives.as_of.is_none().then_some((run, options))
+    }
+}
+
+/// Returns the options for a shell, each with its flag.
+fn option_words(options: &OptionArgs) -> Vec<String> {
+    let files = [("--config", &options.config), ("--command-config", &options.command_config)];
+    let files =
+        files.into_iter().filter_map(|(flag, path)| Some((flag, path.as_ref()?.display().to_string())));
+    let properties = options.client_properties.iter().map(|property| ("-X", without_secret(property)));
+    let all = files.chain(properties).chain(settings(options).map(|setting| ("-o", without_secret(setting))));
+    all.map(|(flag, value)| format!("{flag} {}", quoted(&value))).collect()
+}
+
+/// Splits the arguments of `-o` at their commas. An escaped comma stays as it is.
+fn settings(options: &OptionArgs) -> impl Iterator<Item = &str> {
+    options.options.iter().flat_map(|list| {
+        let mut is_escaped = false;
+        list.split(move |letter| {
+            let ends = letter == ',' && !is_escaped;
+            is_escaped = letter == '\\' && !is_escaped;
+            ends
+        })
+    })
+}
+
+/// The command line refuses plain passwords. A command, a login module's options and a URL may still contain one.
+fn without_secret(setting: &str) -> String {
+    let Some((name, value)) = setting.split_once('=') else { return setting.to_owned() };
+    let has_login = value.split_once("://").is_some_and(|(_, rest)| rest.contains(['@', '?']));
+    if name == "client_property" {
+        format!("{name}={}", without_secret(value))
+    } else if name == "token_command" || name.trim().ends_with(".config") || has_login {
+        format!("{name}=...")
+    } else {
+        setting.to_owned()
+    }
+}
+
+/// Quoting fails only for a NUL, which no argument can contain.
+fn quoted(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}
