@@ -55,14 +55,17 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
             print_transactions(&plan);
             print_caveats(&plan, &wording);
         }
-        if !plan.obstacles.is_empty() {
-            print_faults("refused", &plan.obstacles);
+        if !plan.remarks.obstacles.is_empty() {
+            print_faults("refused", &plan.remarks.obstacles);
             bail!("nothing is changed");
         }
         if args.execute {
             restore.execute(plan)
         } else {
-            Ok(Outcome { faults: plan.faults.into_iter().chain(plan.unread).collect(), ..Outcome::default() })
+            Ok(Outcome {
+                faults: plan.remarks.faults.into_iter().chain(plan.remarks.unread).collect(),
+                ..Outcome::default()
+            })
         }
     });
     interruption.obey();
@@ -148,9 +151,9 @@ fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>) -> Value {
         "groups": plan.groups(),
         "acls": Vec::from_iter(plan.acls.iter().map(ToString::to_string)),
         "transactions": plan.verdict,
-        "unchecked": plan.unchecked,
-        "obstacles": plan.obstacles,
-        "faults": Vec::from_iter(plan.faults.iter().chain(&plan.unread)),
+        "unchecked": plan.remarks.unchecked,
+        "obstacles": plan.remarks.obstacles,
+        "faults": Vec::from_iter(plan.remarks.faults.iter().chain(&plan.remarks.unread)),
         "next_steps": wording.all(&plan.outside),
     })
 }
@@ -198,7 +201,7 @@ fn print_plan(plan: &Plan, args: &RestoreArgs) {
                 counted(extent.older_left_out, "older record")
             );
         }
-        for conflict in conflicts.iter().filter(|_| plan.obstacles.is_empty()) {
+        for conflict in conflicts.iter().filter(|_| plan.remarks.obstacles.is_empty()) {
             println!("{name}: the schema {} will be registered, and values get its new id", conflict.id);
         }
     }
@@ -209,17 +212,17 @@ fn print_plan(plan: &Plan, args: &RestoreArgs) {
 
 /// With `--execute`, the steps come at the end instead.
 fn print_caveats(plan: &Plan, wording: &Steps<'_>) {
-    if !plan.obstacles.is_empty() {
+    if !plan.remarks.obstacles.is_empty() {
         return;
     }
     for step in wording.shown(&plan.outside).iter().filter(|_| !wording.args.execute) {
         println!("afterwards: {step}");
     }
     if wording.args.verbose {
-        plan.unchecked.iter().for_each(|question| println!("not known beforehand: {question}"));
+        plan.remarks.unchecked.iter().for_each(|question| println!("not known beforehand: {question}"));
     } else if plan.outside.iter().any(|step| matches!(step, Step::General(_))) {
         println!("--verbose adds general caveats, such as for programs that keep state outside Kafka");
-    } else if !plan.unchecked.is_empty() {
+    } else if !plan.remarks.unchecked.is_empty() {
         println!("--verbose adds what the plan can't check");
     }
 }
@@ -235,7 +238,7 @@ fn print_offsets(plan: &Plan, request: &Request) {
                 some_of(&moved)
             );
         }
-    } else if plan.obstacles.is_empty() {
+    } else if plan.remarks.obstacles.is_empty() {
         for TopicPlan { name, filling, .. } in &plan.topics {
             for (partition, offset) in &filling.exact_from {
                 println!("{name}/{partition} has gaps, so its offsets are exact from {offset} on");

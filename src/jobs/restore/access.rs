@@ -2,32 +2,35 @@
 
 use std::collections::BTreeSet;
 
-use super::plan::{Plan, Restore};
+use super::plan::{Candidate, Plan, Remarks, Restore, TopicPlan};
 use crate::catalog::coordinators::OFFSETS_TOPIC;
 use crate::client::{Operation, Rights};
 use crate::jobs::commits::{self, GroupOffsets};
 use crate::jobs::handover;
 use crate::jobs::observer::counted;
 use crate::jobs::selection::some_of;
+use crate::log::backup::topics::Commits;
+use crate::units::ProducerId;
 
 impl Restore<'_> {
-    /// Call this before the ends of a live source are read, so that no commit lies beyond them.
-    pub(super) fn plan_groups(&self, plan: &mut Plan) {
+    /// Returns the commits of each topic. Call this before the ends of a live source are read, so that no commit lies beyond them.
+    pub(super) fn plan_groups(&self, topics: &[Candidate], remarks: &mut Remarks) -> Vec<Commits> {
         if !self.request.restores_groups {
-            return;
+            return vec![Commits::new(); topics.len()];
         }
         let mut saved = handover::read(&self.source, &BTreeSet::new());
         saved.warnings.iter().for_each(|warning| self.observer.warn(warning));
-        plan.faults.append(&mut saved.faults);
-        for topic in &mut plan.topics {
-            topic.commits = saved.by_topic.remove(&topic.source.topic).unwrap_or_default();
-        }
-        let groups: Vec<_> = plan.groups().into_keys().collect();
+        remarks.faults.append(&mut saved.faults);
+        let all = Vec::from_iter(
+            topics.iter().map(|topic| saved.by_topic.remove(&topic.source.topic).unwrap_or_default()),
+        );
+        let groups =
+            Vec::from_iter(BTreeSet::from_iter(all.iter().flat_map(Commits::keys).map(String::as_str)));
         if groups.is_empty() {
-            return;
+            return all;
         }
         let present = commits::read(&self.present);
-        self.warn_of_doubled_lag(plan, &present);
+        self.warn_of_doubled_lag(topics, &all, &present);
         let obstacles = self.group_obstacles(&groups, &present);
         let running: Vec<_> =
             groups.into_iter().filter(|group| saved.members.get(*group) > Some(&Some(0))).collect();
@@ -36,16 +39,17 @@ impl Restore<'_> {
             self.observer.warn(format!(
                 "these groups still read the source, so their offsets will be outdated: {names}"
             ));
-            plan.steps.push(format!(
+            remarks.steps.push(format!(
                 "Stop the consumers of {names} in the source, and repeat the restore with --resume"
             ));
         }
-        plan.obstacles.extend(obstacles);
+        remarks.obstacles.extend(obstacles);
         if self.may_lack_coordinators() {
-            plan.unchecked.push(format!(
+            remarks.unchecked.push(format!(
                 "whether the brokers can create {OFFSETS_TOPIC}. The restore tries that first"
             ));
         }
+        all
     }
 
     fn may_lack_coordinators(&self) -> bool {
@@ -88,12 +92,11 @@ impl Restore<'_> {
     }
 
     /// Monitoring adds up the lag of all topics in which a group has offsets.
-    fn warn_of_doubled_lag(&self, plan: &Plan, present: &GroupOffsets) {
-        for topic in plan.topics.iter().filter(|topic| topic.name != topic.source.topic) {
+    fn warn_of_doubled_lag(&self, topics: &[Candidate], all: &[Commits], present: &GroupOffsets) {
+        for (topic, own) in topics.iter().zip(all).filter(|(topic, _)| topic.name != topic.source.topic) {
             let old = &topic.source.topic;
             let readers = present.by_topic.get(old).into_iter().flat_map(|commits| commits.keys());
-            let both: Vec<_> =
-                readers.filter(|group| topic.commits.contains_key(*group)).map(String::as_str).collect();
+            let both: Vec<_> = readers.filter(|group| own.contains_key(*group)).map(String::as_str).collect();
             if !both.is_empty() {
                 self.observer.warn(format!(
                     "these groups read {old} and get offsets in {} too, so their lag counts both topics: {}. --no-groups leaves them alone",
@@ -104,15 +107,14 @@ impl Restore<'_> {
         }
     }
 
-    /// Also gets the producer id, since no question tells whether the destination gives one.
-    pub(super) fn check_rights(&self, plan: &mut Plan) -> Rights {
+    pub(super) fn check_rights(&self, topics: &mut [TopicPlan], remarks: &mut Remarks) -> Rights {
         let cluster = &self.remote.cluster;
-        let names: Vec<_> = plan.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let names: Vec<_> = topics.iter().map(|topic| topic.name.as_str()).collect();
         let rights = cluster.rights(&names).unwrap_or_default();
         if names.iter().any(|name| rights.on_topic(name, Operation::Write).is_none()) {
-            plan.unchecked.push("whether the user has the rights WRITE and READ on the topics".to_owned());
+            remarks.unchecked.push("whether the user has the rights WRITE and READ on the topics".to_owned());
         }
-        for topic in &mut plan.topics {
+        for topic in topics {
             let reads = !topic.commits.is_empty() || topic.progress.has_records();
             let needs = [
                 Some((Operation::Write, "WRITE")),
@@ -121,15 +123,18 @@ impl Restore<'_> {
             ];
             for (operation, word) in needs.into_iter().flatten() {
                 if rights.on_topic(&topic.name, operation) == Some(false) {
-                    plan.obstacles.push(format!("{}: a restore needs the right {word}", topic.name));
+                    remarks.obstacles.push(format!("{}: a restore needs the right {word}", topic.name));
                     topic.is_refused = true;
                 }
             }
         }
-        match cluster.settings().is_idempotent.then(|| cluster.init_producer_id()).transpose() {
-            Ok(producer) => plan.producer = producer,
-            Err(error) => plan.obstacles.push(error.to_string()),
-        }
         rights
+    }
+
+    /// The plan gets the producer id, since no question tells whether the destination gives one.
+    pub(super) fn new_producer(&self, remarks: &mut Remarks) -> Option<(ProducerId, i16)> {
+        let cluster = &self.remote.cluster;
+        let producer = cluster.settings().is_idempotent.then(|| cluster.init_producer_id())?;
+        producer.inspect_err(|error| remarks.obstacles.push(error.to_string())).ok()
     }
 }

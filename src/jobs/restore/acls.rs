@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use super::plan::{Plan, Restore};
+use super::plan::{Remarks, Restore, TopicPlan, groups_of};
 use crate::client::{Acl, ErrorKind, Operation, Rights};
 use crate::jobs::observer::counted;
 
@@ -21,31 +21,32 @@ struct Scope<'a> {
 }
 
 impl Restore<'_> {
-    pub(super) fn plan_acls(&self, plan: &mut Plan, rights: &Rights) -> anyhow::Result<()> {
+    pub(super) fn plan_acls(
+        &self,
+        topics: &[TopicPlan],
+        rights: &Rights,
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<Vec<Acl>> {
         let present = self.remote.cluster.acls();
         let saved = match self.source_acls() {
             Ok(saved) => saved,
             Err(cause) if self.request.restores_acls => anyhow::bail!("--acls: {cause}"),
             Err(cause) => {
                 let step = format!("Create the ACLs of your applications: {cause}");
-                plan.steps.extend((present != Ok(None)).then_some(step));
-                return Ok(());
+                remarks.steps.extend((present != Ok(None)).then_some(step));
+                return Ok(Vec::new());
             }
         };
         let scope = Scope {
             is_whole: self.request.selection.is_whole(),
-            topics: plan
-                .topics
-                .iter()
-                .map(|topic| (topic.source.topic.as_str(), topic.name.as_str()))
-                .collect(),
-            groups: plan.groups().into_keys().collect(),
+            topics: topics.iter().map(|topic| (topic.source.topic.as_str(), topic.name.as_str())).collect(),
+            groups: groups_of(topics).into_keys().collect(),
         };
         let mut wanted: BTreeSet<_> = saved.iter().flat_map(|acl| scope.translate(acl)).collect();
         let changed = saved.iter().filter(|acl| !wanted.contains(acl)).count();
         present.iter().flatten().flatten().for_each(|acl| _ = wanted.remove(acl));
         if wanted.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let remedy = match &present {
             Ok(None) => Err("the destination has no authorizer".to_owned()),
@@ -55,32 +56,33 @@ impl Restore<'_> {
         };
         let fact = format!("the source has {} that the destination may lack", counted(wanted.len(), "ACL"));
         match remedy {
-            Err(cause) if self.request.restores_acls => plan.obstacles.push(format!("--acls: {cause}")),
-            Ok(()) if self.request.restores_acls => self.accept_acls(plan, wanted, changed),
+            Err(cause) if self.request.restores_acls => remarks.obstacles.push(format!("--acls: {cause}")),
+            Ok(()) if self.request.restores_acls => return Ok(self.accept_acls(wanted, changed, remarks)),
             Err(cause) => {
                 self.observer.warn(format!("{fact}, and {cause}"));
-                plan.steps.push(format!("Create the ACLs: {fact}, and {cause}"));
+                remarks.steps.push(format!("Create the ACLs: {fact}, and {cause}"));
             }
             Ok(()) => {
                 self.observer.warn(format!("{fact}, so applications may be locked out; --acls creates them"));
-                plan.steps.push("Create the ACLs: repeat the restore with --resume --acls".to_owned());
+                remarks.steps.push("Create the ACLs: repeat the restore with --resume --acls".to_owned());
             }
         }
-        Ok(())
+        Ok(Vec::new())
     }
 
-    fn accept_acls(&self, plan: &mut Plan, wanted: BTreeSet<Acl>, changed: usize) {
+    fn accept_acls(&self, wanted: BTreeSet<Acl>, changed: usize, remarks: &mut Remarks) -> Vec<Acl> {
         if changed > 0 {
             self.observer.warn(format!(
                 "{} of the source can't stay unchanged. They are left out, or narrowed to the restored topics and groups",
                 counted(changed, "ACL")
             ));
         }
-        plan.acls.extend(wanted);
+        let mut acls = Vec::from_iter(wanted);
         // No right may come before its exceptions. An ACL for the cluster may take away the right to create the others.
-        plan.acls.sort_by_key(|acl| (acl.resource == Acl::CLUSTER, acl.permission != Acl::DENY));
-        plan.unchecked.push("whether the destination knows the principals of the ACLs".to_owned());
-        plan.steps.push("Create the users of the ACLs. No source has their credentials".to_owned());
+        acls.sort_by_key(|acl| (acl.resource == Acl::CLUSTER, acl.permission != Acl::DENY));
+        remarks.unchecked.push("whether the destination knows the principals of the ACLs".to_owned());
+        remarks.steps.push("Create the users of the ACLs. No source has their credentials".to_owned());
+        acls
     }
 
     fn source_acls(&self) -> Result<Vec<Acl>, String> {

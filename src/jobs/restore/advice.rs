@@ -4,64 +4,67 @@ use std::collections::BTreeSet;
 
 use super::offsets::Loaded;
 use super::old_offsets::with_later_gaps;
-use super::plan::{Plan, Request, Restore, Stage, Step};
+use super::plan::{Plan, Request, Restore, Stage, Step, TopicPlan, groups_of};
 use crate::format::names::INTERNAL_TOPICS;
 use crate::jobs::backup::streams::{is_owner, is_repartition_topic};
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
 
-impl Plan {
-    pub(super) fn note_unchecked(&mut self) {
-        if self.topics.iter().filter(|topic| topic.target.present_partitions.is_none()).count() > 1 {
-            self.unchecked.push(
-                "whether a quota limits all new topics together. They are created before any is loaded"
-                    .to_owned(),
-            );
-        }
-        let loosened = self.topics.iter().filter(|topic| !topic.target.tightening().is_empty());
-        let names: Vec<_> = loosened.map(|topic| topic.name.as_str()).collect();
-        if !names.is_empty() {
-            self.unchecked.push(format!("whether the real settings can follow the load of {}. The restore asks before it loads records", some_of(&names)));
-        }
-        let codecs: BTreeSet<_> =
-            self.topics.iter().flat_map(|topic| &topic.extent.codecs).copied().collect();
-        if !codecs.is_empty() {
-            self.unchecked.push(format!(
-                "whether the destination takes batches with {}. Kafka does",
-                Vec::from_iter(codecs).join(", ")
-            ));
-        }
+/// Returns the questions about these topics that the destination can't answer beforehand.
+pub(super) fn open_questions(topics: &[TopicPlan]) -> Vec<String> {
+    let mut questions = Vec::new();
+    if topics.iter().filter(|topic| topic.target.present_partitions.is_none()).count() > 1 {
+        questions.push(
+            "whether a quota limits all new topics together. They are created before any is loaded"
+                .to_owned(),
+        );
     }
+    let loosened = topics.iter().filter(|topic| !topic.target.tightening().is_empty());
+    let names: Vec<_> = loosened.map(|topic| topic.name.as_str()).collect();
+    if !names.is_empty() {
+        questions.push(format!(
+            "whether the real settings can follow the load of {}. The restore asks before it loads records",
+            some_of(&names)
+        ));
+    }
+    let codecs: BTreeSet<_> = topics.iter().flat_map(|topic| &topic.extent.codecs).copied().collect();
+    if !codecs.is_empty() {
+        questions.push(format!(
+            "whether the destination takes batches with {}. Kafka does",
+            Vec::from_iter(codecs).join(", ")
+        ));
+    }
+    questions
 }
 
 impl Restore<'_> {
     /// Programs keep state outside Kafka, which is newer than the source or has its old offsets.
-    pub(super) fn note_outside_state(&self, plan: &mut Plan) {
-        let names = plan.topics.iter().map(|topic| topic.name.as_str());
+    pub(super) fn outside_steps(&self, topics: &[TopicPlan], transactional: &BTreeSet<&str>) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let names = topics.iter().map(|topic| topic.name.as_str());
         let of_streams =
             Vec::from_iter(names.filter(|name| name.ends_with("-changelog") || is_repartition_topic(name)));
         if !of_streams.is_empty() {
-            let groups = plan.groups().into_keys();
+            let groups = groups_of(topics).into_keys();
             let owners =
                 Vec::from_iter(groups.filter(|group| of_streams.iter().any(|topic| is_owner(group, topic))));
             let names = some_of(if owners.is_empty() { &of_streams } else { &owners });
-            plan.outside.push(Step::Needed(format!("Delete the local state (state.dir) of each Kafka Streams instance, as for {names}. With it, results are wrong")));
+            steps.push(Step::Needed(format!("Delete the local state (state.dir) of each Kafka Streams instance, as for {names}. With it, results are wrong")));
         }
         if self.source.source.has_local_files() || self.request.to.is_some() {
-            plan.outside.push(self.for_stored_offsets(
+            steps.push(self.for_stored_offsets(
                 "Set back the offsets that programs such as Flink and Spark store themselves, if they lie beyond the restored ends. \
                  Such a program would skip new records".to_owned()));
-            if let Some(topic) = plan
-                .topics
-                .iter()
-                .find(|topic| topic.name.contains("connect") && topic.name.contains("offset"))
+            if let Some(topic) =
+                topics.iter().find(|topic| topic.name.contains("connect") && topic.name.contains("offset"))
             {
-                plan.outside.push(Step::Needed(format!(
+                steps.push(Step::Needed(format!(
 "Give Debezium's connectors snapshot.mode=when_needed, since the database may have dropped the positions in {}", topic.name)));
             }
         }
-        if self.request.keeps_offsets && plan.has_transactions() {
-            plan.outside.push(Step::General("Give each exactly-once sink of Flink a new uid and transactional id prefix, and ignore unclaimed state".to_owned()));
+        if self.request.keeps_offsets && !transactional.is_empty() {
+            steps.push(Step::General("Give each exactly-once sink of Flink a new uid and transactional id prefix, and ignore unclaimed state".to_owned()));
         }
+        steps
     }
 
     /// Only the user's options show that some program stores offsets outside Kafka.
@@ -104,7 +107,7 @@ impl Restore<'_> {
         steps.extend(self.comparison(plan));
         steps.extend(self.correction_of_offsets(loaded));
         steps.extend(plan.outside.iter().cloned());
-        steps.extend(plan.steps.iter().cloned().map(Step::Needed));
+        steps.extend(plan.remarks.steps.iter().cloned().map(Step::Needed));
         let start = if faults.is_empty() {
             "Start the applications"
         } else {

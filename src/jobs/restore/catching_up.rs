@@ -6,7 +6,7 @@ use std::ops::Range;
 use anyhow::{Context as _, bail};
 
 use super::configs::TIMESTAMP_TYPE;
-use super::plan::{CREW, Plan, Restore, TopicPlan};
+use super::plan::{CREW, Candidate, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::format::record::Record;
 use crate::fs::options::topic_configs::CLEANUP_POLICY;
@@ -57,29 +57,29 @@ enum Tail {
 }
 
 impl Restore<'_> {
-    pub(super) fn catch_up(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
-        let pairs = self.pairs(plan, lanes)?;
+    /// Returns the obstacles.
+    pub(super) fn catch_up(&self, topics: &mut [TopicPlan], lanes: &[Lane]) -> anyhow::Result<Vec<String>> {
+        let pairs = self.pairs(topics, lanes)?;
         look_at_all(pairs.iter().map(|pair| &*pair.copy.partition), Detail::Offsets);
         stretch::prepare(pairs.iter().map(|pair| (&pair.copy, Offset(pair.place.end)..pair.present.end)))?;
-        stretch::prepare(
-            pairs.iter().map(|pair| (&pair.original, plan.topics[pair.topic].rest(pair.partition))),
-        )?;
+        stretch::prepare(pairs.iter().map(|pair| (&pair.original, topics[pair.topic].rest(pair.partition))))?;
         self.observer.begin("comparing", pairs.iter().map(|pair| count(&pair.present)).sum());
         let mut pairs = pairs.into_iter();
         let mut results = Vec::new();
         CREW.in_order(
             || (),
             |()| pairs.next(),
-            |(), mut pair| (self.align(&plan.topics[pair.topic], &mut pair), pair),
+            |(), mut pair| (self.align(&topics[pair.topic], &mut pair), pair),
             |(difference, pair)| {
                 self.observer.advance(count(&pair.present));
                 difference.map(|difference| results.push((difference, pair)))
             },
         )?;
+        let mut obstacles = Vec::new();
         for (difference, pair) in results {
-            let topic = &mut plan.topics[pair.topic];
+            let topic = &mut topics[pair.topic];
             if let Some(cause) = difference.filter(|_| !topic.is_refused) {
-                plan.obstacles.push(format!("{}/{}: {}", topic.name, pair.partition, topic.dead_end(&cause)));
+                obstacles.push(format!("{}/{}: {}", topic.name, pair.partition, topic.dead_end(&cause)));
                 topic.is_refused = true;
             }
             let state = &mut topic.progress.state;
@@ -91,14 +91,14 @@ impl Restore<'_> {
                 state.producer = None;
             }
         }
-        Ok(())
+        Ok(obstacles)
     }
 
-    fn pairs(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<Vec<Pair>> {
+    fn pairs(&self, topics: &mut [TopicPlan], lanes: &[Lane]) -> anyhow::Result<Vec<Pair>> {
         let mut pairs = Vec::new();
         let mut copies = HashMap::new();
         for lane in lanes {
-            let topic = &mut plan.topics[lane.topic];
+            let topic = &mut topics[lane.topic];
             let partition = lane.partition();
             let progress = &mut topic.progress;
             let place = progress.state.partitions.get(&partition).copied().unwrap_or_default();
@@ -224,7 +224,7 @@ impl Restore<'_> {
     }
 
     /// Whether an earlier attempt has begun to fill a topic with one partition.
-    pub(super) fn is_resumed(&self, topic: &TopicPlan) -> anyhow::Result<bool> {
+    pub(super) fn is_resumed(&self, topic: &Candidate) -> anyhow::Result<bool> {
         if !self.request.resume || topic.progress.saved.is_some() {
             return Ok(self.request.resume);
         }

@@ -1,48 +1,60 @@
 //! Tells whether the restored transactions are whole, and agree with the groups' offsets.
 
-use super::plan::{Plan, Restore};
+use std::collections::BTreeSet;
+
+use super::plan::{Candidate, Remarks, Restore, TopicPlan};
+use super::scan::Scans;
 use crate::jobs::cut::disks;
 use crate::jobs::cut::verdict::Findings;
 use crate::log::backup::manifest::Verdict;
-use crate::log::backup::topics::change_commits;
+use crate::log::backup::topics::{Commits, change_commits};
 use crate::view::scope::Isolation;
 
 impl Restore<'_> {
-    /// Applies the cut of disks, if the user wants it. The plan must have its groups, and no record may be read yet.
-    pub(super) fn cut_disks(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    /// Applies the cut of disks, if the user wants it, and returns the commits that fit it. No record may be read yet.
+    pub(super) fn cut_disks(
+        &self,
+        topics: &[Candidate],
+        mut commits: Vec<Commits>,
+    ) -> anyhow::Result<Vec<Commits>> {
         if !self.request.cuts_disks {
-            return Ok(());
+            return Ok(commits);
         }
-        let mut changes = disks::apply(&self.source, &plan.source_topics())?;
-        for topic in plan.topics.iter_mut().filter(|_| self.request.restores_groups) {
-            change_commits(&mut topic.commits, changes.remove(&topic.source.topic).unwrap_or_default());
+        let names = Vec::from_iter(topics.iter().map(|topic| topic.source.topic.as_str()));
+        let mut changes = disks::apply(&self.source, &names)?;
+        for (name, own) in names.into_iter().zip(&mut commits).filter(|_| self.request.restores_groups) {
+            change_commits(own, changes.remove(name).unwrap_or_default());
         }
-        Ok(())
+        Ok(commits)
     }
 
-    /// Call this after the scan.
-    pub(super) fn judge_transactions(&self, plan: &mut Plan) {
-        plan.verdict = self.verdict(plan);
-        if plan.verdict.is_unknown() && plan.has_transactions() && !self.request.is_interim {
-            plan.steps.push("If applications use transactions, check their output: it may have half a transaction, or come twice".to_owned());
+    pub(super) fn judge_transactions(
+        &self,
+        topics: &[TopicPlan],
+        transactional: &BTreeSet<&str>,
+        remarks: &mut Remarks,
+    ) -> Verdict {
+        let verdict = self.verdict(topics, transactional, remarks);
+        if verdict.is_unknown() && !transactional.is_empty() && !self.request.is_interim {
+            remarks.steps.push("If applications use transactions, check their output: it may have half a transaction, or come twice".to_owned());
         }
+        verdict
     }
 
-    fn verdict(&self, plan: &Plan) -> Verdict {
+    fn verdict(&self, topics: &[TopicPlan], transactional: &BTreeSet<&str>, remarks: &Remarks) -> Verdict {
         if self.request.to.is_some() {
             Verdict::unknown("--to ends each partition by itself, and makes no consistent cut")
         } else if self.request.is_interim {
             Verdict::unknown("--interim ends each partition by itself")
-        } else if plan.topics.iter().any(|topic| topic.source.isolation == Isolation::ReadUncommitted) {
+        } else if topics.iter().any(|topic| topic.source.isolation == Isolation::ReadUncommitted) {
             Verdict::unknown("isolation=read_uncommitted restores aborted and open transactions too")
-        } else if !plan.obstacles.is_empty() && self.source.source.backup().is_none() {
+        } else if !remarks.obstacles.is_empty() && self.source.source.backup().is_none() {
             Verdict::unknown("the restore is refused")
         } else {
-            let topics =
-                plan.topics.iter().map(|topic| (topic.source.topic.as_str(), topic.extent.has_transactions));
+            let names = topics.iter().map(|topic| topic.source.topic.as_str());
             let findings = Findings {
-                has_transactions: topics.collect(),
-                has_faults: !plan.faults.is_empty() || !plan.unread.is_empty(),
+                has_transactions: names.map(|name| (name, transactional.contains(name))).collect(),
+                has_faults: !remarks.faults.is_empty() || !remarks.unread.is_empty(),
                 is_cut: self.request.cuts_disks,
             };
             findings.verdict(&self.source)
@@ -50,12 +62,10 @@ impl Restore<'_> {
     }
 }
 
-impl Plan {
-    fn source_topics(&self) -> Vec<&str> {
-        self.topics.iter().map(|topic| topic.source.topic.as_str()).collect()
-    }
-
-    pub(super) fn has_transactions(&self) -> bool {
-        self.topics.iter().any(|topic| topic.extent.has_transactions)
-    }
+/// Returns the source's topics that may have transactions. The records of earlier attempts were not scanned, so they count.
+pub(super) fn transactional_topics<'a>(topics: &'a [TopicPlan], scans: &[Scans]) -> BTreeSet<&'a str> {
+    let found = topics.iter().zip(scans).filter(|(topic, own)| {
+        topic.progress.state.records() > 0 || own.values().any(|scan| scan.has_transactions)
+    });
+    found.map(|(topic, _)| topic.source.topic.as_str()).collect()
 }

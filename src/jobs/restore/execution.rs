@@ -73,7 +73,7 @@ impl Restore<'_> {
     fn execute_stage(&self, mut plan: Plan, stage: Stage) -> anyhow::Result<Outcome> {
         self.configure_topics(&mut plan)?;
         let mut outcome = Outcome {
-            faults: plan.faults.iter().chain(&plan.unread).cloned().collect(),
+            faults: plan.remarks.faults.iter().chain(&plan.remarks.unread).cloned().collect(),
             ..Outcome::default()
         };
         outcome.faults.extend(self.tighten_topics(&plan)?);
@@ -171,7 +171,8 @@ impl Restore<'_> {
 
     /// The groups are set even if a setting fails.
     fn finish(&self, plan: &Plan, mut loaded: Vec<Loaded<'_>>) -> anyhow::Result<Outcome> {
-        let mut outcome = Outcome { faults: plan.faults.iter().cloned().collect(), ..Outcome::default() };
+        let mut outcome =
+            Outcome { faults: plan.remarks.faults.iter().cloned().collect(), ..Outcome::default() };
         outcome.faults.extend(self.tighten_topics(plan)?);
         for Loaded { state, .. } in &loaded {
             outcome.records += state.records();

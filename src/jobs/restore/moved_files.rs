@@ -1,28 +1,35 @@
 //! The last step of a restore by files: the topics have their records from `salvage --flatten`, so the groups keep their offsets.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use anyhow::{Context as _, bail, ensure};
 
 use super::offsets::NewCommits;
-use super::plan::{CREW, Plan, Restore};
+use super::plan::{CREW, Plan, Remarks, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::jobs::compare::{Compared, compare};
 use crate::jobs::observer::counted;
+use crate::units::Offset;
 
 const NEED: &str = "--only groups needs the files that `topicfs salvage --flatten` makes of the same source, with the same choice of --cut \
     and -o nocut, and no other records";
 
 impl Restore<'_> {
     /// Files with another cut have the same ends, but the groups' offsets don't belong to them.
-    pub(super) fn compare_moved_records(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
-        if !plan.obstacles.is_empty() {
+    pub(super) fn compare_moved_records(
+        &self,
+        topics: &mut [TopicPlan],
+        lanes: &[Lane],
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<()> {
+        if !remarks.obstacles.is_empty() {
             return Ok(());
         }
         let tree = self.present.source.tree();
         let mut pairs = Vec::new();
         for lane in lanes {
-            let name = plan.topics[lane.topic].in_destination(lane.partition());
+            let name = topics[lane.topic].in_destination(lane.partition());
             let moved = tree
                 .partition(&name.topic, &name.partition.to_string())
                 .with_context(|| format!("{name} can't be read"))?;
@@ -33,10 +40,10 @@ impl Restore<'_> {
         for (lane, compared) in
             lanes.iter().zip(compare([&self.source, &self.present], &pairs, self.observer)?)
         {
-            plan.unread.extend(compared.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
+            remarks.unread.extend(compared.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
             results.entry(lane.topic).or_default().push((lane.partition(), compared));
         }
-        plan.check_topics(CREW, &|index, topic| {
+        remarks.check_topics(topics, CREW, &|index, topic| {
             let mut deleted = 0;
             for (partition, Compared { difference, removed: [_, removed], .. }) in
                 results.get(&index).into_iter().flatten()
@@ -59,23 +66,28 @@ impl Restore<'_> {
     }
 }
 
-impl Plan {
-    /// A partition with another end has no files, or those of another run.
-    pub(super) fn check_moved_ends(&mut self) {
-        self.check_topics(CREW, &|_, topic| {
-            for (partition, old) in &topic.extent.ranges {
-                let end = topic.progress.present.get(partition).map(|offsets| offsets.end);
-                ensure!(
-                    end == Some(old.end),
-                    "partition {partition} {}, and the source ends at offset {}. {NEED}",
-                    end.map_or_else(|| "doesn't exist".to_owned(), |end| format!("ends at offset {end}")),
-                    old.end
-                );
-            }
-            Ok(())
-        });
-    }
+/// Returns the offsets of each lane, and refuses a partition with another end: it has no files, or those of another run.
+pub(super) fn moved_offsets(
+    topics: &mut [TopicPlan],
+    lanes: &[Lane],
+    remarks: &mut Remarks,
+) -> Vec<Range<Offset>> {
+    remarks.check_topics(topics, CREW, &|_, topic| {
+        for (partition, old) in &topic.extent.ranges {
+            let end = topic.progress.present.get(partition).map(|offsets| offsets.end);
+            ensure!(
+                end == Some(old.end),
+                "partition {partition} {}, and the source ends at offset {}. {NEED}",
+                end.map_or_else(|| "doesn't exist".to_owned(), |end| format!("ends at offset {end}")),
+                old.end
+            );
+        }
+        Ok(())
+    });
+    lanes.iter().map(|lane| lane.plan.offsets.clone()).collect()
+}
 
+impl Plan {
     /// A commit outside of its log would make a consumer begin by `auto.offset.reset`.
     pub(super) fn unchanged_commits(&self) -> BTreeMap<&str, NewCommits<'_>> {
         let mut groups = BTreeMap::<_, NewCommits<'_>>::new();

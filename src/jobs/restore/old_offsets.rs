@@ -6,13 +6,13 @@ use anyhow::{Context as _, ensure};
 
 use super::fillers::{Fillers, are_fillers};
 use super::offsets::Loaded;
-use super::plan::{CREW, Filling, Plan, Restore, TopicPlan};
+use super::plan::{CREW, Candidate, Filling, Remarks, Restore, TopicPlan};
 use super::scan::Scans;
 use crate::format::batch::Codec;
 use crate::jobs::backup::streams::is_repartition_topic;
 use crate::jobs::cleanup::Cleanup;
 use crate::jobs::selection::some_of;
-use crate::units::Offset;
+use crate::units::{Offset, TopicPartition};
 
 const MAX_LAG: &str = "max.compaction.lag.ms";
 const DIRTY_RATIO: &str = "min.cleanable.dirty.ratio";
@@ -20,22 +20,28 @@ const REMEDY: &str = "without --keep-offsets, --offsets-file FILE maps the old o
 
 impl Restore<'_> {
     /// Checks the requests that filling needs, and finds the fillers of an earlier attempt. These count as deleted from now on.
-    pub(super) fn prepare_fillers(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(super) fn find_fillers(
+        &self,
+        mut topics: Vec<Candidate>,
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<Vec<Candidate>> {
         if !self.request.keeps_offsets {
-            return Ok(());
+            return Ok(topics);
         }
         let cluster = &self.remote.cluster;
         if let Err(error) = cluster.check_deleting() {
-            plan.obstacles.push(format!("--keep-offsets needs the request DeleteRecords: {error}; {REMEDY}"));
+            remarks
+                .obstacles
+                .push(format!("--keep-offsets needs the request DeleteRecords: {error}; {REMEDY}"));
         }
         if !cluster.settings().is_idempotent {
-            plan.obstacles.push(
+            remarks.obstacles.push(
                 "--keep-offsets needs enable.idempotence, since a filler too many can't be taken back"
                     .to_owned(),
             );
         }
         let mut doubtful = Vec::new();
-        for (index, topic) in plan.topics.iter().enumerate().filter(|_| self.request.resume) {
+        for (index, topic) in topics.iter().enumerate().filter(|_| self.request.resume) {
             let is_loaded = |id| {
                 topic
                     .progress
@@ -46,7 +52,8 @@ impl Restore<'_> {
             };
             let own =
                 topic.progress.present.iter().filter(|(id, offsets)| !offsets.is_empty() && !is_loaded(*id));
-            doubtful.extend(own.map(|(id, offsets)| (index, topic.in_destination(*id), offsets.clone())));
+            let name = |partition| TopicPartition { topic: topic.name.clone(), partition };
+            doubtful.extend(own.map(|(id, offsets)| (index, name(*id), offsets.clone())));
         }
         CREW.each(
             &doubtful,
@@ -54,14 +61,15 @@ impl Restore<'_> {
                 (are_fillers(cluster, name, offsets.clone()), *index, name.partition, offsets.end)
             },
             |(are_fillers, index, partition, end)| {
-                let topic = &mut plan.topics[index];
+                let topic = &mut topics[index];
                 if are_fillers? {
                     topic.progress.present.insert(partition, end..end);
-                    topic.filling.starts.insert(partition, end);
+                    topic.progress.filled.insert(partition, end);
                 }
-                Ok(())
+                anyhow::Ok(())
             },
-        )
+        )?;
+        Ok(topics)
     }
 
     pub(super) fn plan_fillers(&self, topic: &mut TopicPlan, scans: &Scans) -> anyhow::Result<()> {

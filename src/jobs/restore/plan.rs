@@ -74,26 +74,31 @@ pub(crate) struct Restore<'a> {
     pub(super) observer: Observer<'a>,
 }
 
-#[derive(Default)]
 pub(crate) struct Plan {
     pub(crate) topics: Vec<TopicPlan>,
+    pub(crate) verdict: Verdict,
+    /// The ACLs to create.
+    pub(crate) acls: Vec<Acl>,
+    /// The steps for state outside Kafka, which no restore can mend.
+    pub(crate) outside: Vec<Step>,
+    /// All topics share one producer id.
+    pub(super) producer: Option<(ProducerId, i16)>,
+    pub(crate) remarks: Remarks,
+}
+
+/// The messages that any phase of the planning may add to.
+#[derive(Default)]
+pub(crate) struct Remarks {
     /// The reasons why the restore is refused.
     pub(crate) obstacles: Vec<String>,
     /// The records and groups that the source is known to lack.
     pub(crate) faults: Vec<String>,
     /// The records that the plan could not read. The load finds that out for itself.
     pub(crate) unread: Vec<String>,
-    pub(crate) verdict: Verdict,
-    /// The ACLs to create.
-    pub(crate) acls: Vec<Acl>,
     /// The questions that the destination can't answer beforehand.
     pub(crate) unchecked: Vec<String>,
-    /// The steps for state outside Kafka, which no restore can mend.
-    pub(crate) outside: Vec<Step>,
-    /// The other things that the operator has to do afterwards.
+    /// The things that the operator has to do afterwards, apart from [`Plan::outside`].
     pub(super) steps: Vec<String>,
-    /// All topics share one producer id.
-    pub(super) producer: Option<(ProducerId, i16)>,
 }
 
 /// Something that is left for the operator.
@@ -104,6 +109,15 @@ pub(crate) enum Step {
     General(String),
     /// Compare both sides. It has the topics, unless the user's own TOPIC arguments select just those.
     Compare(Option<Vec<String>>),
+}
+
+/// A chosen topic as the two sides have it, before anything is decided.
+pub(super) struct Candidate {
+    pub(super) source: Source,
+    /// The name in the destination.
+    pub(super) name: String,
+    pub(super) description: Description,
+    pub(super) progress: Progress,
 }
 
 pub(crate) struct TopicPlan {
@@ -139,8 +153,6 @@ pub(crate) struct Extent {
     pub(crate) is_moved: bool,
     /// The records that only a consistent cut leaves out.
     pub(crate) cut_records: u64,
-    /// Also true if some records were not read.
-    pub(super) has_transactions: bool,
     /// The first offset of each transaction that has no end, and of a cut.
     pub(super) open_transactions: Vec<(PartitionId, Offset)>,
     /// Whether a partition ends before an open transaction, which a later attempt will load.
@@ -168,6 +180,8 @@ pub(crate) struct Filling {
 pub(super) struct Progress {
     /// The offsets of its partitions.
     pub(super) present: BTreeMap<PartitionId, Range<Offset>>,
+    /// The end of each partition that has only fillers. In `present`, these count as deleted.
+    pub(super) filled: BTreeMap<PartitionId, Offset>,
     /// The state that an earlier attempt has saved for this very topic.
     pub(super) saved: Option<State>,
     /// The state from which the load goes on.
@@ -183,6 +197,26 @@ impl Request {
 }
 
 impl TopicPlan {
+    pub(super) fn new(
+        Candidate { source, name, description, progress }: Candidate,
+        commits: Commits,
+    ) -> Self {
+        Self {
+            source,
+            name,
+            description,
+            target: Target::default(),
+            extent: Extent::default(),
+            filling: Filling { starts: progress.filled.clone(), ..Filling::default() },
+            commits,
+            progress,
+            ids: None,
+            conflicts: Vec::new(),
+            new_ids: NewIds::NONE,
+            is_refused: false,
+        }
+    }
+
     /// Returns the number of offsets that are still to be read. Markers and compacted offsets count too.
     pub(crate) fn offsets(&self) -> u64 {
         self.extent.ranges.keys().map(|partition| count(&self.rest(*partition))).sum()
@@ -222,15 +256,16 @@ impl Restore<'_> {
     }
 }
 
-impl Plan {
+impl Remarks {
     /// Calls `check` for each topic that is not refused yet, with its index. An error becomes an obstacle.
     pub(super) fn check_topics(
         &mut self,
+        topics: &mut [TopicPlan],
         crew: Crew,
         check: &(dyn Fn(usize, &mut TopicPlan) -> anyhow::Result<()> + Sync),
     ) {
-        let crew = Crew { threads: crew.threads.min(self.topics.len()), ..crew };
-        let mut open = self.topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_refused);
+        let crew = Crew { threads: crew.threads.min(topics.len()), ..crew };
+        let mut open = topics.iter_mut().enumerate().filter(|(_, topic)| !topic.is_refused);
         let Ok(()) = crew.in_order(
             || (),
             |()| open.next(),
@@ -245,13 +280,19 @@ impl Plan {
             },
         );
     }
+}
 
-    /// Returns the groups, each with the number of its offsets.
+impl Plan {
     pub(crate) fn groups(&self) -> BTreeMap<&str, usize> {
-        let mut groups = BTreeMap::new();
-        for (group, commits) in self.topics.iter().flat_map(|topic| &topic.commits) {
-            *groups.entry(group.as_str()).or_default() += commits.len();
-        }
-        groups
+        groups_of(&self.topics)
     }
+}
+
+/// Returns the groups, each with the number of its offsets.
+pub(super) fn groups_of(topics: &[TopicPlan]) -> BTreeMap<&str, usize> {
+    let mut groups = BTreeMap::new();
+    for (group, commits) in topics.iter().flat_map(|topic| &topic.commits) {
+        *groups.entry(group.as_str()).or_default() += commits.len();
+    }
+    groups
 }

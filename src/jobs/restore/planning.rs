@@ -1,24 +1,27 @@
 //! Makes the plan of a restore. It collects all obstacles, so that the user can remove them at once.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 
 use super::admin::{ADMIN_CREW, Admin};
-use super::configs::Target;
-use super::plan::{Extent, Filling, Plan, Progress, Request, Restore, Stage, TopicPlan};
+use super::advice::open_questions;
+use super::consistency::transactional_topics;
+use super::moved_files::moved_offsets;
+use super::plan::{Candidate, Plan, Remarks, Request, Restore, Stage, TopicPlan};
+use super::scan::Scans;
 use super::survey::Lane;
 use crate::client::Intent;
-use crate::decode::NewIds;
 use crate::fs::mounted::Fs;
 use crate::jobs::copy::source::Source;
 use crate::jobs::descriptions::describe;
 use crate::jobs::destination::{Destination, check_topic};
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::{is_service_topic, some_of, topics_in};
-use crate::log::backup::topics::Commits;
 use crate::reader::bounds::TopicBounds;
+use crate::units::Offset;
 
 impl<'a> Restore<'a> {
     pub(crate) fn new(
@@ -52,47 +55,56 @@ impl<'a> Restore<'a> {
         })
     }
 
+    /// A phase that takes the topics as mutable may refuse some, and later phases skip those.
     pub(crate) fn plan(&self) -> anyhow::Result<Plan> {
-        let mut plan = self.first_plan()?;
-        self.read_destination(&mut plan)?;
-        self.prepare_fillers(&mut plan)?;
-        self.leave_out_schemas_topic(&mut plan)?;
-        self.plan_groups(&mut plan);
-        self.cut_disks(&mut plan)?;
-        self.plan_targets(&mut plan)?;
-        let rights = self.check_rights(&mut plan);
-        self.plan_acls(&mut plan, &rights)?;
-        self.watch_ids(&mut plan);
-        let lanes = self.survey(&mut plan)?;
-        self.plan_schemas(&mut plan)?;
-        if self.request.only == Some(Stage::Groups) {
-            plan.check_moved_ends();
-            self.plan_records(&mut plan, &lanes)?;
-            self.compare_moved_records(&mut plan, &lanes)?;
+        let mut remarks = Remarks::default();
+        let candidates = self.candidates(&mut remarks)?;
+        let commits = self.plan_groups(&candidates, &mut remarks);
+        let commits = self.cut_disks(&candidates, commits)?;
+        let mut topics = self.plan_targets(candidates, commits, &mut remarks)?;
+        let rights = self.check_rights(&mut topics, &mut remarks);
+        let producer = self.new_producer(&mut remarks);
+        let acls = self.plan_acls(&topics, &rights, &mut remarks)?;
+        let ids = self.watch_ids(&topics, &mut remarks);
+        let lanes = self.survey(&mut topics, &ids, &mut remarks)?;
+        self.plan_schemas(&mut topics, ids, &mut remarks)?;
+        let are_moved = self.request.only == Some(Stage::Groups);
+        let offsets = if are_moved {
+            moved_offsets(&mut topics, &lanes, &mut remarks)
         } else {
-            self.find_progress(&mut plan, &lanes)?;
-            self.plan_records(&mut plan, &lanes)?;
+            self.find_progress(&mut topics, &lanes, &mut remarks)?
+        };
+        let scans = self.plan_records(&mut topics, &lanes, &offsets, &mut remarks)?;
+        if are_moved {
+            self.compare_moved_records(&mut topics, &lanes, &mut remarks)?;
         }
-        self.warn_of_fillers(&plan.topics);
-        self.warn_of_weakening(&mut plan);
-        self.judge_transactions(&mut plan);
-        self.note_outside_state(&mut plan);
-        plan.note_unchecked();
-        plan.obstacles.extend(self.check_offsets_file().err().map(|error| format!("{error:#}")));
+        self.warn_of_fillers(&topics);
+        remarks.steps.extend(self.warn_of_weakening(&topics));
+        let transactional = transactional_topics(&topics, &scans);
+        let verdict = self.judge_transactions(&topics, &transactional, &mut remarks);
+        let outside = self.outside_steps(&topics, &transactional);
+        remarks.unchecked.extend(open_questions(&topics));
+        remarks.obstacles.extend(self.check_offsets_file().err().map(|error| format!("{error:#}")));
         self.observer.begin("", 0);
-        Ok(plan)
+        Ok(Plan { topics, verdict, acls, outside, producer, remarks })
     }
 
-    fn plan_records(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
-        let scans = self.scan(plan, lanes, TopicPlan::rest)?;
-        let rescans = self.scan(plan, lanes, |topic, partition| {
-            if topic.is_judged_anew() { topic.extent.ranges[&partition].clone() } else { Default::default() }
-        })?;
-        plan.check_topics(ADMIN_CREW, &|index, topic| {
+    /// Reads the `offsets` of each lane, and fits the topics to these records. Returns the scans of each topic.
+    fn plan_records(
+        &self,
+        topics: &mut [TopicPlan],
+        lanes: &[Lane],
+        offsets: &[Range<Offset>],
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<Vec<Scans>> {
+        let scans = self.scan(topics, lanes, offsets, remarks)?;
+        let judged_anew = Vec::from_iter(lanes.iter().map(|lane| {
+            if topics[lane.topic].is_judged_anew() { lane.plan.offsets.clone() } else { Range::default() }
+        }));
+        let rescans = self.scan(topics, lanes, &judged_anew, remarks)?;
+        remarks.check_topics(topics, ADMIN_CREW, &|index, topic| {
             let own = &scans[index];
             topic.extent.cut_records = own.values().map(|scan| scan.cut_records).sum();
-            topic.extent.has_transactions =
-                topic.progress.state.records() > 0 || own.values().any(|scan| scan.has_transactions);
             if self.request.only.is_none() {
                 self.plan_fillers(topic, own)?;
                 topic.extent.is_moved = own.iter().any(|(partition, scan)| {
@@ -105,36 +117,30 @@ impl<'a> Restore<'a> {
             }
             self.check_retention(topic, if topic.is_judged_anew() { &rescans[index] } else { own })
         });
-        Ok(())
+        Ok(scans)
     }
 
-    /// Returns the topics as the source describes them.
-    fn first_plan(&self) -> anyhow::Result<Plan> {
-        let mut plan = Plan::default();
+    fn candidates(&self, remarks: &mut Remarks) -> anyhow::Result<Vec<Candidate>> {
         let tree = self.source.source.tree();
         let names = self.choose_topics(topics_in(&tree))?;
-        plan.faults.extend(
+        remarks.faults.extend(
             tree.listing_gaps(&|topic| self.request.selection.has(topic)).iter().map(ToString::to_string),
         );
         let descriptions = describe(&self.source, &names);
         descriptions.failure.map_or(Ok(()), Err).context("the source's configurations")?;
-        for (old, description) in names.iter().zip(descriptions.all) {
-            plan.topics.push(TopicPlan {
-                source: self.topic_source(old)?,
-                name: self.new_name(old).to_owned(),
+        let sources = names.iter().map(|old| self.topic_source(old)).collect::<Result<Vec<_>, _>>()?;
+        let new_names = Vec::from_iter(names.iter().map(|old| self.new_name(old)));
+        let progress = self.read_destination(&new_names)?;
+        let candidates = sources.into_iter().zip(descriptions.all).zip(progress).map(
+            |((source, description), progress)| Candidate {
+                name: self.new_name(&source.topic).to_owned(),
+                source,
                 description,
-                target: Target::default(),
-                extent: Extent::default(),
-                filling: Filling::default(),
-                commits: Commits::new(),
-                progress: Progress::default(),
-                ids: None,
-                conflicts: Vec::new(),
-                new_ids: NewIds::NONE,
-                is_refused: false,
-            });
-        }
-        Ok(plan)
+                progress,
+            },
+        );
+        let candidates = self.find_fillers(candidates.collect(), remarks)?;
+        self.leave_out_schemas_topic(candidates)
     }
 
     fn new_name<'b>(&'b self, old: &'b str) -> &'b str {

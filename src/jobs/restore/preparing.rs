@@ -82,7 +82,7 @@ impl Restore<'_> {
         };
         ADMIN_CREW.each(&plan.topics, alter, |altered| altered)?;
         plan.topics.chunks(TOPICS_PER_CHECK).try_for_each(|topics| self.wait_for_configs(topics))?;
-        plan.check_topics(ADMIN_CREW, &|_, TopicPlan { name, target, filling, progress, .. }| {
+        plan.remarks.check_topics(&mut plan.topics, ADMIN_CREW, &|_, TopicPlan { name, target, filling, progress, .. }| {
             let changes = target.tightening();
             let validated = if changes.is_empty() { Ok(()) } else { self.validator.alter(name, &changes) };
             validated.map_err(|error| {
@@ -96,7 +96,11 @@ impl Restore<'_> {
                 )
             })
         });
-        ensure!(plan.obstacles.is_empty(), "no record is loaded. {}", plan.obstacles.join(". "));
+        ensure!(
+            plan.remarks.obstacles.is_empty(),
+            "no record is loaded. {}",
+            plan.remarks.obstacles.join(". ")
+        );
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use anyhow::{Context as _, bail, ensure};
 
 use super::configs::changes;
-use super::plan::{CREW, Plan, Restore, TopicPlan};
+use super::plan::{CREW, Progress, Remarks, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::client::ClientError;
 use crate::jobs::backup::streams::is_purged;
@@ -24,45 +24,54 @@ use crate::write::append::now;
 
 impl Restore<'_> {
     /// Reads the offsets and the saved states of the topics that exist.
-    pub(super) fn read_destination(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(super) fn read_destination(&self, names: &[&str]) -> anyhow::Result<Vec<Progress>> {
         let cluster = &self.remote.cluster;
         let metadata = cluster.metadata()?;
         let mut owners = Vec::new();
         let mut partitions = Vec::new();
-        for (index, topic) in plan.topics.iter_mut().enumerate() {
-            let Some(present) = metadata.topic(&topic.name) else { continue };
-            partitions.extend(present.partitions.iter().map(|one| topic.in_destination(one.id)));
+        let mut all = Vec::from_iter(names.iter().map(|_| Progress::default()));
+        for (index, &name) in names.iter().enumerate() {
+            let Some(present) = metadata.topic(name) else { continue };
+            partitions.extend(
+                present
+                    .partitions
+                    .iter()
+                    .map(|one| TopicPartition { topic: name.to_owned(), partition: one.id }),
+            );
             owners.resize(partitions.len(), index);
-            let saved = self.lock_state(&topic.name)?.read();
+            let saved = self.lock_state(name)?.read();
             let saved = if self.request.resume { saved? } else { saved.unwrap_or_default() };
-            topic.progress.saved =
+            all[index].saved =
                 saved.filter(|saved| saved.destination_id == present.id.map(|id| id.to_string()));
         }
         for ((owner, name), offsets) in
             owners.into_iter().zip(&partitions).zip(cluster.offset_ranges(&partitions)?)
         {
-            plan.topics[owner].progress.present.insert(name.partition, offsets);
+            all[owner].present.insert(name.partition, offsets);
         }
-        Ok(())
+        Ok(all)
     }
 
-    pub(super) fn find_progress(&self, plan: &mut Plan, lanes: &[Lane]) -> anyhow::Result<()> {
-        for topic in
-            plan.topics.iter_mut().filter(|topic| topic.progress.has_records() && !self.request.resume)
-        {
+    /// Returns the offsets of each lane that the destination lacks.
+    pub(super) fn find_progress(
+        &self,
+        topics: &mut [TopicPlan],
+        lanes: &[Lane],
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<Vec<Range<Offset>>> {
+        for topic in topics.iter_mut().filter(|topic| topic.progress.has_records() && !self.request.resume) {
             topic.is_refused = true;
-            plan.obstacles.push(format!(
+            remarks.obstacles.push(format!(
                 "{} has records; --resume goes on with an earlier restore, and --rename {}=NEW chooses another name",
                 topic.name, topic.source.topic
             ));
         }
         let last_batches = lanes.iter().filter_map(|lane| {
-            let last =
-                plan.topics[lane.topic].progress.saved.as_ref()?.partitions.get(&lane.partition())?.last?;
+            let last = topics[lane.topic].progress.saved.as_ref()?.partitions.get(&lane.partition())?.last?;
             Some((&lane.plan.snapshot, Offset(last.offset)..Offset(last.offset).next()))
         });
         stretch::prepare(last_batches)?;
-        plan.check_topics(CREW, &|_, topic| {
+        remarks.check_topics(topics, CREW, &|_, topic| {
             topic.progress.state = self.first_state(topic).map_err(|error| {
                 // A failed read is no reason to give up the topic.
                 let may_pass = error.is::<LogError>()
@@ -73,15 +82,15 @@ impl Restore<'_> {
             })?;
             Ok(())
         });
-        self.catch_up(plan, lanes)?;
-        for topic in plan.topics.iter_mut().filter(|topic| !topic.is_refused) {
+        remarks.obstacles.extend(self.catch_up(topics, lanes)?);
+        for topic in topics.iter_mut().filter(|topic| !topic.is_refused) {
             topic.pass_deleted();
-            plan.faults.extend(topic.progress.state.left_out.iter().cloned());
+            remarks.faults.extend(topic.progress.state.left_out.iter().cloned());
             self.warn_of_expired_tombstones(topic);
             self.warn_of_late_retention(topic);
             self.warn_if_emptied(topic);
         }
-        Ok(())
+        Ok(lanes.iter().map(|lane| topics[lane.topic].rest(lane.partition())).collect())
     }
 
     fn first_state(&self, topic: &TopicPlan) -> anyhow::Result<State> {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::bail;
 
 use super::configs::{BEFORE_LIMIT, DIFFERENCE_LIMIT, joined};
-use super::plan::{Plan, Restore, TopicPlan};
+use super::plan::{Remarks, Restore, TopicPlan};
 use super::survey::Lane;
 use crate::format::batch::Codec;
 use crate::format::record::{Record, TimestampType};
@@ -107,21 +107,22 @@ struct Results<'a> {
 }
 
 impl Restore<'_> {
-    /// Returns the results in the order of the topics. Refused ones are not read.
+    /// Reads the `offsets` of each lane. Returns the results in the order of the topics. Refused ones are not read.
     pub(super) fn scan(
         &self,
-        plan: &mut Plan,
+        topics: &mut [TopicPlan],
         lanes: &[Lane],
-        offsets: fn(&TopicPlan, PartitionId) -> Range<Offset>,
+        offsets: &[Range<Offset>],
+        remarks: &mut Remarks,
     ) -> anyhow::Result<Vec<Scans>> {
-        let source_time = self.source_time(plan, lanes);
-        let rules: Vec<_> = plan.topics.iter().map(|topic| self.rules(topic, source_time)).collect();
+        let source_time = self.source_time(topics, lanes);
+        let rules: Vec<_> = topics.iter().map(|topic| self.rules(topic, source_time)).collect();
         let piece = |(index, lane): (usize, &Lane)| {
-            let topic = &plan.topics[lane.topic];
+            let topic = &topics[lane.topic];
             let plan::Plan { snapshot, limit, .. } = &lane.plan;
             let rest = plan::Plan {
                 snapshot: snapshot.clone(),
-                offsets: offsets(topic, lane.partition()),
+                offsets: offsets[index].clone(),
                 limit: *limit,
                 gaps: Vec::new(),
             };
@@ -141,11 +142,11 @@ impl Restore<'_> {
             pieces,
             &mut results,
         )?;
-        let mut scans = vec![Scans::new(); plan.topics.len()];
+        let mut scans = vec![Scans::new(); topics.len()];
         for (lane, (mut scan, gaps)) in lanes.iter().zip(results.all) {
-            let topic = &mut plan.topics[lane.topic];
+            let topic = &mut topics[lane.topic];
             topic.source.check(&gaps)?;
-            plan.unread.extend(gaps.iter().map(ToString::to_string));
+            remarks.unread.extend(gaps.iter().map(ToString::to_string));
             topic.extent.codecs.append(&mut scan.codecs);
             scans[lane.topic].insert(lane.partition(), scan);
         }
@@ -153,11 +154,11 @@ impl Restore<'_> {
     }
 
     /// Returns the last time at which the source's brokers ran. On a dead disk, only the newest batch tells it.
-    fn source_time(&self, plan: &Plan, lanes: &[Lane]) -> Timestamp {
-        let is_running = plan.topics.iter().any(|topic| !topic.source.planned_ends.is_empty());
+    fn source_time(&self, topics: &[TopicPlan], lanes: &[Lane]) -> Timestamp {
+        let is_running = topics.iter().any(|topic| !topic.source.planned_ends.is_empty());
         if is_running
             || self.source.source.backup().is_some()
-            || plan.topics.iter().all(|topic| topic.description.configs.is_none())
+            || topics.iter().all(|topic| topic.description.configs.is_none())
         {
             return now();
         }

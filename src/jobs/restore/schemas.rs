@@ -2,58 +2,66 @@
 
 use anyhow::{anyhow, ensure};
 
-use super::plan::{Plan, Restore, Stage, TopicPlan};
+use super::plan::{Candidate, Plan, Remarks, Restore, Stage, TopicPlan};
 use super::scan::Scans;
 use crate::client::Intent;
 use crate::decode::places::registering::Registration;
 use crate::decode::{Conflict, NewIds, Part, UsedIds};
 
 impl Restore<'_> {
-    /// Has the survey collect the ids of all topics, unless they need no comparison.
-    pub(super) fn watch_ids(&self, plan: &mut Plan) {
+    /// Returns a collector of ids for each topic, or none if the ids need no comparison.
+    pub(super) fn watch_ids(&self, topics: &[TopicPlan], remarks: &mut Remarks) -> Vec<UsedIds> {
         let [source, present] = [&self.source_places, &self.present_places];
-        let restores_registry = plan.topics.iter().any(|topic| {
+        let restores_registry = topics.iter().any(|topic| {
             topic.source.topic == self.source.options.schemas_topic
                 && topic.name == self.present.options.schemas_topic
         });
         if self.request.registers_schemas && present.registry.is_none() {
-            plan.obstacles.push(
+            remarks.obstacles.push(
                 "--register-schemas needs the destination's registry: -o schema_registry=URL".to_owned(),
             );
         }
         if restores_registry && present.registry.is_none() {
-            return plan
+            remarks
                 .steps
                 .push("Start the schema registry. It finds its schemas under their old ids".to_owned());
+            return Vec::new();
         }
         if !present.know_ids() {
             if source.know_ids() {
                 self.observer.warn("the records keep their schema ids, and no registry of the destination is known to compare them; -o schema_registry=URL names it");
-                plan.steps.push(
+                remarks.steps.push(
                     "Make sure that the applications' registry has the source's schemas under their old ids"
                         .to_owned(),
                 );
             }
-            return;
+            return Vec::new();
         }
         if source.shares_registry(present) {
-            return self.observer.warn(
+            self.observer.warn(
                 "both sides name the same registry, so the schema ids are taken to be those of that registry",
             );
+            return Vec::new();
         }
         if source.know_ids()
             && source.export().is_ok_and(|own| present.export().is_ok_and(|other| own.is_within(&other)))
         {
-            return;
+            return Vec::new();
         }
-        for topic in &mut plan.topics {
-            topic.ids = Some(UsedIds::new((source, &topic.source.topic), (present, &topic.name)));
-        }
+        topics
+            .iter()
+            .map(|topic| UsedIds::new((source, &topic.source.topic), (present, &topic.name)))
+            .collect()
     }
 
-    pub(super) fn plan_schemas(&self, plan: &mut Plan) -> anyhow::Result<()> {
-        for TopicPlan { name, ids, conflicts, .. } in &mut plan.topics {
-            let Some(ids) = ids else { continue };
+    pub(super) fn plan_schemas(
+        &self,
+        topics: &mut [TopicPlan],
+        used: Vec<UsedIds>,
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<()> {
+        for (TopicPlan { name, ids, conflicts, .. }, used) in topics.iter_mut().zip(used) {
+            let ids = ids.insert(used);
             if let Some(id) = ids.first_unproven() {
                 self.observer.warn(format!(
                     "{name}: {}s seem to have the schema id {id}, but the source has no schema that fits them. They keep their bytes, \
@@ -63,22 +71,23 @@ impl Restore<'_> {
             }
             *conflicts = ids.conflicts().map_err(|cause| anyhow!("{name}: {cause}"))?;
         }
-        let registration = self.registration(plan, Intent::Validate)?;
-        for topic in &mut plan.topics {
-            let before = plan.obstacles.len();
-            plan.obstacles
+        let registration = self.registration(topics, Intent::Validate)?;
+        for topic in topics {
+            let before = remarks.obstacles.len();
+            remarks
+                .obstacles
                 .extend(topic.conflicts.iter().filter_map(|conflict| self.obstacle(topic, *conflict)));
-            if plan.obstacles.len() == before {
+            if remarks.obstacles.len() == before {
                 match register(topic, registration.as_ref()) {
                     Ok(new_ids) => topic.new_ids = new_ids,
-                    Err(error) => plan.obstacles.push(error.to_string()),
+                    Err(error) => remarks.obstacles.push(error.to_string()),
                 }
             }
-            topic.is_refused |= plan.obstacles.len() > before;
+            topic.is_refused |= remarks.obstacles.len() > before;
         }
         if let Some(registration) = registration {
             registration.remarks.take().iter().for_each(|remark| self.observer.warn(remark));
-            plan.unchecked.push(
+            remarks.unchecked.push(
                 "whether the registry takes the schemas from this user. They are registered before any topic is created".to_owned(),
             );
         }
@@ -103,9 +112,9 @@ impl Restore<'_> {
         Some(format!("{}: {}s have the schema id {id}, {fact}. {remedy}", topic.name, id.part.name()))
     }
 
-    fn registration(&self, plan: &Plan, intent: Intent) -> anyhow::Result<Option<Registration<'_>>> {
+    fn registration(&self, topics: &[TopicPlan], intent: Intent) -> anyhow::Result<Option<Registration<'_>>> {
         let is_needed =
-            self.request.registers_schemas && plan.topics.iter().any(|topic| !topic.conflicts.is_empty());
+            self.request.registers_schemas && topics.iter().any(|topic| !topic.conflicts.is_empty());
         let Some(registry) = self.present_places.registry.as_ref().filter(|_| is_needed) else {
             return Ok(None);
         };
@@ -118,21 +127,25 @@ impl Restore<'_> {
 
     /// Gives each topic its new ids.
     pub(super) fn register_schemas(&self, plan: &mut Plan) -> anyhow::Result<()> {
-        let Some(registration) = self.registration(plan, Intent::Change)? else { return Ok(()) };
+        let Some(registration) = self.registration(&plan.topics, Intent::Change)? else { return Ok(()) };
         for topic in &mut plan.topics {
             topic.new_ids = register(topic, Some(&registration))?;
         }
-        plan.steps
+        plan.remarks
+            .steps
             .extend(registration.remarks.take().iter().map(|remark| format!("In the registry: {remark}")));
         Ok(())
     }
 
     /// The registry's topic keeps all ids, but only in a cluster whose registry has not started yet.
-    pub(super) fn leave_out_schemas_topic(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(super) fn leave_out_schemas_topic(
+        &self,
+        mut topics: Vec<Candidate>,
+    ) -> anyhow::Result<Vec<Candidate>> {
         let name = self.source.options.schemas_topic.as_str();
-        let index = plan.topics.iter().position(|topic| topic.source.topic == name && topic.name == name);
-        let Some(index) = index.filter(|_| !self.request.selection.spells(name)) else { return Ok(()) };
-        let topic = &plan.topics[index];
+        let index = topics.iter().position(|topic| topic.source.topic == name && topic.name == name);
+        let Some(index) = index.filter(|_| !self.request.selection.spells(name)) else { return Ok(topics) };
+        let topic = &topics[index];
         if self.present_places.registry.is_some()
             || topic.progress.has_records()
                 && self.request.only != Some(Stage::Groups)
@@ -141,9 +154,9 @@ impl Restore<'_> {
             self.observer.warn(format!(
                 "{name} is left out, since the destination has a registry. Name it to restore it all the same"
             ));
-            plan.topics.remove(index);
+            topics.remove(index);
         }
-        Ok(())
+        Ok(topics)
     }
 
     /// Redpanda's registry ignores a record whose key has another `seq` than its offset.

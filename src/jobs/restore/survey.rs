@@ -10,7 +10,8 @@ use std::io;
 
 use anyhow::bail;
 
-use super::plan::{Plan, Restore, TopicPlan};
+use super::plan::{Remarks, Restore, TopicPlan};
+use crate::decode::UsedIds;
 use crate::jobs::observer::{Observer, path_of};
 use crate::log::LogError;
 use crate::reader::piece::{NO_END, Piece, Progress, Turn};
@@ -30,7 +31,8 @@ pub(super) struct Lane {
 
 /// The reader's work for one of the questions.
 struct Survey<'a> {
-    topics: HashMap<&'a str, &'a TopicPlan>,
+    /// By the topic's name in the source.
+    ids: &'a HashMap<&'a str, &'a UsedIds>,
     question: Question,
 }
 
@@ -58,11 +60,16 @@ impl Lane {
 }
 
 impl Restore<'_> {
-    pub(super) fn survey(&self, plan: &mut Plan) -> anyhow::Result<Vec<Lane>> {
+    pub(super) fn survey(
+        &self,
+        topics: &mut [TopicPlan],
+        ids: &[UsedIds],
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<Vec<Lane>> {
         let mut owners = Vec::new();
         let mut wanted = Vec::new();
-        for (index, TopicPlan { source, .. }) in plan.topics.iter().enumerate() {
-            plan.faults.extend(
+        for (index, TopicPlan { source, .. }) in topics.iter().enumerate() {
+            remarks.faults.extend(
                 source.gaps().iter().filter(|gap| source.status_of(gap) > 0).map(ToString::to_string),
             );
             wanted.extend(source.views()?.into_iter().map(|view| source.wanted(view, None)));
@@ -72,25 +79,26 @@ impl Restore<'_> {
         let mut for_ids = Vec::new();
         let mut behind_cut = Vec::new();
         for (lane, planned) in plan::plan(&self.source, &wanted).into_iter().enumerate() {
-            let topic = &mut plan.topics[owners[lane]];
+            let topic = &mut topics[owners[lane]];
             let planned = topic.source.checked(planned)?;
-            plan.faults.extend(planned.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
-            plan.faults.extend(self.add_partition(topic, &planned)?);
+            remarks.faults.extend(planned.gaps.iter().filter(|gap| gap.is_fault()).map(ToString::to_string));
+            remarks.faults.extend(self.add_partition(topic, &planned)?);
             let piece = |offsets| {
                 plan::Plan { snapshot: planned.snapshot.clone(), offsets, limit: NO_END, gaps: Vec::new() }
                     .into_piece(lane)
             };
-            for_ids.extend(piece(planned.offsets.clone()).filter(|_| topic.ids.is_some()));
+            for_ids.extend(piece(planned.offsets.clone()).filter(|_| !ids.is_empty()));
             if topic.source.bounds.has_end() {
                 behind_cut.extend(piece(planned.offsets.end..planned.snapshot.end()?));
             }
             lanes.push(Lane { topic: owners[lane], plan: planned });
         }
-        let ask = |question, pieces| self.ask(plan, question, pieces, owners.len());
+        let ids = topics.iter().map(|topic| topic.source.topic.as_str()).zip(ids).collect();
+        let ask = |question, pieces| self.ask(&ids, question, pieces, owners.len());
         ask(Question::SchemaIds, for_ids)?;
         let cuts = ask(Question::OlderThan(self.request.to.unwrap_or(Timestamp::NONE)), behind_cut)?;
         for (lane, cut) in lanes.iter().zip(cuts) {
-            plan.topics[lane.topic].extent.older_left_out += cut.older;
+            topics[lane.topic].extent.older_left_out += cut.older;
         }
         Ok(lanes)
     }
@@ -132,15 +140,14 @@ impl Restore<'_> {
 
     fn ask(
         &self,
-        plan: &Plan,
+        ids: &HashMap<&str, &UsedIds>,
         question: Question,
         pieces: Vec<Piece>,
         partitions: usize,
     ) -> anyhow::Result<Vec<Answer>> {
         self.observer.begin("planning", pieces.iter().map(|piece| count(&piece.offsets())).sum());
-        let topics = plan.topics.iter().map(|topic| (topic.source.topic.as_str(), topic)).collect();
         let mut answers = Answers { all: vec![Answer::default(); partitions], observer: self.observer };
-        rounds::read(&self.source, &Survey { topics, question }, pieces, &mut answers)?;
+        rounds::read(&self.source, &Survey { ids, question }, pieces, &mut answers)?;
         Ok(answers.all)
     }
 }
@@ -166,10 +173,7 @@ impl Work for Survey<'_> {
                 answer.older += records.filter(|record| record.timestamp < time).count() as u64;
             }
             Question::SchemaIds => {
-                let ids = self
-                    .topics
-                    .get(reader.view.partition.name.topic.as_str())
-                    .and_then(|topic| topic.ids.as_ref());
+                let ids = self.ids.get(reader.view.partition.name.topic.as_str());
                 result = ids.map_or(Ok(()), |ids| ids.add(records));
             }
         })?;

@@ -11,13 +11,14 @@ use anyhow::{Context as _, bail, ensure};
 
 use super::admin::ADMIN_CREW;
 use super::configs::{Configs, KEEPING, MAX_MESSAGE_BYTES, Target, changes, joined, omitting, owned};
-use super::plan::{Plan, Restore, TopicPlan};
+use super::plan::{Candidate, Remarks, Restore, TopicPlan};
 use crate::client::{
     ClientError, Config, ConfigChanges, ConfigSource, ErrorKind, Intent, Topic, WantedTopic,
 };
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::copy::topic::is_source;
 use crate::jobs::descriptions::chosen_configs;
+use crate::log::backup::topics::Commits;
 use crate::log::notes::MIN_INSYNC_REPLICAS;
 use crate::units::PartitionId;
 
@@ -25,13 +26,21 @@ use crate::units::PartitionId;
 const PARTITIONS_AT_ONCE: PartitionId = 5000;
 
 impl Restore<'_> {
-    pub(super) fn plan_targets(&self, plan: &mut Plan) -> anyhow::Result<()> {
+    pub(super) fn plan_targets(
+        &self,
+        candidates: Vec<Candidate>,
+        commits: Vec<Commits>,
+        remarks: &mut Remarks,
+    ) -> anyhow::Result<Vec<TopicPlan>> {
+        let mut topics = Vec::from_iter(
+            candidates.into_iter().zip(commits).map(|(topic, own)| TopicPlan::new(topic, own)),
+        );
         let cluster = &self.remote.cluster;
         let metadata = cluster.last_metadata();
-        let names = plan.topics.iter().map(|topic| topic.name.as_str());
+        let names = topics.iter().map(|topic| topic.name.as_str());
         let configs =
             cluster.configs_of_all(&Vec::from_iter(names.filter(|name| metadata.topic(name).is_some())))?;
-        plan.check_topics(ADMIN_CREW, &|_, topic| {
+        remarks.check_topics(&mut topics, ADMIN_CREW, &|_, topic| {
             self.check_destination(topic)?;
             match metadata.topic(&topic.name) {
                 Some(present) => self.describe_present(
@@ -44,7 +53,7 @@ impl Restore<'_> {
             self.choose_configs(topic)?;
             self.fit_min_insync_replicas(topic)
         });
-        Ok(())
+        Ok(topics)
     }
 
     fn check_destination(&self, topic: &TopicPlan) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! Names the topics that will protect their records less than the source did, whatever the reason is.
 
 use super::configs::{MAX_MESSAGE_BYTES, TIMESTAMP_TYPE, Target};
-use super::plan::{Plan, Restore, TopicPlan};
+use super::plan::{Restore, TopicPlan};
 use crate::client::Config;
 use crate::fs::options::topic_configs::{RETENTION_BYTES, RETENTION_MS};
 use crate::jobs::cleanup::Cleanup;
@@ -13,18 +13,18 @@ const MINIMUMS: [&str; 4] =
     ["delete.retention.ms", "min.compaction.lag.ms", MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS];
 
 impl Restore<'_> {
-    pub(super) fn warn_of_weakening(&self, plan: &mut Plan) {
+    /// Returns the step that refers to the warnings.
+    pub(super) fn warn_of_weakening(&self, topics: &[TopicPlan]) -> Option<String> {
         let mut weaker = Vec::new();
-        for topic in plan.topics.iter().filter(|topic| !topic.is_refused) {
+        for topic in topics.iter().filter(|topic| !topic.is_refused) {
             let losses = [of_replicas(topic), of_cleanup(topic), of_minimums(topic)].concat();
             losses.iter().for_each(|loss| self.observer.warn(format!("{} {loss}", topic.name)));
             weaker.extend(
                 (!losses.is_empty() || topic.description.configs.is_none()).then_some(topic.name.as_str()),
             );
         }
-        if !weaker.is_empty() {
-            plan.steps.push(format!("Review the settings that the warnings name for {}", some_of(&weaker)));
-        }
+        (!weaker.is_empty())
+            .then(|| format!("Review the settings that the warnings name for {}", some_of(&weaker)))
     }
 }
 
