@@ -280,6 +280,7 @@ fn the_printed_comparison_works(_: &mut Kafka, _: &str, session: &Session) {
 
 fn general_caveats_need_verbose(_: &mut Kafka, _: &str, session: &Session) {
     session.run("add brief 1 3; add terse 1 3; topicfs backup d b");
+    session.says(0, "topicfs restore b $K", "doesn't know the configuration of brief, terse;");
     for (flags, has_flink, has_quota) in [
         ("", false, false),
         ("--verbose", true, true),

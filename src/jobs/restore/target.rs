@@ -188,14 +188,6 @@ impl Restore<'_> {
         };
         let Some(saved) = &topic.description.configs else {
             let is_new = target.present_partitions.is_none();
-            let effect = if is_new {
-                "it gets no retention and no compaction"
-            } else {
-                "it keeps the one that it has"
-            };
-            self.observer.warn(format!(
-                "the source doesn't know the configuration of {name}; unless -o sets it, {effect}"
-            ));
             return owned(KEEPING.into_iter().filter(|(config, value)| is_new && differs(config, value)));
         };
         let mut configs = saved.inherited.clone();

@@ -15,6 +15,20 @@ const MINIMUMS: [&str; 4] =
 impl Restore<'_> {
     /// Returns the step that refers to the warnings.
     pub(super) fn warn_of_weakening(&self, topics: &[TopicPlan]) -> Option<String> {
+        for (is_new, effect) in [
+            (true, "a new topic gets no retention and no compaction"),
+            (false, "a topic keeps the one that it has"),
+        ] {
+            let unknown = topics.iter().filter(|topic| topic.description.configs.is_none());
+            let alike = unknown.filter(|topic| topic.target.present_partitions.is_none() == is_new);
+            let names = Vec::from_iter(alike.map(|topic| topic.name.as_str()));
+            if !names.is_empty() {
+                self.observer.warn(format!(
+                    "the source doesn't know the configuration of {}; unless -o sets it, {effect}",
+                    names.join(", ")
+                ));
+            }
+        }
         let mut weaker = Vec::new();
         for topic in topics.iter().filter(|topic| !topic.is_refused) {
             let losses = [of_replicas(topic), of_cleanup(topic), of_minimums(topic)].concat();
