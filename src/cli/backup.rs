@@ -14,6 +14,7 @@ use super::columns;
 use super::job::{Interruption, print_faults};
 use super::ls::human;
 use super::messages::{counted, result_bytes};
+use super::source_losses;
 use super::status::FOUND_WRONG;
 use crate::fs::mounted::Fs;
 use crate::jobs::backup::draft::Request;
@@ -23,10 +24,12 @@ use crate::jobs::backup::run::{self, Outcome};
 use crate::jobs::selection::Selection;
 use crate::log::backup::directory::Writers;
 use crate::log::backup::kept::Kept;
-use crate::log::backup::manifest::{Run, Summary};
+use crate::log::backup::manifest::{Keep, Run, Summary};
 use crate::log::backup::names::{RunNumber, shown_run};
+use crate::log::backup::opening::Wanted;
 use crate::log::backup::store::Store;
 use crate::log::backup::survey::ranges_of;
+use crate::log::backup::topics::SourceLoss;
 use crate::mount::sys;
 use crate::net::s3::writing::Encryption;
 use crate::reader::opening::{archive_access, open_uncached};
@@ -46,6 +49,8 @@ struct Line<'a> {
     /// When a run last checked that the files are there, up to this run.
     checked: Option<String>,
     checked_ms: Option<i64>,
+    /// Those that this run has noticed, or a removed run right before it.
+    source_losses: Vec<&'a SourceLoss>,
     #[serde(flatten)]
     summary: &'a Summary,
 }
@@ -65,11 +70,15 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let fs = open_uncached(&source, &config)?;
     check_apart(&fs, &store)?;
     let store = Arc::new(store);
-    let Outcome { run, faults, is_removal_stopped, removed_runs, deleted_files } =
+    let Outcome { run, topics, endangered_runs, faults, is_removal_stopped, removed_runs, deleted_files } =
         Interruption::default().observe(|observer| run::take(&fs, &store, &request, observer))?;
     print_faults("not saved", &faults);
     report_spared(&run.kept);
-    print_runs(args, &[run]);
+    report_shorter_keep(args, &run, &endangered_runs);
+    let new_losses = Vec::from_iter(topics.source_losses.iter().filter(|loss| loss.noticed_by == run.number));
+    source_losses::report(&new_losses, &topics, &run.kept, &store.root);
+    source_losses::report_last_states(&topics, &run.kept);
+    print_runs(args, &[run], &new_losses);
     if removed_runs > 0 || deleted_files > 0 {
         eprintln!(
             "removed {}, and deleted {} whose grace period is over",
@@ -85,9 +94,14 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 
 pub(super) fn list(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let store = Arc::new(open_store(args, &args.source)?);
-    let Listing { runs, former, errors } = listing::list(&store)?;
-    print_runs(args, &runs);
-    for former in former.iter().filter(|_| !args.json) {
+    let Listing { runs, kept, topics, errors } = listing::list(&store)?;
+    let losses = Vec::from_iter(topics.recoverable_losses(&kept));
+    print_runs(args, &runs, &losses);
+    if !args.json {
+        source_losses::report(&losses, &topics, &kept, &store.root);
+        source_losses::report_last_states(&topics, &kept);
+    }
+    for former in topics.former.iter().filter(|former| former.is_whole() && !args.json) {
         let time = columns::cell(iso(former.last_run.time_ms.0));
         let source = store.root.join(shown_run(former.last_run.number));
         eprintln!(
@@ -152,6 +166,21 @@ fn report_spared(kept: &Kept) {
     }
 }
 
+fn report_shorter_keep(args: &BackupArgs, run: &Run, endangered: &[RunNumber]) {
+    let Some(Keep { period_ms, shorter: Some(shorter) }) = run.keep else { return };
+    let flag = |ms: u64| format!("--keep {}", columns::duration((ms / 1000).cast_signed()));
+    let grace_ms = i64::try_from(args.grace.as_millis()).unwrap_or(i64::MAX);
+    eprintln!(
+        "topicfs: {} is shorter than {}, so it waits until {}. Then it will remove the older runs of all topics (so far: {}). \
+         A run with a longer --keep cancels that, and --prune --execute does it now",
+        flag(shorter.period_ms),
+        period_ms
+            .map_or_else(|| "the age of this backup".to_owned(), |ms| format!("the earlier {}", flag(ms))),
+        columns::cell(iso(shorter.since_ms.0.saturating_add(grace_ms))),
+        numbers(endangered)
+    );
+}
+
 /// Names runs briefly, as in `3, 7-20`.
 fn numbers(runs: &[RunNumber]) -> String {
     let text = |runs: Range<RunNumber>| match runs.len() {
@@ -171,7 +200,19 @@ fn open_store(args: &BackupArgs, place: &str) -> anyhow::Result<Store> {
     } else {
         args.options.load_for_destination(place)
     }?;
-    let mut store = archive_access(&config.options).store(Path::new(&place))?;
+    let access = archive_access(&config.options);
+    let mut store = access.store(Path::new(&place))?;
+    for view in store.root.ancestors().filter(|path| Wanted::parse(files::name_of(path)).is_some()) {
+        let root = files::directory_of(view);
+        // Another prefix may have such a name, and its user no right above it.
+        let is_view = access.store(root).and_then(|above| above.is_backup()).unwrap_or(false);
+        ensure!(
+            !is_view || store.is_backup()?,
+            "{} is a view of the backup {1}, and can only be read. Name {1} itself",
+            view.display(),
+            root.display()
+        );
+    }
     let is_directory = !place.is_empty() && !place.contains(":/") && !store.root.is_file();
     ensure!(store.remote.is_some() || is_directory, "a backup lies in a directory or at s3://BUCKET/PREFIX");
     if let Some(algorithm) = args.sse.clone() {
@@ -198,8 +239,9 @@ fn check_apart(source: &Fs, store: &Store) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_runs(args: &BackupArgs, runs: &[Run]) {
+fn print_runs(args: &BackupArgs, runs: &[Run], losses: &[&SourceLoss]) {
     let last_check = runs.iter().rev().find_map(|run| run.check.as_ref());
+    let mut losses = losses.to_vec();
     let lines = runs.iter().map(|Run { number, times, check, summary, .. }| {
         let damaged = last_check.is_some_and(|check| check.is_damaged(*number));
         let checked_ms = check.as_ref().map(|check| check.time_ms.0);
@@ -211,6 +253,7 @@ fn print_runs(args: &BackupArgs, runs: &[Run]) {
             damaged,
             checked: checked_ms.and_then(iso),
             checked_ms,
+            source_losses: losses.extract_if(.., |loss| loss.noticed_by <= *number).collect(),
             summary,
         }
     });

@@ -10,6 +10,7 @@ use super::args::{DiffArgs, ReportFormat};
 use super::messages::counted;
 use super::named::{Named, Partitions};
 use super::output::Stdout;
+use super::source_losses;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use super::{diff_records, progress};
 use crate::catalog::Catalog;
@@ -35,6 +36,9 @@ const NAMES: [&str; 2] = ["A", "B"];
 pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let named = Named::new(&args.partitions)?;
     let sides = open_both(args)?;
+    for run in sides.iter().filter_map(|(source, _)| source.backup()) {
+        source_losses::report_of_run(run, &named);
+    }
     if args.ignore_offsets {
         return diff_records::run(
             args,

@@ -162,6 +162,11 @@ fn line(Row { name, attributes }: &Row, args: &LsArgs) -> String {
     format!("{kind}{permissions} {size:>12} {time} {name}\n")
 }
 
+/// Formats a size for a sentence, as in `989 bytes` and `2.0KiB`.
+pub(super) fn with_unit(size: u64) -> String {
+    if size < 1024 { super::messages::counted(size, "byte") } else { format!("{}iB", human(size)) }
+}
+
 /// Formats a size like `ls -h`: rounded up, with one decimal below 10.
 pub(super) fn human(size: u64) -> String {
     let (size, mut unit) = (u128::from(size), 1024);

@@ -19,6 +19,7 @@
 //! | [`salvage`] | copies undamaged data to clean data directories |
 //! | [`append`], [`recover`] | append lines to a topic; repair logs after an unclean shutdown |
 //! | `copy`, `backup`, `restore` | start the jobs of these names, and print their results |
+//! | `source_losses`, `earlier_runs` | describe what the source of a backup has lost; lead a restore to the run that has it |
 //! | `job` | warnings, progress and signals while a job runs |
 //! | [`clean`] | applies or explains retention and compaction |
 //! | [`reindex`] | rebuilds indexes from logs |
@@ -73,6 +74,7 @@ pub mod diff;
 mod diff_records;
 pub mod documents;
 pub mod dump;
+mod earlier_runs;
 mod grep;
 pub mod groups;
 mod habits;
@@ -98,6 +100,7 @@ mod report;
 mod restore;
 mod restore_steps;
 pub mod salvage;
+mod source_losses;
 mod splits;
 mod status;
 mod stream;

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 
 use super::args::RestoreArgs;
 use super::columns::{self, cell};
+use super::earlier_runs::{self, Advice};
 use super::job::{Interruption, load_sides, print_faults};
-use super::ls::human;
+use super::ls::with_unit;
 use super::messages::{counted, result_bytes};
 use super::report::print_json;
 use super::restore_steps::Steps;
@@ -40,15 +41,18 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     // A directory is refused, so none is locked.
     let destination = own::destination(&spec, &config, |_, _| Ok(Vec::new()))?;
     let source = open_uncached(&source_spec, &source_config)?;
+    let advice = source.source.backup().map(|run| earlier_runs::advise(args, run, &request.selection));
+    let advice = advice.transpose()?.unwrap_or_default();
     if let Some(run) = source.source.backup().filter(|_| !args.report.json) {
         println!("{} was taken at {}", run.address(), cell(iso(run.stamp.time_ms.0)));
+        earlier_runs::print(&advice);
     }
     let wording = Steps { args, run: source.source.backup().map(|run| run.address()) };
     let outcome = interruption.observe(|observer| {
         let restore = Restore::new(source, &destination, &request, observer)?;
         let plan = restore.plan()?;
         if args.report.json {
-            print_json(&json!({"plan": json_of(&plan, &request, &wording)}));
+            print_json(&json!({"plan": json_of(&plan, &request, &wording, &advice)}));
         } else {
             print_plan(&plan, args);
             print_offsets(&plan, &request);
@@ -70,6 +74,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     });
     interruption.obey();
     let Outcome { records, groups, faults, steps } = outcome?;
+    let steps = Vec::from_iter(earlier_runs::reminder(&advice).map(Step::Needed).into_iter().chain(steps));
     print_faults("not restored", &faults);
     if args.execute && args.report.json {
         let steps = wording.all(&steps);
@@ -125,7 +130,7 @@ fn request(args: &RestoreArgs, config: &Config) -> anyhow::Result<Request> {
     })
 }
 
-fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>) -> Value {
+fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>, advice: &[Advice]) -> Value {
     let of_topic =
         |topic @ TopicPlan { source, name, description, target, extent, filling, .. }: &TopicPlan| {
             json!({
@@ -151,6 +156,7 @@ fn json_of(plan: &Plan, request: &Request, wording: &Steps<'_>) -> Value {
         "groups": plan.groups(),
         "acls": Vec::from_iter(plan.acls.iter().map(ToString::to_string)),
         "transactions": plan.verdict,
+        "earlier_runs": advice,
         "unchecked": plan.remarks.unchecked,
         "obstacles": plan.remarks.obstacles,
         "faults": Vec::from_iter(plan.remarks.faults.iter().chain(&plan.remarks.unread)),
@@ -250,7 +256,7 @@ fn print_offsets(plan: &Plan, request: &Request) {
         println!(
             "filling takes {}, {} of traffic to each replica, and about {} s of the brokers' processors",
             counted(count, "filler"),
-            if bytes < 1024 { counted(bytes, "byte") } else { format!("{}iB", human(bytes)) },
+            with_unit(bytes),
             count.div_ceil(FILLERS_PER_SECOND)
         );
     }

@@ -50,15 +50,20 @@ impl Steps<'_> {
             .run
             .as_ref()
             .filter(|_| !self.args.source.starts_with('@') && !self.args.source.contains(','))?;
-        let kept = settings(&self.args.options).filter(|setting| !setting.starts_with("as_of="));
-        let options = OptionArgs { options: kept.map(str::to_owned).collect(), ..self.args.options.clone() };
+        let options = without_as_of(&self.args.options);
         let (_, config) = options.load_for_destination(run).ok()?;
         config.options.archives.as_of.is_none().then_some((run, options))
     }
 }
 
+/// A SOURCE that names a run doesn't allow `as_of`.
+pub(super) fn without_as_of(options: &OptionArgs) -> OptionArgs {
+    let kept = settings(options).filter(|setting| !setting.starts_with("as_of="));
+    OptionArgs { options: kept.map(str::to_owned).collect(), ..options.clone() }
+}
+
 /// Returns the options for a shell, each with its flag.
-fn option_words(options: &OptionArgs) -> Vec<String> {
+pub(super) fn option_words(options: &OptionArgs) -> Vec<String> {
     let files = [("--config", &options.config), ("--command-config", &options.command_config)];
     let files =
         files.into_iter().filter_map(|(flag, path)| Some((flag, path.as_ref()?.display().to_string())));
@@ -93,6 +98,6 @@ fn without_secret(setting: &str) -> String {
 }
 
 /// Quoting fails only for a NUL, which no argument can contain.
-fn quoted(word: &str) -> String {
+pub(super) fn quoted(word: &str) -> String {
     shlex::try_quote(word).unwrap_or_default().into_owned()
 }

@@ -15,7 +15,7 @@ use crate::common::mounted::Mounted;
 use crate::common::process::Run;
 use crate::common::shown::{self, ShownRecord};
 use crate::common::simulated::{FIRST_TIME, Log, SimulatedCluster};
-use crate::common::size::scaled;
+use crate::common::size::{scaled, some_of};
 
 const PLAIN: usize = 0;
 const COMPACTED: usize = 1;
@@ -201,10 +201,37 @@ fn a_later_run_fills_the_hole_of_a_lost_segment() {
 }
 
 #[test]
+fn any_changed_byte_is_taken_from_a_run_that_has_its_batch() {
+    let session = Session::new();
+    session.run("for n in 1 2 3; do add t ${n}0 ${n}9; done; topicfs backup d b; expire 10; add t 40 49");
+    session.run("for n in 1 2; do topicfs backup --anew -o segment.bytes=200 d b; done; truncate -s 9 $(ls b/data/*2/t-0/* | sed -n 1p)");
+    let path = session.path(session.run("ls b/data/*1/t-0/*").trim());
+    let valid = std::fs::read(&path).unwrap();
+    let second = 12 + u32::from_be_bytes(valid[8..12].try_into().unwrap()) as usize;
+    let change = |position: usize| {
+        let mut bytes = valid.clone();
+        bytes[position] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+    };
+    for position in some_of((second..second + 21).chain((second + 21..valid.len()).step_by(17))) {
+        change(position);
+        session.says(0, &format!("holds 10 49 b/history t # {position}"), "so its copy in run");
+    }
+    change(second - 1);
+    session.says(2, "topicfs grep x b/history t", "Some of its records may be in b/run-2");
+}
+
+#[test]
 #[ignore = "needs an S3 server"]
 fn a_bucket_has_a_history_too() {
     let Some(session) = Session::with_bucket() else { return };
     check_lost_segment(&session, "rclone delete store:logs/b");
+    let corrupt = "add u 1 9; topicfs backup d c u; topicfs backup --anew d c u; printf X | dd of=$(ls c/data/*1/u-0/*) bs=1 seek=80 conv=notrunc";
+    session.says(
+        0,
+        &format!("{corrupt}; rclone copy c store:logs/c; holds 1 9 s3://logs/c/history u"),
+        "its copy in run 2",
+    );
 }
 
 #[test]

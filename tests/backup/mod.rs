@@ -6,6 +6,7 @@
 //! | `law` | each run shows a changing cluster as it was |
 //! | `runs` | topics that come and go; `--keep` and `--forget` |
 //! | `year` | hundreds of runs under retention, compaction, kills, lost files and wrong clocks |
+//! | `accidents`, `earlier_runs` | records that the source loses; the plan of a restore leads to them |
 //! | `losses`, `pruning` | files that a backup loses; `--prune`, clocks and space |
 //! | `history` | all runs as one source |
 //! | `stores` | shares, gateways and servers with other habits than MinIO |
@@ -21,11 +22,13 @@
 //! | `migration`, `proof` | `--resume` and `diff` after retention and compaction |
 //! | `acls` | the ACLs of a cluster, and the rights that a restore needs |
 
+mod accidents;
 mod acls;
 mod bank;
 mod buckets;
 mod crashes;
 mod drill;
+mod earlier_runs;
 mod flatten;
 mod format;
 mod history;

@@ -111,3 +111,30 @@ fn a_pruning_in_an_older_copy_removes_no_later_run() {
     );
     assert_eq!(listed(&session, "run"), [1, 2, 3]);
 }
+
+#[test]
+fn a_shorter_keep_waits_for_the_grace_period_and_a_longer_one_cancels_it() {
+    if !has("faketime") {
+        return;
+    }
+    for usual in ["--keep 365d", ""] {
+        let session = Session::new();
+        let slip = |hours: u32| format!("at +{hours} topicfs backup d b u --keep 20h");
+        session.run(&format!(
+            "add t 1 1; add u 1 1; for h in -72 -54 -36 -18; do at $h topicfs backup d b {usual}; done"
+        ));
+        session.says(0, &slip(0), "the older runs of all topics (so far: 1-3)");
+        session.says(0, "at +18 topicfs backup d b", "so far: 1-4");
+        assert!(!session.run("at +36 topicfs backup d b --keep 365d 2>&1").contains("shorter"));
+        for hours in [54, 72] {
+            session.says(0, &slip(hours), "is shorter than the earlier --keep 365d");
+        }
+        assert_eq!(listed(&session, "run").len(), 9);
+        session.says(
+            0,
+            "cp -r b c; at +73 topicfs backup --prune --execute --keep 20h c",
+            "removed runs: 1-7",
+        );
+        session.says(0, &slip(90), "removed 8 runs");
+    }
+}

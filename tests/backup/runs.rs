@@ -24,6 +24,10 @@ pub(super) fn check_deleted_topic(session: &Session) {
     assert_eq!(listed(session, "run"), [4]);
     session.run(&format!("topicfs verify $B; holds 1 9 $B/run-2 t; holds 1 9 -o as_of={} $B t", times[1]));
     session.says(0, "topicfs backup --list $B", "the former topic t");
+    session.says(0, "topicfs grep 1 $B/history", "the former topic t is not searched");
+    for view in ["history", "history/", "run-4/t"] {
+        session.says(2, &format!("topicfs backup d $B/{view}"), "can only be read");
+    }
     session.says(0, "topicfs backup d $B --keep 0s --grace 0s --forget t", "t is forgotten");
     session.says(2, "topicfs grep . $B/run-2 t", "no such run");
     session.run("topicfs verify $B; holds 1 1 $B u");
@@ -69,7 +73,8 @@ fn names_and_patterns_choose_topics_and_the_others_stay_as_they_were() {
 fn files_are_deleted_only_with_keep_and_after_the_grace_period() {
     let session = Session::new();
     session.run("add t 1 5; topicfs backup d b; find b -type f > first");
-    for flags in ["--anew", "--keep 1d --grace 0s", "--keep 0s", "--keep 0s", ""] {
+    session.run("cp -r b c; topicfs backup d c --anew --keep 1d --grace 0s; sed s/^b/c/ first | xargs ls");
+    for flags in ["--anew", "--keep 0s", "--keep 0s", "--keep 0s", ""] {
         session.run(&format!("topicfs backup d b {flags}; xargs ls < first"));
     }
     assert_eq!(listed(&session, "run"), [5, 6]);
@@ -108,6 +113,9 @@ fn the_small_segments_of_many_runs_are_merged() {
     session.run(
         "for n in {1..65}; do add t $n $n; topicfs backup d b; done; holds 1 63 b/run-63 t; topicfs verify b",
     );
+    let corrupt =
+        "cp -r b c; printf X | dd of=$(ls -S c/data/*64/t-0/* | sed -n 1p) bs=1 seek=100 conv=notrunc";
+    session.says(0, &format!("{corrupt}; holds 1 65 c/history t"), "its copy in run 63 is used");
     session.run("topicfs backup d b --keep 0s --grace 0s; holds 1 65 b t; topicfs verify b");
     assert_eq!(session.run("find b -name '*.log'").lines().count(), 2);
 }

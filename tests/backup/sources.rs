@@ -78,7 +78,11 @@ fn the_replica_with_the_newest_epoch_is_saved_and_not_the_longest() {
     let case = fixtures::case("4.4.0", "replicas");
     let session = Session::new().with("S", case.dir.to_string_lossy());
     session.run("topicfs backup $S/data-1 b 'div-*'");
-    session.says(0, "topicfs backup $S/data-1,$S/data-2,$S/data-3 b", "div-same/0 was truncated or replaced");
+    session.says(
+        0,
+        "topicfs backup $S/data-1,$S/data-2,$S/data-3 b",
+        "div-same/0, div-short/0, div-start/0 were truncated or replaced",
+    );
     for partition in case.partitions().iter().filter(|one| one.topic.starts_with("div-")) {
         let run = if partition.dir.starts_with(case.dir.join("data-1")) { 1 } else { 2 };
         let expected: Vec<ShownRecord> = partition.records().iter().map(Into::into).collect();

@@ -1,13 +1,17 @@
 //! The law of a backup without a keeper, with one run a day.
 //!
 //! A run that is called complete has the cluster's records. Each lost file is reported, no young run is removed, and old records leave.
+//! Whoever follows the advice of a restore gets the records that an accident took, and is told of the later ones that they lack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
 use super::Session;
+use super::earlier_runs::{CONSUME, advice};
 use super::law::{append, change, session_of, table, visible};
+use super::restore::PROPERTIES;
+use crate::common::kafka::{Broker, Kafka};
 use crate::common::model::Numbers;
 use crate::common::mounted::has;
 use crate::common::process::Run;
@@ -19,6 +23,8 @@ use crate::common::size::scaled;
 const PARTITIONS: usize = 3;
 const SEED: u64 = 1;
 const KEEP_DAYS: usize = 4;
+/// The operator drops the truncated logs after so many days.
+const FORGET_DAYS: usize = 10;
 const FLAGS: &str = "--keep 100h --grace 20h";
 /// A record that has left the cluster is in no file after so many undisturbed, complete runs.
 const RUNS_UNTIL_GONE: usize = 2 * (KEEP_DAYS + 1) + 2;
@@ -31,6 +37,10 @@ struct Year {
     /// The day of each committed run, and the cluster's records then.
     runs: BTreeMap<u64, (usize, Vec<Vec<ShownRecord>>)>,
     good_runs: usize,
+    /// The truncations since the last `--forget` or lost file, as the runs before them and their partitions.
+    truncations: Vec<(u64, usize)>,
+    /// The kinds of advice that were followed.
+    followed: BTreeSet<String>,
     /// For each value, the number of good runs when the cluster last stored it.
     last_seen: BTreeMap<Vec<u8>, usize>,
 }
@@ -41,6 +51,9 @@ impl Year {
         self.cluster.with(|state| {
             for _ in 0..numbers.below(10) {
                 change(&mut state.logs[numbers.below(PARTITIONS - 1)], false, numbers);
+            }
+            if numbers.below(20) == 0 {
+                state.logs[0].lose_disk();
             }
             // The cleaner usually stays behind the runs.
             let log = &mut state.logs[PARTITIONS - 1];
@@ -74,6 +87,7 @@ impl Year {
 
     fn live_a_day(&mut self) {
         self.day += 1;
+        let last_run = self.runs.len() as u64;
         self.change_cluster();
         let hours = 24 * self.day as i64;
         let backup = format!("topicfs backup -o segment.bytes=300 $S b {FLAGS}");
@@ -93,9 +107,15 @@ impl Year {
                 self.take(&format!("at {:+} {backup}", hours + error));
             }
             4 => _ = self.session.run(&format!("at +{hours} topicfs backup --prune --execute b {FLAGS}")),
+            5 => {
+                let (_, said) = self.take(&format!("at +{hours} topicfs backup $S b --keep 1h --grace 20h"));
+                assert!(said.contains("is shorter than"), "{said}");
+            }
+            6 => self.session.says(2, "topicfs backup $S b/history", "can only be read"),
             _ => {}
         }
-        let (status, said) = self.take(&format!("at +{hours} {backup}"));
+        let forget = if self.day.is_multiple_of(FORGET_DAYS) { "--forget t" } else { "" };
+        let (status, said) = self.take(&format!("at +{hours} {backup} {forget}"));
         println!("day {}, mishap {mishap}, {lost:?}, run {}: {said}", self.day, self.runs.len());
         let is_loss =
             |line: &str| line.contains("before they were saved") || line.contains("source no longer has");
@@ -110,6 +130,61 @@ impl Year {
         self.good_runs += usize::from(status == 0 && mishap != 3);
         self.check_runs(lost.is_some() || self.day.is_multiple_of(KEEP_DAYS));
         self.check_space();
+        if lost.is_some() || !forget.is_empty() {
+            self.truncations.clear();
+        } else if last_run > 0 {
+            self.check_truncated(last_run, &said);
+            if self.day.is_multiple_of(7) {
+                self.follow_advice(last_run);
+            }
+        }
+    }
+
+    /// The last state of a truncated log outlives its run.
+    fn check_truncated(&mut self, last_run: u64, said: &str) {
+        let line = said.lines().find(|line| line.contains("truncated or replaced")).unwrap_or_default();
+        let truncated = (0..PARTITIONS).filter(|partition| line.contains(&format!("t/{partition}")));
+        self.truncations.extend(truncated.map(|partition| (last_run, partition)));
+        for (run, partition) in self.truncations.iter().filter(|_| (self.day + 1).is_multiple_of(FORGET_DAYS))
+        {
+            assert_eq!(
+                self.session.records(&format!("b/run-{run} t/{partition}/log.jsonl")),
+                self.runs[run].1[*partition]
+            );
+        }
+    }
+
+    /// Restores the records that the cluster has lost since `last_run`, into a real broker.
+    fn follow_advice(&mut self, last_run: u64) {
+        let [(_, before), (_, now)] = [last_run, self.runs.len() as u64].map(|run| &self.runs[&run]);
+        let taken = only_in(&before[..PARTITIONS - 1], now);
+        if taken.is_empty() {
+            return;
+        }
+        let all = advice(&self.session, "b $K");
+        let mut first = &all[0];
+        // With READ alone, a deletion looks like retention. Its advice comes after that on known accidents.
+        if first["run"] != last_run && self.cluster.with(|state| state.configs.is_empty()) {
+            first = all.last().unwrap();
+        }
+        let [kind, effect, command] = ["kind", "effect", "command"].map(|name| first[name].as_str().unwrap());
+        let topic = format!("day-{}", self.day);
+        let command = command
+            .replace('\'', "")
+            .replace(&format!("--rename t=t-run-{last_run}"), "")
+            .replace("--rename t=t-history", "");
+        // The history may have holes from earlier days.
+        let restored = self.session.run(&format!(
+            "{command} --rename t={topic} --execute >&2 || test $?{kind} = 1older_records; {CONSUME} {topic} -f '%p %T %k %S\\n'"
+        ));
+        let is_restored = |record: &String| restored.lines().any(|line| line == record);
+        assert!(taken.iter().all(is_restored), "{first}: {taken:?}, {restored}");
+        let lacking = only_in(now, before).iter().filter(|record| !is_restored(record)).count();
+        let announced = effect
+            .split_once("up to ")
+            .map_or(0, |(_, rest)| rest.split(' ').next().unwrap().parse().unwrap());
+        assert!(lacking <= announced, "{first}: {lacking}");
+        self.followed.insert(kind.to_owned());
     }
 
     fn check_runs(&self, reads_all: bool) {
@@ -173,14 +248,29 @@ impl Year {
     }
 }
 
+/// Describes the records that the `others` lack, as kcat prints them.
+fn only_in(logs: &[Vec<ShownRecord>], others: &[Vec<ShownRecord>]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (partition, log) in logs.iter().enumerate() {
+        for record in log.iter().filter(|record| !others[partition].contains(record)) {
+            let key = String::from_utf8_lossy(record.key.as_deref().unwrap());
+            let len = record.value.as_ref().map_or(-1, |value| value.len() as i64);
+            lines.push(format!("{partition} {} {key} {len}", record.timestamp));
+        }
+    }
+    lines
+}
+
 #[test]
 #[ignore = "starts many programs"]
 fn complete_runs_have_all_records_losses_are_reported_and_space_stays_bounded() {
-    if !has("faketime") || !has("strace") {
+    let Some(mut kafka) = Kafka::start().filter(|_| has("faketime") && has("strace") && has("kcat")) else {
         return;
-    }
+    };
+    let broker = Broker::with(&mut kafka, &format!("{PROPERTIES}log.cleaner.backoff.ms=3600000\n"));
+    broker.start(&mut kafka);
     let cluster = SimulatedCluster::start(PARTITIONS, SEED);
-    let session = session_of(&cluster);
+    let session = session_of(&cluster).with("K", format!("kafka://{}", broker.boot));
     let numbers = Numbers::new(SEED);
     let mut year = Year {
         cluster,
@@ -189,8 +279,17 @@ fn complete_runs_have_all_records_losses_are_reported_and_space_stays_bounded() 
         day: 0,
         runs: BTreeMap::new(),
         good_runs: 0,
+        truncations: Vec::new(),
+        followed: BTreeSet::new(),
         last_seen: BTreeMap::new(),
     };
-    (0..scaled(365)).for_each(|_| year.live_a_day());
+    (0..scaled(245)).for_each(|_| year.live_a_day());
+    // Now the user may read the configuration, by which each deletion is an accident.
+    year.cluster.with(|state| state.configs = vec![("cleanup.policy", "compact".to_owned())]);
+    (0..scaled(120)).for_each(|_| year.live_a_day());
+    broker.stop(&mut kafka);
+    let has_all_kinds =
+        ["truncation", "deletion", "older_records"].iter().all(|kind| year.followed.contains(*kind));
+    assert!(has_all_kinds || year.day < 365, "{:?}", year.followed);
     assert!(year.good_runs > year.day / 2);
 }

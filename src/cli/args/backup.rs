@@ -26,10 +26,10 @@ pub struct BackupArgs {
     /// Remove the runs that are older than this, such as 30d, and the files that only they need
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) keep: Option<Duration>,
-    /// With --keep: how long those files stay for programs that still read them. A later run deletes them
+    /// With --keep: how long those files stay for programs that still read them, and how long a shorter --keep waits
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "1d", requires = "keep")]
     pub(crate) grace: Duration,
-    /// Stop keeping the last state of a topic that is deleted or left out; may be repeated
+    /// Stop keeping the last state of a topic that is deleted, truncated or left out; may be repeated
     #[arg(long, value_name = "NAME")]
     pub(crate) forget: Vec<String>,
     /// Fetch all records again, for example after `verify` has found a corrupt file

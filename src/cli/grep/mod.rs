@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
 use super::{choice, logging, mount, output};
+use crate::log::pattern::Pattern;
 use crate::mount::sys::{self, SignalSet};
 use report::Report;
 use request::Request;
@@ -56,6 +57,9 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
         false => oldest_first::run(&mut session, pieces)?,
     }
     let hits = session.finish()?;
+    if let Some(history) = fs.source.backup().filter(|run| run.is_history()) {
+        report.lock().name_skipped_topics(history, &Pattern::parse_all(&request.names)?);
+    }
     if let Some(run) = fs.source.backup().filter(|_| hits == 0) {
         report.lock().advise_history(run);
     }

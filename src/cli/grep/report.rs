@@ -18,6 +18,7 @@ use crate::decode::{Effect, Note, Part};
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
+use crate::log::pattern::Pattern;
 use crate::units::Offset;
 use crate::units::printable::Printable;
 use crate::view::condition::Condition;
@@ -120,6 +121,23 @@ impl Report {
                 self.miss(lane, &gap.problem.cause);
             }
             Some(lane) => self.miss(lane, gap),
+        }
+    }
+
+    /// Names the former topics and the truncated logs that a history doesn't show.
+    pub(super) fn name_skipped_topics(&mut self, history: &OpenRun, names: &[Pattern]) {
+        let is_searched =
+            |topic: &str| names.is_empty() || names.iter().any(|name| name.selects_topic(topic));
+        // The history warns by itself of those that a kept run has.
+        let skipped =
+            history.topics.former.iter().filter(|former| !history.runs.kept.contains(former.last_run.number));
+        for former in skipped.filter(|former| is_searched(&former.name)) {
+            let what = if former.is_whole() { "the former topic" } else { "a truncated log of" };
+            let source = history.runs.address_of(former.last_run.number);
+            self.say(
+                "history".to_owned(),
+                format!("{what} {} is not searched; its last state is in the SOURCE {source}", former.name),
+            );
         }
     }
 

@@ -6,7 +6,7 @@ use crate::fs::mounted::Fs;
 use crate::jobs::observer::Observer;
 use crate::jobs::selection::Selection;
 use crate::log::backup::inventory::Inventory;
-use crate::log::backup::manifest::{Document, Run, Verdict};
+use crate::log::backup::manifest::{Document, Keep, Run, Verdict};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
@@ -39,6 +39,7 @@ pub(super) struct DraftRun<'a> {
     pub(super) new_segments: Inventory,
     /// Whether all saved records are fetched again.
     pub(super) anew: bool,
+    pub(super) keep: Option<Keep>,
     /// The runs before this one are older than `--keep`.
     pub(super) first_young_run: RunNumber,
     /// The reasons why the run is incomplete that a later run may not have. They stop `--keep`.

@@ -12,7 +12,7 @@ use super::leftovers::Leftovers;
 use super::segment::{OpenSegment, Publisher};
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::cut::trail::Trail;
-use crate::jobs::observer::{Observer, path_of};
+use crate::jobs::observer::path_of;
 use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
 use crate::log::backup::topics::{Log, Succession, Topic};
@@ -184,12 +184,7 @@ impl Lane {
         Ok(Choice { beginning: None, is_continued })
     }
 
-    pub(super) fn begin(
-        &mut self,
-        Choice { beginning, is_continued }: Choice,
-        start: Offset,
-        observer: Observer<'_>,
-    ) {
+    pub(super) fn begin(&mut self, Choice { beginning, is_continued }: Choice, start: Offset) {
         let is_catching_up = beginning.is_some() && self.step == Step::CatchUp;
         let begun = match &beginning {
             _ if is_catching_up => self.attempt.begun,
@@ -198,8 +193,6 @@ impl Lane {
         };
         if self.saved.is_some() && !is_continued {
             self.empty.succession = Some(Succession::Diverged);
-            let name = path_of(self.name());
-            observer.warn(format!("{name} was truncated or replaced, and is taken anew; only earlier runs have the records that it has lost"));
         }
         self.first_unsaved.get_or_insert(start);
         let mut trail = std::mem::take(&mut self.attempt.trail);

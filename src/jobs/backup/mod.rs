@@ -15,6 +15,7 @@
 //! | `compaction` | finds saved records that the cleaner has removed |
 //! | `coverage` | withdraws the verdict of a run that lacks records or groups |
 //! | `streams` | tells the purges of Kafka Streams from losses |
+//! | `shrinking`, `deletions`, `accidents` | finds the saved records that the source lacks; tells retention from a loss; notes the losses |
 //! | `rounds` | reads the groups and the partitions until they belong together, and cuts them |
 //! | `waves` | reads the partitions, some at a time |
 //! | `lane` | one partition: where it goes on, and what it lacks |
@@ -23,14 +24,19 @@
 //! | `leftovers` | the segments of an attempt that has died |
 //! | `merging` | joins small segments |
 //! | `expiry`, `removal` | chooses the runs that `--keep` removes; deletes their files |
+//! | `shortening` | makes a shorter `--keep` wait |
 //! | `pruning` | `--prune` |
 //! | `listing` | `--list` |
+//! | `earlier_runs` | the runs that may suit a restore better than the chosen one |
 
+mod accidents;
 mod acls;
 mod batches;
 mod compaction;
 mod coverage;
+mod deletions;
 pub(crate) mod draft;
+pub(crate) mod earlier_runs;
 mod expiry;
 mod lane;
 mod leftovers;
@@ -44,6 +50,8 @@ mod removal;
 mod rounds;
 pub(crate) mod run;
 mod segment;
+mod shortening;
+mod shrinking;
 pub(super) mod streams;
 mod topics;
 mod waves;

@@ -56,7 +56,7 @@ impl DraftRun<'_> {
             self.observer.warn(format!(
                 "{name}: no document describes some of its segments in data/*/{name}-*. They stay until --forget {name}"
             ));
-            self.topics.former.push(FormerTopic { name, last_run, topic });
+            self.topics.former.push(FormerTopic { name, last_run, topic, truncated_bytes: None });
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use super::draft::DraftRun;
 use super::lane::{Attempt, Lane, Precedence, Renewal, Shortfall, Step};
 use super::leftovers::Leftovers;
 use super::rounds::Watching;
+use super::shrinking::ShrunkLog;
 use super::{compaction, streams};
 use crate::client::Cluster;
 use crate::fs::gaps;
@@ -22,19 +23,32 @@ const MIN_MARKERS: usize = 120;
 const MAX_MARKERS: usize = 4000;
 
 impl<'a> DraftRun<'a> {
+    /// Returns the partitions that lack records of the previous run.
     pub(super) fn take_partitions(
         &mut self,
         topics: &[String],
         watch: Watching<'a>,
         leftovers: &Leftovers,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Vec<ShrunkLog>> {
         let mut lanes = self.lanes(topics)?;
         compaction::find_outdated(self, &mut lanes);
         self.read_in_rounds(topics, &mut lanes, watch, leftovers)?;
         self.report_renewals(&lanes);
         let mut all_deleted = Vec::new();
+        let mut shrunk = Vec::new();
         for mut lane in lanes {
+            let saved = lane.saved.clone();
             let Shortfall { deleted, losses } = lane.conclude();
+            if saved
+                .as_ref()
+                .is_some_and(|saved| saved.start == saved.end && lane.attempt.log.start < saved.end)
+            {
+                self.observer.warn(format!(
+                    "{} was truncated or replaced; the previous run had no record of it",
+                    path_of(lane.name())
+                ));
+            }
+            shrunk.extend(saved.and_then(|saved| ShrunkLog::of(&lane, saved)));
             all_deleted.extend(deleted.map(|offsets| (lane.name().clone(), offsets)));
             if let Some(known) = lane.attempt.log.losses.first().filter(|_| losses.is_empty()) {
                 self.observer.warn(format!("{} still lacks records: {}", path_of(lane.name()), known.cause));
@@ -48,7 +62,7 @@ impl<'a> DraftRun<'a> {
         }
         self.judge_deleted(all_deleted);
         self.qualify_verdict(topics);
-        Ok(())
+        Ok(shrunk)
     }
 
     fn lanes(&mut self, topics: &[String]) -> anyhow::Result<Vec<Lane>> {

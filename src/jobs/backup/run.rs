@@ -2,13 +2,14 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 
 use super::draft::{DraftRun, Request};
 use super::leftovers::Leftovers;
 use super::removal::{self, Obsolete};
-use super::{expiry, mending, pruning};
+use super::{expiry, mending, pruning, shortening};
 use crate::decode::places::Export;
 use crate::format::names::BACKUP_MARK;
 use crate::fs::mounted::Fs;
@@ -18,7 +19,7 @@ use crate::log::backup::clock::RunTimes;
 use crate::log::backup::directory::SINGLE_WRITER_ADVICE;
 use crate::log::backup::inventory::{Inventory, starts};
 use crate::log::backup::manifest::{Contents, Document, Run, Summary, Verdict};
-use crate::log::backup::names;
+use crate::log::backup::names::{self, RunNumber};
 use crate::log::backup::runs::{MARK_TEXT, Runs};
 use crate::log::backup::store::{Published, Store, or_damage};
 use crate::log::backup::survey::Survey;
@@ -31,6 +32,9 @@ const MAX_FAULTS: usize = 20;
 /// A run that is committed.
 pub(crate) struct Outcome {
     pub(crate) run: Run,
+    pub(crate) topics: Topics,
+    /// The runs that a shorter `--keep` will remove after its grace period.
+    pub(crate) endangered_runs: Vec<RunNumber>,
     /// All reasons why it is incomplete.
     pub(crate) faults: Vec<String>,
     /// Whether a fault has stopped `--keep` and `--forget`.
@@ -58,6 +62,8 @@ pub(crate) fn take(
             .warn(format!("the clock is behind the time of run {}, so one of the two is wrong", runs.last));
     }
     let contents = previous.as_ref().map(|previous| &previous.contents);
+    let keep = shortening::next_keep(&runs, request, &times)?;
+    let period = request.keep.and(keep).and_then(|keep| keep.period_ms).map(Duration::from_millis);
     let mut draft = DraftRun {
         fs,
         store,
@@ -72,15 +78,16 @@ pub(crate) fn take(
         new_segments: Inventory::default(),
         // The runs in between may have given up files of the previous one.
         anew: request.anew || previous.as_ref().is_some_and(|previous| previous.number < runs.last),
-        first_young_run: request
-            .keep
-            .map_or(Ok(0), |keep| expiry::first_young_run(&runs, &times, keep, observer))?,
+        keep,
+        first_young_run: period
+            .map_or(Ok(0), |period| expiry::first_young_run(&runs, &times, period, observer))?,
         faults: Vec::new(),
         losses: Vec::new(),
         verdict: Verdict::default(),
     };
     let leftovers = Leftovers::find(store, number, observer)?;
     let (run, survey) = draft.make(&runs, times, &leftovers).map_err(explain)?;
+    let endangered_runs = shortening::endangered_runs(&runs, &run, observer)?;
     store.commit(&run).map_err(|error| with_remedy(&runs, error.into()))?;
     leftovers.remove_drafts(store);
     let deleted = draft.delete_due(&runs, &run, survey.as_ref());
@@ -90,6 +97,8 @@ pub(crate) fn take(
         removed_runs: runs.numbers().filter(|earlier| !run.kept.contains(*earlier)).count(),
         is_removal_stopped: !draft.faults.is_empty(),
         faults: [draft.faults, draft.losses].concat(),
+        topics: draft.topics,
+        endangered_runs,
         run,
     })
 }
@@ -160,6 +169,7 @@ impl DraftRun<'_> {
     ) -> anyhow::Result<(Run, Option<Survey>)> {
         let cluster_id = cluster_id(self.fs, runs.newest.as_ref())?;
         let before = self.topics.clone();
+        self.topics.infer_losses(self.number - 1);
         let mut survey = Ok(None);
         // The store and the cluster may both be far away, so they are asked at the same time.
         let (taken, watch) = std::thread::scope(|scope| {
@@ -173,7 +183,8 @@ impl DraftRun<'_> {
         let mut survey = survey?;
         survey.iter_mut().try_for_each(|survey| self.mend(survey))?;
         self.adopt_orphans(Stamp { number: runs.last, time_ms: times.previous() }, &taken)?;
-        self.take_partitions(&taken, watch, leftovers)?;
+        let shrunk = self.take_partitions(&taken, watch, leftovers)?;
+        self.note_accidents(&shrunk, &before, &times)?;
         let (contents, summary) = self.write_documents(runs, survey.as_ref(), &before)?;
         let check = survey.as_ref().map(|survey| survey.check(runs, times.own())).transpose()?;
         let incomplete = runs.newest.as_ref().filter(|newest| !newest.summary.faults.is_empty());
@@ -182,6 +193,7 @@ impl DraftRun<'_> {
             attempt: format!("{:016x}", fastrand::u64(..)),
             cluster_id,
             kept: runs.kept.clone(),
+            keep: self.keep,
             incomplete_before: incomplete.map_or(0, |newest| newest.incomplete_before + 1),
             check: check.or_else(|| self.previous?.check.clone()),
             contents,
@@ -223,6 +235,7 @@ impl DraftRun<'_> {
         if self.faults.is_empty() {
             self.forget();
         }
+        self.drop_old_losses(&runs.kept);
         self.report_unmended();
         let previous = self.previous.map(|previous| &previous.contents);
         let lost = match survey {

@@ -76,7 +76,12 @@ impl DraftRun<'_> {
                     "{name} {change}; its state of run {} stays until --forget {name}",
                     previous.number
                 ));
-                self.topics.former.push(FormerTopic { name, last_run: previous.stamp(), topic });
+                self.topics.former.push(FormerTopic {
+                    name,
+                    last_run: previous.stamp(),
+                    topic,
+                    truncated_bytes: None,
+                });
             } else {
                 topic.taken_by.get_or_insert(previous.stamp());
                 self.topics.current.insert(name, topic);
@@ -88,8 +93,9 @@ impl DraftRun<'_> {
     fn begin_topic(&mut self, name: &str, id: Option<String>) {
         let former = &mut self.topics.former;
         let topic = self.topics.current.entry(name.to_owned()).or_insert_with(|| {
-            let hidden =
-                former.iter().position(|former| former.name == name && id.is_some() && former.topic.id == id);
+            let hidden = former.iter().position(|former| {
+                former.is_whole() && former.name == name && id.is_some() && former.topic.id == id
+            });
             hidden.map_or_else(Topic::default, |index| former.remove(index).topic)
         });
         topic.id = id.or(topic.id.take());
@@ -138,10 +144,10 @@ impl DraftRun<'_> {
             self.topics.current.retain(|other, topic| other != name || topic.taken_by.is_none());
             self.observer.warn(if self.topics.all().count() < before {
                 self.topics.forgetting_run = Some(self.number);
-                format!("{name} is forgotten; earlier runs have it until --keep removes them")
+                format!("the last state of {name} is forgotten; earlier runs have it until --keep removes them")
             } else {
                 format!(
-                    "--forget {name}: the backup has no such topic that is deleted, created again or left out"
+                    "--forget {name}: the backup has no such topic that is deleted, created again, truncated or left out"
                 )
             });
         }

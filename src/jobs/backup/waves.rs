@@ -198,7 +198,7 @@ impl<'a> Waves<'a> {
         for (Waiting { lane: index, mut plan, .. }, answer) in wave.into_iter().zip(answers) {
             let lane = &mut self.lanes[index];
             let Ok(chosen) = answer.map_err(|error| lane.fail(error.to_string())) else { continue };
-            lane.begin(chosen, plan.offsets.start, self.observer);
+            lane.begin(chosen, plan.offsets.start);
             self.is_dropped[index] = false;
             plan.offsets.start = lane.attempt.log.end;
             if plan.offsets.is_empty() {

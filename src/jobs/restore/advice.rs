@@ -53,12 +53,16 @@ impl Restore<'_> {
         if self.source.source.has_local_files() || self.request.to.is_some() {
             steps.push(self.for_stored_offsets(
                 "Set back the offsets that programs such as Flink and Spark store themselves, if they lie beyond the restored ends. \
-                 Such a program would skip new records".to_owned()));
+                 Such a program would skip new records"
+                    .to_owned(),
+            ));
             if let Some(topic) =
                 topics.iter().find(|topic| topic.name.contains("connect") && topic.name.contains("offset"))
             {
                 steps.push(Step::Needed(format!(
-"Give Debezium's connectors snapshot.mode=when_needed, since the database may have dropped the positions in {}", topic.name)));
+                    "Give Debezium's connectors snapshot.mode=when_needed, since the database may have dropped the positions in {}",
+                    topic.name
+                )));
             }
         }
         if self.request.keeps_offsets && !transactional.is_empty() {

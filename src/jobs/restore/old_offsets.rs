@@ -112,13 +112,13 @@ impl Restore<'_> {
             self.observer.warn(format!(
                 "with --keep-offsets, a later --resume is refused if transactions, compaction or purging leave gaps in the new \
                  offsets of {names}. Unless this is the last attempt, leave these topics out with --exclude until the last one"
-));
+            ));
         }
         for TopicPlan { name, .. } in topics.iter().filter(|topic| delays_compaction(topic)) {
             self.observer.warn(format!(
                 "{name}: after fillers, the cleaner ignores {MAX_LAG} for the first segment, so old values stay until a second \
                  one is closed; -o {name}:{DIRTY_RATIO}=0.4 avoids that"
-));
+            ));
         }
     }
 

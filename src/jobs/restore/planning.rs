@@ -164,7 +164,9 @@ impl<'a> Restore<'a> {
             ));
         }
         if let Some(run) = self.source.source.backup() {
-            for former in run.topics.former.iter().filter(|former| selection.has(&former.name)) {
+            for former in
+                run.topics.former.iter().filter(|former| former.is_whole() && selection.has(&former.name))
+            {
                 let address = run.runs.address_of(former.last_run.number);
                 self.observer.warn(format!(
                     "an earlier topic {} is not restored; its last state is in the SOURCE {address}",

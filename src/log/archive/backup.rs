@@ -3,12 +3,15 @@
 //! The segments are the backup's files. Checkpoints, topic ids, time indexes and notes are made from the run's documents.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
+
+use crate::format::crc32c::Crc32c;
 use crate::format::index::TimeEntry;
 use crate::format::names::{self, FileType, SegmentFile};
 use crate::format::{checkpoint, partition_metadata};
@@ -17,6 +20,7 @@ use crate::log::archive::object::{Object, Remote};
 use crate::log::backup::manifest::Document;
 use crate::log::backup::names::manifest;
 use crate::log::backup::opening::OpenRun;
+use crate::log::backup::rebuilding::Copies;
 use crate::log::backup::shown::{ShownLogs, ShownSegment};
 use crate::log::backup::topics::{Log, SMALL_SEGMENT_BYTES, Topic};
 use crate::log::notes::{Loss, Notes, TopicNote};
@@ -27,6 +31,9 @@ use crate::storage::files::attached::tree::{Content, File, Member, Tree, hash};
 use crate::storage::files::attached::{self, Archive};
 use crate::storage::files::{self, ReadAt};
 use crate::units::{Offset, ProducerId, Timestamp, TopicPartition};
+
+/// A segment is compared with its checksum in pieces of this size.
+const PIECE_BYTES: usize = 256 << 10;
 
 /// The transactions that backups have saved, by the real path of the partition's directory.
 #[derive(Debug, Clone, Default)]
@@ -60,6 +67,10 @@ struct SegmentContent {
     object: Option<Arc<Object>>,
     /// The first position at which a read has found no bytes.
     lost_from: OnceLock<u64>,
+    /// A segment with copies is checked before its first read, which takes them from here.
+    copies: Mutex<Option<Box<Copies>>>,
+    /// A temporary file that replaces a corrupt one.
+    rebuilt: OnceLock<std::fs::File>,
 }
 
 /// Adds the run's transactions to `transactions`.
@@ -160,8 +171,8 @@ impl Directory<'_> {
         let store = &self.run.runs.store;
         let mut previous: Option<Arc<Object>> = None;
         for (base, segment) in segments {
-            let (file, positions, (timestamp, offset)) = match segment {
-                ShownSegment::Stored { file, positions, newest } => (file, positions, newest),
+            let (file, positions, (timestamp, offset), copies) = match segment {
+                ShownSegment::Stored { file, positions, newest, copies } => (file, positions, newest, copies),
                 ShownSegment::Made(bytes) => {
                     self.add_made(file_in(folder, base, FileType::Log), bytes);
                     continue;
@@ -183,13 +194,16 @@ impl Directory<'_> {
             previous.clone_from(&object);
             let len = positions.end - positions.start;
             let is_whole = len == file.bytes;
-            let number = if is_whole { number } else { hash((number, &positions)) };
+            // A segment that may be rebuilt must not share its measurements with the corrupt one.
+            let number = if is_whole && copies.is_none() { number } else { hash((number, &positions)) };
             let content = Arc::new(SegmentContent {
                 run: self.run.clone(),
                 file,
                 positions,
                 object,
                 lost_from: OnceLock::new(),
+                copies: Mutex::new(copies),
+                rebuilt: OnceLock::new(),
             });
             let member = Member::File(File { number, len, stored_len: len, modified, content });
             self.tree.add_unlimited(&file_in(folder, base, FileType::Log), member);
@@ -269,6 +283,37 @@ impl SegmentContent {
         self.run.runs.store.root.join(&self.file.path)
     }
 
+    fn rebuilt(&self) -> io::Result<Option<&std::fs::File>> {
+        let mut unchecked = self.copies.lock();
+        if let Some(copies) = &*unchecked
+            && !self.is_valid()?
+            && let Some(bytes) = copies.rebuild(&self.run.runs, &self.file).map_err(io::Error::other)?
+        {
+            let mut file = tempfile::tempfile()?;
+            file.write_all(&bytes)?;
+            self.rebuilt.get_or_init(|| file);
+        }
+        *unchecked = None;
+        Ok(self.rebuilt.get())
+    }
+
+    /// Reads as any reader does, so that a bucket's bytes are downloaded once.
+    fn is_valid(&self) -> io::Result<bool> {
+        let mut piece = vec![0; PIECE_BYTES.min(self.file.bytes as usize)];
+        let mut checksum = Crc32c::new();
+        let mut position = 0;
+        while position < self.file.bytes {
+            let len = match self.read_stored(&mut piece, position) {
+                Ok(0) => return Ok(false),
+                Err(error) if error.raw_os_error() == Some(libc::EIO) => return Ok(false),
+                len => len?,
+            };
+            checksum = checksum.and(&piece[..len]);
+            position += len as u64;
+        }
+        Ok(checksum.value() == self.file.crc32c)
+    }
+
     /// Returns 0 if the file lacks these bytes.
     fn read_stored(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let read = match &self.object {
@@ -293,6 +338,9 @@ impl ReadAt for SegmentContent {
         let left = usize::try_from(self.positions.end.saturating_sub(position)).unwrap_or(usize::MAX);
         let len = left.min(buffer.len());
         let buffer = &mut buffer[..len];
+        if let Some(rebuilt) = self.rebuilt()? {
+            return rebuilt.read_at(buffer, position);
+        }
         if len > 0 && self.lost_from.get().is_none_or(|from| position < *from) {
             if let read @ 1.. = self.read_stored(buffer, position)? {
                 return Ok(read);

@@ -27,6 +27,9 @@ pub(crate) struct Run {
     /// The other runs are removed, even if their files are still there.
     #[serde(flatten)]
     pub(crate) kept: Kept,
+    /// `None` until a run has `--keep`, and for a writer that doesn't record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keep: Option<Keep>,
     /// So many runs right before this one are incomplete, at least.
     #[serde(default)]
     pub(crate) incomplete_before: RunNumber,
@@ -35,6 +38,22 @@ pub(crate) struct Run {
     pub(crate) contents: Contents,
     pub(crate) removal: Option<Removal>,
     pub(crate) summary: Summary,
+}
+
+/// The time for which runs stay.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Keep {
+    /// `None` keeps all runs.
+    pub(crate) period_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shorter: Option<ShorterKeep>,
+}
+
+/// A `--keep` that waits for the end of the grace period.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct ShorterKeep {
+    pub(crate) period_ms: u64,
+    pub(crate) since_ms: Timestamp,
 }
 
 /// The documents of a run. Those that have not changed are the ones of earlier runs.

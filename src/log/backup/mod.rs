@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `names` | the paths in a backup, and the facts in a segment's name |
 //! | `manifest`, `topics` | the JSON of a run, and of its topics |
+//! | `source_losses` | the saved records that the source has lost |
 //! | `clock`, `kept` | the times of a run; the runs that are not removed |
 //! | `store`, `directory` | reads and writes files in a directory or a bucket |
 //! | `documents` | stores each JSON document twice |
@@ -15,6 +16,7 @@
 //! | `transactions` | the aborted and the open transactions of a log |
 //! | `opening`, `shown` | chooses a run for a reader; the logs that it sees |
 //! | `history` | all kept runs as one source |
+//! | `rebuilding` | a corrupt segment, from the batches of other runs |
 //! | `survey` | finds missing files by a listing |
 //! | `check` | compares all files with their checksums |
 
@@ -28,8 +30,10 @@ pub(crate) mod kept;
 pub(crate) mod manifest;
 pub(crate) mod names;
 pub(crate) mod opening;
+pub(crate) mod rebuilding;
 pub(crate) mod runs;
 pub(in crate::log) mod shown;
+mod source_losses;
 pub(crate) mod store;
 pub(crate) mod survey;
 pub(crate) mod topics;

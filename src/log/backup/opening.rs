@@ -11,7 +11,7 @@ use crate::log::backup::runs::Runs;
 use crate::log::backup::shown::ShownLogs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::survey::newest_whole_run;
-use crate::log::backup::topics::{Log, Stamp, Topics, change_commits};
+use crate::log::backup::topics::{FormerTopic, Log, Stamp, Topics, change_commits};
 use crate::log::gap::{Cause, Gap};
 use crate::units::{Offset, Timestamp, TopicPartition};
 
@@ -43,7 +43,7 @@ pub(crate) struct OpenRun {
 
 impl Wanted {
     /// Parses the name behind the path of a backup.
-    pub(in crate::log) fn parse(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         if name == names::HISTORY {
             Some(Self::History)
         } else {
@@ -161,7 +161,7 @@ impl OpenRun {
         let Topics { current, former, forgetting_run, .. } = &self.topics;
         // The first writers have not noted their `--forget`.
         let has_more = |oldest: &Topics| oldest.current.keys().any(|name| !current.contains_key(name));
-        former.iter().any(|former| former.last_run.number >= first)
+        former.iter().any(|former| former.is_whole() && former.last_run.number >= first)
             || *forgetting_run > Some(first)
             || self.oldest_topics(first).is_some_and(has_more)
     }
@@ -262,9 +262,15 @@ fn remains_of_deleted(runs: &Runs, wanted: Wanted) -> Result<(Stamp, Topics), Lo
     };
     former.retain(|former| former.last_run == stamp);
     tracing::warn!(
-        "run {} was removed. Only the topics whose last state it had are left of it",
+        "run {} was removed. Only the topics and partitions whose last state it had are left of it",
         stamp.number
     );
+    for FormerTopic { topic, .. } in former.iter_mut().filter(|former| !former.is_whole()) {
+        // Empty partitions take the place of those that were not truncated, so that a restore keeps the numbers.
+        for partition in 0..topic.description.partitions {
+            topic.logs.entry(partition).or_default();
+        }
+    }
     let current = former.into_iter().map(|former| (former.name, former.topic)).collect();
     Ok((stamp, Topics { current, ..Topics::default() }))
 }

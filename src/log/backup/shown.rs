@@ -6,6 +6,7 @@ use std::ops::Range;
 use crate::log::LogError;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment, starts};
 use crate::log::backup::manifest::{Contents, Document};
+use crate::log::backup::rebuilding::Copies;
 use crate::log::backup::store::Store;
 use crate::log::backup::topics::Topics;
 use crate::log::transactions::outcomes::TransactionOutcomes;
@@ -35,6 +36,7 @@ pub(in crate::log) enum ShownSegment {
         positions: Range<u64>,
         /// The largest timestamp of the whole file, with its offset.
         newest: (Timestamp, Offset),
+        copies: Option<Box<Copies>>,
     },
     /// A part of a batch.
     Made(Vec<u8>),
@@ -62,6 +64,6 @@ impl ShownLogs {
 
 impl ShownSegment {
     pub(super) fn new(log: &LogId, segment: &SavedSegment, positions: Range<u64>) -> Self {
-        Self::Stored { file: log.file(segment), positions, newest: segment.name.newest }
+        Self::Stored { file: log.file(segment), positions, newest: segment.name.newest, copies: None }
     }
 }

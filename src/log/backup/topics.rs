@@ -28,7 +28,7 @@ pub(crate) type CommitChanges = BTreeMap<String, BTreeMap<PartitionId, Option<Co
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Topics {
     pub(crate) current: BTreeMap<String, Topic>,
-    /// The last states of the topics that have vanished or were created again, the oldest first.
+    /// The last states of the topics that have vanished, were created again or were truncated, the oldest first.
     pub(crate) former: Vec<FormerTopic>,
     /// Faults of the source that may concern any topic.
     pub(crate) source_faults: Vec<String>,
@@ -42,6 +42,11 @@ pub(crate) struct Topics {
     /// The last run in which `--forget` has dropped a topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) forgetting_run: Option<RunNumber>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) source_losses: Vec<SourceLoss>,
+    /// False for a writer that doesn't know `source_losses`.
+    #[serde(default)]
+    pub(crate) has_judged_losses: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +60,9 @@ pub(crate) struct Topic {
     pub(crate) cut_commits: CommitChanges,
     /// The last run that has taken the topic, if this one has not.
     pub(crate) taken_by: Option<Stamp>,
+    /// The runs up to this one may have records whose deletion was an accident, although no loss names them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unjudged_run: Option<RunNumber>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +71,30 @@ pub(crate) struct FormerTopic {
     /// The last run that shows it.
     pub(crate) last_run: Stamp,
     pub(crate) topic: Topic,
+    /// Set if the topic still existed, and only its truncated logs are here. It is the size of their segments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) truncated_bytes: Option<u64>,
+}
+
+/// Saved records of one topic that the source has lost.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SourceLoss {
+    pub(crate) topic: String,
+    pub(crate) kind: LossKind,
+    /// The last run that shows the records.
+    pub(crate) last_run: RunNumber,
+    pub(crate) noticed_by: RunNumber,
+    /// Each with its deleted offsets. The place of a truncation is not known.
+    pub(crate) partitions: BTreeMap<PartitionId, Option<Range<Offset>>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum LossKind {
+    /// The log no longer goes on from its last saved batch.
+    Truncation,
+    /// The log start offset has moved further than retention or Kafka Streams explains.
+    Deletion,
 }
 
 /// Names a run, also after it was removed.
@@ -199,8 +231,14 @@ impl Topic {
         self.config("cleanup.policy").is_some() && self.may_be_compacted()
     }
 
-    fn config(&self, name: &str) -> Option<&String> {
+    pub(crate) fn config(&self, name: &str) -> Option<&String> {
         self.description.configs.as_ref()?.get(name)
+    }
+}
+
+impl FormerTopic {
+    pub(crate) const fn is_whole(&self) -> bool {
+        self.truncated_bytes.is_none()
     }
 }
 

@@ -1,7 +1,9 @@
 //! The simulated brokers' answers to all requests but `Fetch` and `Produce`.
 
 use kafka_protocol::error::ResponseError;
-use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use kafka_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult,
+};
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -41,12 +43,23 @@ pub(super) fn api_versions() -> ApiVersionsResponse {
     ])
 }
 
-pub(super) fn refused_configs(request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(super) fn configs(
+    request: &DescribeConfigsRequest,
+    configs: &[(&str, String)],
+) -> DescribeConfigsResponse {
+    let error = if configs.is_empty() { ResponseError::TopicAuthorizationFailed.code() } else { 0 };
+    let config = |(name, value): &(&str, String)| {
+        DescribeConfigsResourceResult::default()
+            .with_name((*name).to_owned().into())
+            .with_value(Some(value.clone().into()))
+            .with_config_source(1)
+    };
     let results = request.resources.iter().map(|resource| {
         DescribeConfigsResult::default()
             .with_resource_type(resource.resource_type)
             .with_resource_name(resource.resource_name.clone())
-            .with_error_code(ResponseError::TopicAuthorizationFailed.code())
+            .with_error_code(error)
+            .with_configs(configs.iter().map(config).collect())
     });
     DescribeConfigsResponse::default().with_results(results.collect())
 }

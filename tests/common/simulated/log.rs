@@ -78,6 +78,12 @@ impl Log {
         self.elect(leader);
     }
 
+    /// The only replica comes back empty.
+    pub fn lose_disk(&mut self) {
+        self.start = 0;
+        self.elect_uncleanly(self.leader, 0);
+    }
+
     /// Makes a new leader report an old high watermark in its next answers.
     pub fn lag(&mut self, high_watermark: i64, answers: usize) {
         self.lag = Some(Lag { high_watermark, answers_left: answers });

@@ -43,6 +43,8 @@ struct Shared {
 pub struct State {
     /// By partition.
     pub logs: Vec<Log>,
+    /// The topic's own settings, which the brokers only report. Without any, the user has READ alone.
+    pub configs: Vec<(&'static str, String)>,
     /// Each fault is committed once, in the next answer that it fits.
     pub faults: Vec<Fault>,
     /// The brokers' `fetch.max.bytes`.
@@ -83,6 +85,7 @@ impl SimulatedCluster {
     pub fn start(partitions: usize, seed: u64) -> Self {
         let state = State {
             logs: (0..partitions).map(|partition| Log::led_by(partition % BROKERS)).collect(),
+            configs: Vec::new(),
             faults: Vec::new(),
             fetch_max_bytes: 55 << 20,
             is_silent: false,
@@ -175,7 +178,7 @@ impl Shared {
             }
             ApiKey::ListOffsets => request.encode(&state.list_offsets(broker, &request.decode())),
             ApiKey::OffsetForLeaderEpoch => request.encode(&state.ends_of_epochs(broker, &request.decode())),
-            ApiKey::DescribeConfigs => request.encode(&answers::refused_configs(&request.decode())),
+            ApiKey::DescribeConfigs => request.encode(&answers::configs(&request.decode(), &state.configs)),
             ApiKey::DescribeLogDirs => request.encode(&answers::refused_log_dirs()),
             ApiKey::ListGroups => request.encode(&state.list_groups(broker)),
             ApiKey::DescribeGroups => request.encode(&state.describe_groups(broker, request.decode())),

@@ -8,10 +8,11 @@ use std::ops::Range;
 
 use super::outcomes::outcomes;
 use super::stretches::{Stretch, Stretches};
-use crate::format::batch::{Batch, Limits};
+use crate::format::batch::Limits;
 use crate::format::recut;
 use crate::log::LogError;
 use crate::log::backup::inventory::SavedSegment;
+use crate::log::backup::rebuilding::batches;
 use crate::log::backup::shown::{ShownLog, ShownSegment};
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{LastBatch, Log, Succession};
@@ -176,9 +177,13 @@ impl Joining<'_> {
             let wanted = common(&own, offsets);
             let file = stretch.id.file(segment);
             if wanted == own && !self.stretches.lost.contains(&file.path) {
-                self.shown
-                    .segments
-                    .insert(own.start, ShownSegment::new(&stretch.id, segment, 0..segment.bytes));
+                let shown = ShownSegment::Stored {
+                    file,
+                    positions: 0..segment.bytes,
+                    newest: segment.name.newest,
+                    copies: self.stretches.copies(stretch, segment),
+                };
+                self.shown.segments.insert(own.start, shown);
                 continue;
             }
             match or_damage(store.get_checked(&file))? {
@@ -217,17 +222,6 @@ impl Joining<'_> {
             whole_batches.map(|positions| (base, ShownSegment::new(&stretch.id, segment, positions))),
         );
     }
-}
-
-/// Returns the batches of a segment, each with its positions.
-fn batches(bytes: &[u8]) -> impl Iterator<Item = (Range<u64>, Batch<'_>)> {
-    let mut position = 0;
-    std::iter::from_fn(move || {
-        let start = position;
-        let batch = Batch::peek(&bytes[start..]).ok()?;
-        position += batch.bytes.len();
-        Some((start as u64..position as u64, batch))
-    })
 }
 
 fn common(one: &Range<Offset>, other: &Range<Offset>) -> Range<Offset> {

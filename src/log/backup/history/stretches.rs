@@ -8,6 +8,7 @@ use crate::log::LogError;
 use crate::log::backup::inventory::{Inventory, LogId, SavedSegment};
 use crate::log::backup::manifest::Run;
 use crate::log::backup::names::{self, RunNumber};
+use crate::log::backup::rebuilding::Copies;
 use crate::log::backup::runs::Runs;
 use crate::log::backup::store::or_damage;
 use crate::log::backup::topics::{Log, Stamp, Succession, Topic, Topics};
@@ -19,6 +20,8 @@ use crate::units::{Offset, PartitionId, TopicPartition};
 const CREW: Crew = Crew { threads: 32, waiting: 32 };
 /// A segment takes about a kilobyte of memory. So many full ones have 80 TB.
 const MAX_SEGMENTS: usize = 5_000_000;
+/// So many stretches on each side are searched for the copy of a segment. One further away has lost at least as much of it.
+const NEAR_STRETCHES: usize = 3;
 
 /// The topics and the segments of all runs.
 #[derive(Default)]
@@ -211,6 +214,24 @@ impl Stretch {
 }
 
 impl<'a> Stretches<'a> {
+    /// Returns the runs that have offsets of a segment in other files.
+    pub(super) fn copies(&self, stretch: &Stretch, segment: &SavedSegment) -> Option<Box<Copies>> {
+        let offsets = segment.name.base..segment.name.end;
+        let index = self.all.partition_point(|other| other.first_run.number < stretch.first_run.number);
+        let later = self.all[index + 1..].iter().take(NEAR_STRETCHES).map(|other| (other.first_run, other));
+        let earlier =
+            self.all[..index].iter().rev().take(NEAR_STRETCHES).map(|other| (other.last_run, other));
+        let others = later
+            .chain(earlier)
+            .filter(|(_, other)| other.id != stretch.id && !self.segments(other, &offsets).is_empty());
+        let mut logs = Vec::from_iter(others.map(|(run, other)| (run.number, other.id.clone())));
+        // A merged segment is linked to none, and the run before has its parts.
+        if stretch.first_run.number < segment.run && segment.name.linked(0, segment.bytes) == segment.name {
+            logs.push((segment.run - 1, stretch.id.clone()));
+        }
+        (!logs.is_empty()).then(|| Box::new(Copies { offsets, logs }))
+    }
+
     /// Returns the segments of a stretch that have some of these offsets.
     pub(super) fn segments(&self, stretch: &Stretch, offsets: &Range<Offset>) -> &'a [SavedSegment] {
         let start = offsets.start.max(stretch.log.start);

@@ -1,0 +1,80 @@
+//! Describes the records that a backup's source has lost, and that an earlier run still has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::ls::with_unit;
+use super::named::Named;
+use crate::jobs::selection::some_of;
+use crate::log::backup::kept::Kept;
+use crate::log::backup::names::{RunNumber, shown_run};
+use crate::log::backup::opening::OpenRun;
+use crate::log::backup::topics::{LossKind, SourceLoss, Topics};
+use crate::units::TopicPartition;
+
+/// Returns the sentence for the losses after `run`.
+pub(super) fn describe<'a>(run: RunNumber, losses: impl IntoIterator<Item = &'a SourceLoss>) -> String {
+    let mut by_kind: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for SourceLoss { topic, kind, partitions, .. } in losses {
+        by_kind.entry(*kind).or_default().extend(partitions.iter().map(
+            |(partition, offsets)| match offsets {
+                Some(offsets) => format!("{topic}/{partition} (offsets {}..{})", offsets.start, offsets.end),
+                None => format!("{topic}/{partition}"),
+            },
+        ));
+    }
+    let clause = |(kind, names): (LossKind, Vec<String>)| {
+        let verb = if names.len() == 1 { "was" } else { "were" };
+        let names = some_of(&Vec::from_iter(names.iter().map(String::as_str)));
+        match kind {
+            LossKind::Truncation => format!("{names} {verb} truncated or replaced"),
+            LossKind::Deletion => format!("unexpired records of {names} were deleted"),
+        }
+    };
+    format!("{} after run {run}", Vec::from_iter(by_kind.into_iter().map(clause)).join(", and "))
+}
+
+/// Prints a line for each accident. A dead disk may take hundreds of topics at once.
+pub(super) fn report(losses: &[&SourceLoss], topics: &Topics, kept: &Kept, backup: &Path) {
+    let mut accidents: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for loss in losses {
+        accidents.entry((loss.last_run, topics.last_state(loss).is_some())).or_default().push(*loss);
+    }
+    for ((run, has_last_state), losses) in accidents {
+        let source = backup.join(shown_run(run));
+        let remedy = if has_last_state {
+            format!("The SOURCE {} has the lost records until --forget TOPIC", source.display())
+        } else if kept.contains(run) {
+            format!("The SOURCE {} has the records until --keep removes that run", source.display())
+        } else {
+            "--keep has removed that run".to_owned()
+        };
+        eprintln!("topicfs: {}. {remedy}", describe(run, losses));
+    }
+}
+
+/// Warns a user who compares a run with a restored cluster: both may lack the same records.
+pub(super) fn report_of_run(run: &OpenRun, named: &Named) {
+    let topics = run.topics_with_losses();
+    let is_named = |loss: &&SourceLoss| {
+        loss.partitions
+            .keys()
+            .any(|id| named.has(&TopicPartition { topic: loss.topic.clone(), partition: *id }))
+    };
+    let losses = Vec::from_iter(topics.source_losses.iter().filter(is_named));
+    report(&losses, &topics, &run.runs.kept, &run.runs.store.root);
+}
+
+/// Names the truncated logs that outlive their runs. They take space, and may have values that the cluster has erased since.
+pub(super) fn report_last_states(topics: &Topics, kept: &Kept) {
+    let states =
+        topics.former.iter().filter(|former| !former.is_whole() && !kept.contains(former.last_run.number));
+    let names: BTreeSet<_> = states.clone().map(|former| former.name.as_str()).collect();
+    if let Some(first) = names.first() {
+        eprintln!(
+            "topicfs: the truncated logs of {} stay beyond --keep, and take {}. A run with --forget {first} drops those of one topic",
+            some_of(&Vec::from_iter(names.iter().copied())),
+            with_unit(states.filter_map(|former| former.truncated_bytes).sum())
+        );
+    }
+}
