@@ -16,8 +16,12 @@ use crate::fs::mounted::Fs;
 pub fn begin(fs: Arc<Fs>, root: OwnedFd) {
     fs.open_files.growing.enable();
     let body = move || {
-        while !fs.open_files.is_ending() {
+        loop {
+            // The count comes first. Otherwise the thread could miss the end, and its view would keep the mount alive.
             let count = fs.signal.count();
+            if fs.open_files.is_ending() {
+                return;
+            }
             fs.open_files.growing.watch_new_partitions(&fs.call());
             let (grown, wait) = fs.open_files.take_grown();
             for path in grown {
