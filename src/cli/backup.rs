@@ -49,7 +49,7 @@ struct Line<'a> {
     /// When a run last checked that the files are there, up to this run.
     checked: Option<String>,
     checked_ms: Option<i64>,
-    /// Those that this run has noticed, or a removed run right before it.
+    /// The losses that this run noticed. The losses of a removed run are listed with the next kept run.
     source_losses: Vec<&'a SourceLoss>,
     #[serde(flatten)]
     summary: &'a Summary,

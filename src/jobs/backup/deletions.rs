@@ -1,7 +1,7 @@
 //! Tells whether retention or Kafka Streams explains the move of a log start offset.
 //!
 //! Retention by time deletes a segment only if all its records have expired. Retention by size leaves at least `retention.bytes`.
-//! So one young record among the deleted ones, in a log below that size, proves that somebody has deleted it. Nothing less counts.
+//! So a deletion is a loss only if a deleted record had not expired, and the log is now smaller than `retention.bytes`.
 
 use std::ops::Range;
 

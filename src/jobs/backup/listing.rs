@@ -13,7 +13,7 @@ use crate::log::backup::topics::Topics;
 pub(crate) struct Listing {
     pub(crate) runs: Vec<Run>,
     pub(crate) kept: Kept,
-    /// Those of the newest run.
+    /// The topics of the newest run.
     pub(crate) topics: Topics,
     /// The files that can't be read. The other runs are listed all the same.
     pub(crate) errors: Vec<LogError>,

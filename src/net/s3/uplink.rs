@@ -85,7 +85,7 @@ impl Upload<'_> {
     /// Waits until an attempt may begin. Returns how much longer than usual the server may be silent in it.
     ///
     /// # Errors
-    /// That of another upload which has run out of time. Otherwise the queue would wait for a dead server many times.
+    /// If another upload has timed out meanwhile. Otherwise each queued upload would wait for the dead server in turn.
     pub(super) fn wait_for_turn(&self) -> Result<Duration, String> {
         let timeout = self.uplink.timeout;
         let mut state = self.uplink.state.lock();
