@@ -10,6 +10,22 @@ fn said(session: &Session, status: i32, words: &str) -> String {
     session.run(&format!("status=0; topicfs {words} 2>&1 || status=$?; test $status = {status}"))
 }
 
+/// The reader can't check the coordinators, and so gets a warning with each list.
+fn check_hidden_names(session: &Session) {
+    for user in ["K", "R"] {
+        for words in
+            [format!("groups ${user}"), format!("ls ${user} groups"), format!("cat ${user} transactions.tsv")]
+        {
+            let text = said(session, 0, &words);
+            assert_eq!(
+                text.matches("the list may lack").count(),
+                usize::from(user == "R"),
+                "{words}: {text}"
+            );
+        }
+    }
+}
+
 fn check_new_cluster(session: &Session) {
     assert!(said(session, 1, "groups $K a").contains("there is no group a"));
     assert!(said(session, 2, "groups $R a").contains("the cluster has never had a group, or"));
@@ -54,6 +70,7 @@ fn their_groups_are_unknown_and_keep_their_saved_commits() {
     kafka.run(&["create", boot, "t", "1", "retention.ms=-1"]);
     kafka.run(&["produce", boot, "t", "5"]);
     kafka.run(&["acl", boot, "ALLOW", "READ", "TOPIC", "t"]);
+    check_hidden_names(session);
     kafka.run(&["acl", boot, "ALLOW", "READ", "GROUP", "*"]);
     check_new_cluster(session);
     assert!(!broker.data().join("__consumer_offsets-0").exists());

@@ -123,7 +123,8 @@ fn all_groups_take_a_few_requests_or_share_a_connection() {
         let rows: Vec<_> = rows.filter(|row| row.get(1) == Some(&"orders")).collect();
         assert_eq!(rows.len(), 1000);
         assert!(rows.iter().all(|row| row[0] == row[3]), "{text}");
-        assert_eq!(requests(&broker), [1, 5, offset_fetches]);
+        // One description asks whether the user may see all groups.
+        assert_eq!(requests(&broker), [1, 6, offset_fetches]);
         assert_eq!(broker.count(ApiKey::ApiVersions), 1);
     }
 }

@@ -215,6 +215,16 @@ impl Coordinators {
         Ok(written.or(Some(CoordinatorEntries { found: Vec::new(), spread })))
     }
 
+    /// Warns once if the user's rights may shorten a list of groups. Brokers don't say so.
+    pub(crate) fn warn_of_hidden_groups(&self) {
+        self.live.iter().for_each(Reporters::warn_of_hidden_groups);
+    }
+
+    /// Like [`Self::warn_of_hidden_groups`], for a list of transactional ids.
+    pub(crate) fn warn_of_hidden_transactions(&self) {
+        self.live.iter().for_each(Reporters::warn_of_hidden_transactions);
+    }
+
     /// False if a live cluster may hide transactional ids from the user.
     pub fn sees_all_transactions(&self) -> bool {
         self.live.as_ref().is_none_or(Reporters::sees_all_transactions)

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use crate::catalog::coordinators::entries::{CoordinatorEntries, LogEnds, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -35,6 +35,10 @@ const SIDE_BY_SIDE: usize = 8;
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the offsets of partitions are waited for. Those of a partition without a leader stay unknown.
 const ENDS_TIMEOUT: Duration = Duration::from_secs(5);
+const HIDDEN_GROUPS: &str = "the user lacks the right DESCRIBE on some groups. So the list may lack those, \
+    and any whose broker can't load them";
+const HIDDEN_TRANSACTIONS: &str = "the user lacks the right DESCRIBE on some transactional ids or on __transaction_state. \
+    So the list may lack those ids, and any whose broker is down";
 
 /// The coordinators of a live cluster.
 #[derive(Debug)]
@@ -44,11 +48,39 @@ pub(super) struct Reporters {
     path: Arc<Path>,
     /// Whether the last listing of all groups has lacked a coordinator. An outage gets one warning.
     had_vacancy: AtomicBool,
+    /// The user's rights get one warning for each kind of listing.
+    group_rights: Once,
+    transaction_rights: Once,
 }
 
 impl Reporters {
     pub(super) const fn new(cluster: client::Cluster, path: Arc<Path>) -> Self {
-        Self { cluster, path, had_vacancy: AtomicBool::new(false) }
+        Self {
+            cluster,
+            path,
+            had_vacancy: AtomicBool::new(false),
+            group_rights: Once::new(),
+            transaction_rights: Once::new(),
+        }
+    }
+
+    pub(super) fn warn_of_hidden_groups(&self) {
+        self.group_rights.call_once(|| {
+            if self.cluster.with_timeout(DESCRIBE_TIMEOUT).may_hide_groups() {
+                tracing::warn!("{HIDDEN_GROUPS}");
+            }
+        });
+    }
+
+    pub(super) fn warn_of_hidden_transactions(&self) {
+        self.transaction_rights.call_once(|| {
+            let cluster = self.cluster.with_timeout(DESCRIBE_TIMEOUT);
+            let hides_topic =
+                self.partition_count(TRANSACTIONS_TOPIC).is_none() && cluster.hides_topic(TRANSACTIONS_TOPIC);
+            if hides_topic || cluster.sees_all_transactions().is_ok_and(|sees_all| !sees_all) {
+                tracing::warn!("{HIDDEN_TRANSACTIONS}");
+            }
+        });
     }
 
     /// With `only`, the result says if the user may not see that group, and there is no warning about others.

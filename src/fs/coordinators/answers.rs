@@ -110,6 +110,7 @@ pub(crate) fn file_size(call: &Call<'_>, node: &CoordinatorNode) -> Result<Optio
 /// Returns the names of all groups, sorted.
 pub(super) fn group_names(call: &Call<'_>) -> Result<Vec<Arc<[u8]>>, FsError> {
     let mut names = known_names(call, None)?.found;
+    call.coordinators.warn_of_hidden_groups();
     names.sort_unstable();
     names.dedup();
     Ok(names)
@@ -221,6 +222,9 @@ pub(crate) fn groups_now(
     let only =
         groups.first().filter(|_| matches!(wanted, GroupFilter::One(_))).and_then(|group| group.partition);
     gaps::check_state_topic(call, OFFSETS_TOPIC, only, &spread)?;
+    if !matches!(wanted, GroupFilter::One(_)) {
+        call.coordinators.warn_of_hidden_groups();
+    }
     groups.sort_by(|a, b| a.name.cmp(&b.name));
     if depth == Depth::PendingCommits {
         call.coordinators.add_pending(&mut groups);

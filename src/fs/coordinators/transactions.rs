@@ -81,6 +81,7 @@ pub(super) fn file(call: &Call<'_>) -> Result<Vec<u8>, FsError> {
     let OpenTransactions { found: mut open, not_searched } = call.coordinators.open_transactions(&all);
     let CoordinatorEntries { found: known, spread } = known_transactions(call, &tree)?;
     gaps::check_state_topic(call, TRANSACTIONS_TOPIC, None, &spread)?;
+    call.coordinators.warn_of_hidden_transactions();
     let waiting: HashSet<(ProducerId, TopicPartition)> = known
         .iter()
         .flat_map(|transaction| {
