@@ -112,12 +112,12 @@ impl Evidence<'_> {
         &self,
     ) -> impl Iterator<Item = (&TopicPartition, ProducerId, Offset)> {
         // An open transaction that no coordinator knows will never commit.
-        let has_unread = self.journals.values().any(|journal| !journal.unread.is_empty());
+        let may_lack_records = !self.journals.values().all(Journal::is_whole);
         let open = self.trails.iter().flat_map(|(name, trail)| {
             trail.open.iter().map(move |(producer, first)| (name, *producer, *first))
         });
         open.filter(move |(_, producer, _)| {
-            has_unread && !self.is_known(*producer) && !self.unprepared.contains(producer)
+            may_lack_records && !self.is_known(*producer) && !self.unprepared.contains(producer)
         })
     }
 

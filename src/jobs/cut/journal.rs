@@ -58,6 +58,11 @@ impl Journal {
         Self { offsets: start..start, unread: log_start..start, settled_below, ..Self::default() }
     }
 
+    /// Whether it was read from the log's start, and the cleaner has removed none of its records.
+    pub(super) fn is_whole(&self) -> bool {
+        self.offsets.start <= self.unread.start
+    }
+
     /// Goes on at `next`. Of the records before compacted offsets, only a transaction that waits for its markers counts.
     pub(super) fn reach(&mut self, next: Offset) {
         if next > self.offsets.end {

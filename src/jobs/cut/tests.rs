@@ -378,6 +378,21 @@ fn a_cut_is_never_wrong_if_open_transactions_are_older_than_the_journals() {
     assert!(checked.iter().all(|count| *count > 10) && needed_prepare > 3, "{checked:?}, {needed_prepare}");
 }
 
+/// The cleaner may have removed a Prepare record in favour of one after the journal's end.
+#[test]
+fn a_journal_proves_that_a_producer_has_no_record_only_if_it_is_not_compacted() {
+    for first in [0, 1] {
+        let mut trail = Trail::default();
+        trail.open.insert(ProducerId(7), Offset(0));
+        let mut journal = Journal::new(Offset(0), Offset(0), Offset(2));
+        journal.add(Offset(first), Stamp { time: Timestamp(START_MS), leader_epoch: None }, None);
+        let mut evidence = Evidence::default();
+        evidence.trails.insert(internal("0", 0), Cow::Owned(trail));
+        evidence.journals.insert(0, journal);
+        assert_eq!(matches!(evidence.check(), Err(Doubt::UnknownProducer(..))), first > 0);
+    }
+}
+
 const BUSY_END: Offset = Offset(5_000_000_000);
 
 /// Returns a search for one producer in 50 long partitions, and that producer's record.
