@@ -1,21 +1,20 @@
 //! The advice at the top of a restore's plan: the earlier runs that have what the chosen one lacks, and the commands that restore them.
 
 use std::collections::{BTreeSet, HashMap};
-use std::path::Path;
 
 use serde::Serialize;
 
 use super::args::RestoreArgs;
 use super::columns;
 use super::messages::counted;
-use super::restore_steps::{option_words, quoted, without_as_of};
+use super::restore_steps::{option_words, quoted, source_with_view, without_as_of};
 use super::source_losses::describe;
 use crate::format::names::MAX_TOPIC_LEN;
 use crate::jobs::backup::earlier_runs::{Chosen, EarlierRun, Lack, Reason};
 use crate::jobs::selection::{Selection, some_of};
 use crate::log::LogError;
 use crate::log::backup::names::{HISTORY, RunNumber, shown_run};
-use crate::log::backup::opening::{OpenRun, Wanted};
+use crate::log::backup::opening::OpenRun;
 use crate::log::backup::topics::LossKind;
 use crate::write::append::now;
 
@@ -58,7 +57,7 @@ pub(super) fn advise(
             run: last,
             kind: OLDER_RECORDS,
             reason: format!(
-                "the runs up to run {last} have older records of {}. The backup can't tell whether they have simply expired",
+                "the runs up to run {last} may have older records of {}. The backup can't tell whether they have simply expired",
                 some_of(&topics)
             ),
             effect: "If you miss records, restore their topic from all runs, under another name, as in".to_owned(),
@@ -107,7 +106,7 @@ impl Typed<'_> {
             effect: format!("{earlier}, and {merit}. {lack}. To restore it instead"),
             command: self.instead(&view),
         };
-        let losses = match reason {
+        let (last_run, losses) = match reason {
             Reason::Incomplete(fault) => {
                 return instead("incomplete", format!("run {own} is incomplete: {fault}"), "complete");
             }
@@ -118,7 +117,12 @@ impl Typed<'_> {
                     "consistent",
                 );
             }
-            Reason::Losses(losses) => losses,
+            Reason::Losses(last_run, losses) => (*last_run, losses),
+        };
+        let merit = if last_run == stamp.number {
+            "has these records".to_owned()
+        } else {
+            format!("has those of them that existed then. Run {last_run} was removed or can't be read")
         };
         let (kind, opening) = if losses.iter().any(|loss| loss.kind == LossKind::Truncation) {
             ("truncation", "To get them back, restore")
@@ -137,8 +141,8 @@ impl Typed<'_> {
         Advice {
             run: stamp.number,
             kind,
-            reason: format!("run {own} lacks records: {}", describe(stamp.number, losses)),
-            effect: format!("{earlier}, and has these records. {lack}. {opening} {remedy}"),
+            reason: format!("run {own} lacks records: {}", describe(last_run, losses)),
+            effect: format!("{earlier}, and {merit}. {lack}. {opening} {remedy}"),
             command,
         }
     }
@@ -178,18 +182,7 @@ impl Typed<'_> {
     /// `flags` are quoted for a shell.
     fn command(&self, view: &str, topics: &[&str], flags: Vec<String>) -> String {
         let RestoreArgs { source, destination, options, replicas, register_schemas, .. } = self.args;
-        // A name brings its own options, such as the endpoint of a bucket.
-        let backup = match source.trim_end_matches('/').rsplit_once('/') {
-            _ if !source.starts_with('@') => &self.run.runs.store.root,
-            Some((backup, own_view)) if Wanted::parse(own_view).is_some() => Path::new(backup),
-            _ => Path::new(source),
-        };
-        let run = backup.join(view).display().to_string();
-        // The other parts of a list of sources stay.
-        let others = source
-            .split(',')
-            .filter(|part| source.contains(',') && !Path::new(part.trim()).starts_with(backup));
-        let operands = [Vec::from_iter(others.chain([run.as_str()])).join(","), destination.clone()];
+        let operands = [source_with_view(source, self.run, view), destination.clone()];
         let operands =
             Vec::from_iter(operands.iter().map(String::as_str).chain(topics.iter().copied()).map(quoted))
                 .join(" ");

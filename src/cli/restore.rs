@@ -47,7 +47,7 @@ pub(super) fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
         println!("{} was taken at {}", run.address(), cell(iso(run.stamp.time_ms.0)));
         earlier_runs::print(&advice);
     }
-    let wording = Steps { args, run: source.source.backup().map(|run| run.address()) };
+    let wording = Steps { args, run: source.source.backup().cloned() };
     let outcome = interruption.observe(|observer| {
         let restore = Restore::new(source, &destination, &request, observer)?;
         let plan = restore.plan()?;

@@ -1,13 +1,18 @@
 //! Words the steps after a restore, with a command that the user can paste into a shell.
 
+use std::path::Path;
+use std::sync::Arc;
+
 use super::args::{OptionArgs, RestoreArgs};
+use crate::config::split_at_commas;
 use crate::jobs::restore::plan::Step;
+use crate::log::backup::opening::{OpenRun, Wanted};
 
 /// The restore that the steps follow.
 pub(super) struct Steps<'a> {
     pub(super) args: &'a RestoreArgs,
-    /// The address of the restored run, if the source is a backup.
-    pub(super) run: Option<String>,
+    /// The restored run, if the source is a backup.
+    pub(super) run: Option<Arc<OpenRun>>,
 }
 
 impl Steps<'_> {
@@ -33,8 +38,8 @@ impl Steps<'_> {
 
     fn diff_command(&self, topics: &[String]) -> String {
         let (source, options) =
-            self.pinned_source().unwrap_or_else(|| (&self.args.source, self.args.options.clone()));
-        let operands = Vec::from_iter([source, &self.args.destination].into_iter().chain(topics));
+            self.pinned_source().unwrap_or_else(|| (self.args.source.clone(), self.args.options.clone()));
+        let operands = Vec::from_iter([&source, &self.args.destination].into_iter().chain(topics));
         let mut words = vec!["topicfs diff --ignore-offsets".to_owned()];
         words.extend(self.args.cut.then(|| "--cut".to_owned()));
         words.extend(option_words(&options));
@@ -43,23 +48,30 @@ impl Steps<'_> {
         words.join(" ")
     }
 
-    /// Names the run itself, since a timer may add newer ones. That would lose the options of an `@NAME` or the rest of a list,
-    /// and conflict with an `as_of` in a configuration file.
-    fn pinned_source(&self) -> Option<(&String, OptionArgs)> {
-        let run = self
-            .run
-            .as_ref()
-            .filter(|_| !self.args.source.starts_with('@') && !self.args.source.contains(','))?;
+    /// Names the run itself, since a timer may add newer ones. That would conflict with an `as_of` in a configuration file.
+    fn pinned_source(&self) -> Option<(String, OptionArgs)> {
+        let run = self.run.as_ref().map(|run| source_with_view(&self.args.source, run, &run.name()))?;
         let options = without_as_of(&self.args.options);
-        let (_, config) = options.load_for_destination(run).ok()?;
+        let (_, config) = options.load_for_destination(&run).ok()?;
         config.options.archives.as_of.is_none().then_some((run, options))
     }
+}
+
+/// Returns the typed `source` with a `view` of its backup, such as `run-3`, in the place of `run`.
+pub(super) fn source_with_view(source: &str, run: &OpenRun, view: &str) -> String {
+    // A name brings its own options, such as the endpoint of a bucket.
+    let backup = match source.trim_end_matches('/').rsplit_once('/') {
+        _ if !source.starts_with('@') => &run.runs.store.root,
+        Some((backup, own_view)) if Wanted::parse(own_view).is_some() => Path::new(backup),
+        _ => Path::new(source),
+    };
+    backup.join(view).display().to_string()
 }
 
 /// A SOURCE that names a run doesn't allow `as_of`.
 pub(super) fn without_as_of(options: &OptionArgs) -> OptionArgs {
     let kept = settings(options).filter(|setting| !setting.starts_with("as_of="));
-    OptionArgs { options: kept.map(str::to_owned).collect(), ..options.clone() }
+    OptionArgs { options: kept.collect(), ..options.clone() }
 }
 
 /// Returns the options for a shell, each with its flag.
@@ -68,20 +80,15 @@ pub(super) fn option_words(options: &OptionArgs) -> Vec<String> {
     let files =
         files.into_iter().filter_map(|(flag, path)| Some((flag, path.as_ref()?.display().to_string())));
     let properties = options.client_properties.iter().map(|property| ("-X", without_secret(property)));
-    let all = files.chain(properties).chain(settings(options).map(|setting| ("-o", without_secret(setting))));
+    let all =
+        files.chain(properties).chain(settings(options).map(|setting| ("-o", without_secret(&setting))));
     all.map(|(flag, value)| format!("{flag} {}", quoted(&value))).collect()
 }
 
 /// Splits the arguments of `-o` at their commas. An escaped comma stays as it is.
-fn settings(options: &OptionArgs) -> impl Iterator<Item = &str> {
-    options.options.iter().flat_map(|list| {
-        let mut is_escaped = false;
-        list.split(move |letter| {
-            let ends = letter == ',' && !is_escaped;
-            is_escaped = letter == '\\' && !is_escaped;
-            ends
-        })
-    })
+fn settings(options: &OptionArgs) -> impl Iterator<Item = String> {
+    let all = options.options.iter().flat_map(|list| split_at_commas(list));
+    all.map(|setting| setting.replace('\\', r"\\").replace(',', r"\,"))
 }
 
 /// The command line refuses plain passwords. A command, a login module's options and a URL may still contain one.

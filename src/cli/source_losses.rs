@@ -46,6 +46,12 @@ pub(super) fn report(losses: &[&SourceLoss], topics: &Topics, kept: &Kept, backu
             format!("The SOURCE {} has the lost records until --forget TOPIC", source.display())
         } else if kept.contains(run) {
             format!("The SOURCE {} has the records until --keep removes that run", source.display())
+        } else if let Some(older) = kept.up_to(run).next_back() {
+            let source = backup.join(shown_run(older));
+            format!(
+                "--keep has removed that run, but the SOURCE {} may have some of the records",
+                source.display()
+            )
         } else {
             "--keep has removed that run".to_owned()
         };

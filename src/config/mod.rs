@@ -46,6 +46,7 @@ pub(crate) use named::source_names;
 pub(crate) use text::read as read_text;
 pub(crate) use value::{parse_duration, parse_size};
 pub use words::Caller;
+pub(crate) use words::split_at_commas;
 
 /// All settings that the user can choose.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

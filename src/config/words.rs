@@ -215,7 +215,7 @@ fn suggest_option(name: &str) -> String {
 }
 
 /// Splits at commas. `\,` is a literal comma and `\\` a backslash.
-fn split_at_commas(option: &str) -> Vec<String> {
+pub(crate) fn split_at_commas(option: &str) -> Vec<String> {
     let mut parts = vec![String::new()];
     let mut chars = option.chars();
     while let Some(char) = chars.next() {

@@ -47,8 +47,7 @@ fn check_deletion(seed: u64) {
         }
         state.logs.iter_mut().zip(expired).for_each(|(log, expired)| append_aged(log, expired, &mut numbers));
     });
-    // The size of a log is known to a segment.
-    let bytes = if by_size { 4000 } else { [7000, 100_000][numbers.below(2)] };
+    let bytes = [4000, 7000, 100_000][numbers.below(3)];
     let words = format!("-o segment.bytes={bytes} $S b");
     assert_eq!(losses_of_run(&session, &words), json!([]));
     let mut expected = serde_json::Map::new();
@@ -82,7 +81,7 @@ fn a_truncated_log_stays_until_it_is_forgotten() {
     let session = Session::new();
     session.run(&format!("add t/0 1 5; add t/1 7 9; topicfs backup d b; {EMPTY}; add t/0 11 11"));
     let run = format!("topicfs backup d b --anew {KEEP_NONE}");
-    session.says(0, &run, "t/0 was truncated or replaced after run 1");
+    session.says(0, &format!("{run} --forget t"), "t/0 was truncated or replaced after run 1");
     session.says(0, &run, "the truncated logs of t stay beyond --keep");
     let loss = json!({"topic": "t", "kind": "truncation", "last_run": 1, "noticed_by": 2, "partitions": {"0": null}});
     assert_eq!(listed(&session, "source_losses"), [json!([loss])]);
@@ -100,6 +99,17 @@ fn a_start_that_moves_back_is_no_loss() {
     session.run("add t 1 9; expire 5; topicfs backup d b; expire 2");
     assert_eq!(losses_of_run(&session, "d b"), json!([]));
     session.run("holds 3 9 b t");
+}
+
+#[test]
+fn a_log_that_has_grown_again_is_a_loss_even_if_nothing_is_left_to_compare() {
+    let session = Session::new();
+    session.run(&format!(
+        "add t 1 9; expire 5; topicfs backup d b; {EMPTY}; log=d/t-0/00000000000000000000.log
+        add t 11 12; cp $log first; add t 13 20; size=$(stat -c %s $log); add t 21 22
+        tail -c +$((size + 1)) $log | cat first - > compacted; rm d/t-0/0*; mv compacted $log"
+    ));
+    assert_eq!(losses_of_run(&session, "d b")[0]["kind"], "truncation");
 }
 
 #[test]

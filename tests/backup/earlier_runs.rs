@@ -4,10 +4,14 @@ use serde_json::Value;
 
 use super::Session;
 use super::accidents::EMPTY;
+use super::law::session_of;
 use super::restore::guarded_broker;
 use crate::common::kafka::Kafka;
+use crate::common::model::Numbers;
 use crate::common::mounted::{has, wait_until};
 use crate::common::process::Run;
+use crate::common::shown::ShownRecord;
+use crate::common::simulated::SimulatedCluster;
 
 pub(super) const CONSUME: &str = "kcat -C -b ${K#kafka://} -e -q -X fetch.wait.max.ms=10 -t";
 
@@ -42,6 +46,92 @@ fn check_truncation(session: &Session) {
     follow(session, "'a b' $K", "t/0 was truncated", ("t-run-1", 5));
 }
 
+/// The commands keep a name, since it has its own options.
+fn check_named_source(session: &Session) {
+    session.run(r#"mkdir topicfs; echo "sources: {named: {source: $PWD/a b}}" > topicfs/config.yaml"#);
+    let command = advice(session, "@named $K t")[0]["command"].as_str().unwrap().replace("t-run-1", "named");
+    assert!(command.contains("@named/run-1"), "{command}");
+    session.run(&format!("{command} --execute; {CONSUME} named | diff - <(seq 5)"));
+    session.run("add w 1 2; topicfs backup d 'a b'");
+    let steps = session.run("topicfs restore @named $K w --execute");
+    let diff = steps.lines().find_map(|line| line.split_once("anybody writes: ")).expect(&steps).1;
+    session.run(&format!("add w 3 3; topicfs backup d 'a b'; {diff}"));
+}
+
+/// Returns a cluster with this `retention.ms` and `retention.bytes`, if the user may read them. `$K` is the real broker.
+fn simulated(boot: &str, retention: Option<[i64; 2]>) -> (SimulatedCluster, Session) {
+    let cluster = SimulatedCluster::start(1, 0);
+    let configs =
+        ["retention.ms", "retention.bytes"].into_iter().zip(retention.iter().flatten().map(i64::to_string));
+    cluster.with(|state| state.configs = configs.collect());
+    let session = session_of(&cluster).with("K", format!("kafka://{boot}"));
+    (cluster, session)
+}
+
+/// All records are deleted, and then the empty log loses its disk. New records get the old offsets.
+fn check_two_accidents(boot: &str) {
+    for (retention, text) in
+        [(Some([-1, -1]), "It lacks up to 3 newer records"), (None, "If you miss records")]
+    {
+        let (cluster, session) = simulated(boot, retention);
+        cluster.fill(0, 0..9, 0);
+        session.run("topicfs backup $S b");
+        cluster.with(|state| state.logs[0].delete_before(9));
+        session.run("topicfs backup $S b");
+        cluster.with(|state| state.logs[0].lose_disk());
+        cluster.fill(0, 0..3, 0);
+        for flag in ["", "--anew"] {
+            session.run(&format!("topicfs backup $S b {flag}"));
+            let first = &advice(&session, "b $K")[0];
+            assert!(first["run"] == 1 && first["effect"].as_str().unwrap().contains(text), "{first}");
+        }
+    }
+}
+
+/// Run 2 is the last one before a deletion. Run 1 is the last complete one, and so outlives it.
+fn check_unusable_last_run(boot: &str) {
+    let (cluster, session) = simulated(boot, Some([-1, -1]));
+    let incomplete = "topicfs backup $S b t typo || test $? = 1";
+    cluster.fill(0, 0..9, 0);
+    session.run(&format!("topicfs backup $S b; {incomplete}"));
+    cluster.with(|state| state.logs[0].delete_before(5));
+    session.run(&format!(
+        "{incomplete}; {incomplete}; cp -r b c; rm c/runs/*2.json c/data/*2/manifest*
+        topicfs backup --prune --execute --keep 0s --grace 0s b"
+    ));
+    session.says(0, "topicfs backup --list b", "b/run-1 may have some");
+    for backup in ["b", "c"] {
+        let first = &advice(&session, &format!("{backup} $K"))[0];
+        assert!(first["run"] == 1 && first["kind"] == "deletion", "{first}");
+    }
+}
+
+/// A deletion close to a limit of retention is no loss, but the plan mentions it.
+fn check_margins(boot: &str) {
+    let time = jiff::Timestamp::now().as_millisecond() - 60_000;
+    for (retention, kind) in [
+        ([50_000, -1], None),
+        ([350_000, -1], Some("older_records")),
+        ([-1, 10_000], None),
+        ([-1, 11_000], Some("older_records")),
+        ([-1, 12_000], Some("deletion")),
+    ] {
+        let (cluster, session) = simulated(boot, Some(retention));
+        for offset in 0..2 {
+            let record = ShownRecord::new(offset, time, Numbers::new(1).bytes(10_000));
+            cluster.with(|state| state.logs[0].append(vec![record]));
+        }
+        session.run("topicfs backup $S b");
+        cluster.with(|state| state.logs[0].delete_before(1));
+        session.run("topicfs backup $S b");
+        assert_eq!(
+            advice(&session, "b $K").first().and_then(|first| first["kind"].as_str()),
+            kind,
+            "{retention:?}"
+        );
+    }
+}
+
 /// `full` is taken with all rights, and `read` with READ alone.
 fn check_deletion(kafka: &mut Kafka, boot: &str, session: &Session) {
     const TAKE: &str = "topicfs backup $K full cut aged; topicfs backup $R read cut aged";
@@ -59,7 +149,7 @@ fn check_deletion(kafka: &mut Kafka, boot: &str, session: &Session) {
     assert_eq!(advice(session, "full $K aged").len(), 0);
     follow(session, "full $K", "If the deletion was not intended", ("cut-run-1", 9));
     assert_eq!(session.run("topicfs backup --list --json read | jq '.source_losses[]'"), "");
-    follow(session, "read $K cut", "the runs up to run 1 have older records of cut", ("cut-history", 9));
+    follow(session, "read $K cut", "the runs up to run 1 may have older records of cut", ("cut-history", 9));
 }
 
 fn check_flawed_runs(kafka: &mut Kafka, boot: &str, session: &Session) {
@@ -88,7 +178,13 @@ fn check_flawed_runs(kafka: &mut Kafka, boot: &str, session: &Session) {
 fn the_first_advice_brings_the_records_back() {
     let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
     let (broker, boot, session) = guarded_broker(&mut kafka);
+    let home = session.path("").display().to_string();
+    let session = session.with("XDG_CONFIG_HOME", home);
     check_truncation(&session);
+    check_named_source(&session);
+    check_two_accidents(&boot);
+    check_unusable_last_run(&boot);
+    check_margins(&boot);
     check_deletion(&mut kafka, &boot, &session);
     check_flawed_runs(&mut kafka, &boot, &session);
     broker.stop(&mut kafka);

@@ -113,6 +113,17 @@ fn a_pruning_in_an_older_copy_removes_no_later_run() {
 }
 
 #[test]
+fn the_first_keep_waits_even_if_the_clock_of_the_oldest_run_was_ahead() {
+    if !has("faketime") {
+        return;
+    }
+    let session = Session::new();
+    session.run("add t 1 1; for h in +900 -90 -72 -54 -36 -18; do at $h topicfs backup d b; done");
+    session.says(0, "topicfs backup d b --keep 20h", "the older runs of all topics");
+    assert_eq!(listed(&session, "run").len(), 7);
+}
+
+#[test]
 fn a_shorter_keep_waits_for_the_grace_period_and_a_longer_one_cancels_it() {
     if !has("faketime") {
         return;

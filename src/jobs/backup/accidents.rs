@@ -46,6 +46,7 @@ impl DraftRun<'_> {
         let inventory = self.read_segments(&cases)?;
         let judge = |case: &Case<'_>| match &case.deletion {
             Some(deletion) => deletion.judge(self, &inventory, times),
+            None if case.log.is_intact() => Ok(Judgement::Ordinary),
             None => Ok(Judgement::Loss),
         };
         let mut judgements = Vec::new();
@@ -58,10 +59,9 @@ impl DraftRun<'_> {
             }
         }
         for (name, topic) in &before.current {
-            let is_shortened =
-                self.topics.current.get(name).is_some_and(|now| has_shorter_retention(now, topic));
+            let Some(now) = self.topics.current.get(name) else { continue };
             // If the clock of the previous run was ahead, it has taken all deleted records for expired ones.
-            if is_shortened || times.may_be_behind() {
+            if has_shorter_retention(now, topic) || times.may_be_behind() && now.has_shrunk() {
                 self.topics.mark_unjudged(name, previous.number);
             }
         }

@@ -2,6 +2,7 @@
 //!
 //! Retention by time deletes a segment only if all its records have expired. Retention by size leaves at least `retention.bytes`.
 //! So a deletion is a loss only if a deleted record had not expired, and the log is now smaller than `retention.bytes`.
+//! Close to either limit the cause stays unknown, since the broker has its own clock and its own count of bytes.
 
 use std::ops::Range;
 
@@ -93,15 +94,14 @@ impl<'a> Deletion<'a> {
             }
             Rule::Retention(cleanup) => cleanup,
         };
-        let by_size =
-            cleanup.retention_bytes.map_or(Judgement::Loss, |limit| self.judge_size(draft, inventory, limit));
+        let by_size = cleanup
+            .retention_bytes
+            .map_or(Ok(Judgement::Loss), |limit| self.judge_size(draft, inventory, limit))?;
         let by_time = match cleanup.retention_ms {
             _ if by_size == Judgement::Ordinary => return Ok(by_size),
             None => Judgement::Loss,
             Some(_) if times.may_be_behind() => Judgement::Unknown,
-            Some(_) => {
-                self.judge_age(draft, inventory, cleanup.horizon(Timestamp(now().0 + CLOCK_MARGIN_MS)))?
-            }
+            Some(_) => self.judge_time(draft, inventory, cleanup)?,
         };
         Ok(match by_time {
             // The cleaner may have removed the young records first, and shrunk the log afterwards.
@@ -111,21 +111,50 @@ impl<'a> Deletion<'a> {
         })
     }
 
-    fn judge_size(&self, draft: &DraftRun<'_>, inventory: &Inventory, limit: u64) -> Judgement {
+    fn judge_size(
+        &self,
+        draft: &DraftRun<'_>,
+        inventory: &Inventory,
+        limit: u64,
+    ) -> Result<Judgement, LogError> {
         let name = &self.log.name;
         let log = &draft.topics.current[&name.topic].logs[&name.partition];
         let id = LogId::new(&name.topic, name.partition, log);
         let segments = inventory.of(&id).iter().chain(draft.new_segments.of(&id));
-        let left: u64 =
-            segments.filter(|segment| segment.name.end > log.start).map(|segment| segment.bytes).sum();
+        let mut segments = segments.filter(|segment| segment.name.end > log.start);
+        let first = segments.next();
+        let mut left: u64 = segments.map(|segment| segment.bytes).sum();
         // The leader also counts batches that are not replicated yet.
-        if left >= limit - limit / 10 {
+        let nearly_full = limit - limit / 10;
+        // The first segment may also have deleted batches. It is read only if the result depends on them.
+        if let Some(first) = first.filter(|first| left < limit && left + first.bytes >= nearly_full) {
+            let Ok(bytes) = or_damage(draft.store.get_checked(&id.file(first)))? else {
+                return Ok(Judgement::Unknown);
+            };
+            let kept = batches(&bytes).filter(|(_, batch)| batch.header.last_offset >= log.start);
+            left += kept.map(|(positions, _)| positions.end - positions.start).sum::<u64>();
+        }
+        Ok(if left >= limit {
             Judgement::Ordinary
-        } else if log.faults.is_empty() && log.losses.is_empty() {
+        } else if left < nearly_full && log.faults.is_empty() && log.losses.is_empty() {
             Judgement::Loss
         } else {
             Judgement::Unknown
-        }
+        })
+    }
+
+    fn judge_time(
+        &self,
+        draft: &DraftRun<'_>,
+        inventory: &Inventory,
+        cleanup: Cleanup,
+    ) -> Result<Judgement, LogError> {
+        let judge =
+            |ahead_ms| self.judge_age(draft, inventory, cleanup.horizon(Timestamp(now().0 + ahead_ms)));
+        Ok(match judge(0)? {
+            Judgement::Loss if judge(CLOCK_MARGIN_MS)? != Judgement::Loss => Judgement::Unknown,
+            judgement => judgement,
+        })
     }
 
     /// Looks for a deleted batch that is newer than `horizon`. The names of segments tell that, except at the two ends.

@@ -1,6 +1,6 @@
 //! Finds the earlier runs that have something which the run of a restore lacks. A timer goes on after an accident, and saves that too.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use super::expiry::newest_complete_run;
 use crate::jobs::selection::Selection;
@@ -9,7 +9,7 @@ use crate::log::backup::manifest::{Run, Verdict};
 use crate::log::backup::names::RunNumber;
 use crate::log::backup::opening::OpenRun;
 use crate::log::backup::store::or_damage;
-use crate::log::backup::topics::{Log, LossKind, SourceLoss, Stamp, Topics};
+use crate::log::backup::topics::{Log, SourceLoss, Stamp, Topics};
 use crate::reader::plan::count;
 use crate::units::{Offset, TopicPartition};
 
@@ -25,8 +25,8 @@ pub(crate) struct EarlierRun {
 
 /// The flaw of the chosen run.
 pub(crate) enum Reason {
-    /// The earlier run is the last one before these.
-    Losses(Vec<SourceLoss>),
+    /// The losses after a run. The earlier run is an older one if that run was removed or can't be read.
+    Losses(RunNumber, Vec<SourceLoss>),
     Incomplete(String),
     NoVerdict(String),
 }
@@ -34,7 +34,7 @@ pub(crate) enum Reason {
 /// The things in the selected topics that only the chosen run has.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct Lack {
-    /// An upper limit, since markers count too, and all of a truncated log.
+    /// An upper limit, since markers count too, and all of a log that may have been truncated.
     pub(crate) records: u64,
     pub(crate) partitions: usize,
 }
@@ -60,21 +60,18 @@ impl<'a> Chosen<'a> {
     pub(crate) fn earlier_runs(&self) -> Result<Vec<EarlierRun>, LogError> {
         let mut by_run: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for loss in self.topics.source_losses.iter().filter(|loss| self.selection.has(&loss.topic)) {
-            by_run.entry(loss.last_run).or_default().push(loss.clone());
+            let is_removed = !self.run.runs.kept.contains(loss.last_run);
+            let remains =
+                self.topics.last_state(loss).filter(|_| is_removed).map(|former| former.last_run.time_ms);
+            by_run.entry((loss.last_run, remains)).or_default().push(loss.clone());
         }
         let mut all = Vec::new();
-        for (number, losses) in by_run.into_iter().rev() {
-            let remains =
-                losses.iter().find_map(|loss| self.topics.last_state(loss)).map(|former| former.last_run);
-            let run = if self.run.runs.kept.contains(number) {
-                or_damage(self.run.runs.get(number))?.ok()
-            } else {
-                None
-            };
-            let reason = Reason::Losses(losses);
-            match run {
-                Some(run) => all.push(self.compare(&run, reason)?),
-                None => all.extend(remains.map(|stamp| EarlierRun { stamp, reason, lacks: None })),
+        for ((number, remains), losses) in by_run.into_iter().rev() {
+            let reason = Reason::Losses(number, losses);
+            if let Some(time_ms) = remains {
+                all.push(EarlierRun { stamp: Stamp { number, time_ms }, reason, lacks: None });
+            } else if let Some(run) = self.last_readable_run(number)? {
+                all.push(self.compare(&run, reason)?);
             }
         }
         if !self.run.is_history()
@@ -85,7 +82,7 @@ impl<'a> Chosen<'a> {
         Ok(all)
     }
 
-    /// Returns the topics that have lost older records for a reason that the backup doesn't know, each with the last run before that.
+    /// Returns the topics that may have lost older records for a reason that the backup doesn't know, each with the last run before that.
     pub(crate) fn unjudged_topics(&self) -> BTreeMap<&str, RunNumber> {
         let mut unjudged = BTreeMap::new();
         for (name, topic) in self.topics.current.iter().filter(|(name, _)| self.selection.has(name)) {
@@ -93,14 +90,25 @@ impl<'a> Chosen<'a> {
             else {
                 continue;
             };
-            let mut shortened = topic.logs.iter().filter(|(_, log)| log.start > Offset(0));
-            if shortened.any(|(id, _)| {
+            if topic.logs.keys().any(|id| {
                 self.run.lacks_older_records(&TopicPartition { topic: name.clone(), partition: *id })
             }) {
                 unjudged.insert(name.as_str(), run);
             }
         }
         unjudged
+    }
+
+    fn last_readable_run(&self, last: RunNumber) -> Result<Option<Run>, LogError> {
+        for number in self.run.runs.kept.up_to(last).rev() {
+            match or_damage(self.run.runs.get(number))? {
+                Ok(run) => return Ok(Some(run)),
+                Err(damage) => tracing::warn!(
+                    "the source has lost records of run {number}, but that run can't be read: {damage}"
+                ),
+            }
+        }
+        Ok(None)
     }
 
     fn flawless_run(&self) -> Result<Option<(Run, Reason)>, LogError> {
@@ -150,14 +158,6 @@ impl<'a> Chosen<'a> {
     }
 
     fn lack_of(&self, run: RunNumber, earlier: &Topics) -> Lack {
-        let later = self
-            .topics
-            .source_losses
-            .iter()
-            .filter(|loss| loss.kind == LossKind::Truncation && loss.noticed_by > run);
-        let truncated = HashSet::<_>::from_iter(
-            later.flat_map(|loss| loss.partitions.keys().map(|id| (&loss.topic, id))),
-        );
         let mut lack = Lack::default();
         for (name, topic) in self.topics.current.iter().filter(|(name, _)| self.selection.has(name)) {
             for (partition, log) in &topic.logs {
@@ -168,7 +168,7 @@ impl<'a> Chosen<'a> {
                     .and_then(|old| old.logs.get(partition));
                 lack.partitions += usize::from(old.is_none());
                 let is_beginning = |old: &&Log| {
-                    !truncated.contains(&(name, partition))
+                    log.continues_run(run)
                         && !old.lacks_files
                         && old.losses.iter().all(|loss| log.losses.contains(loss))
                 };

@@ -34,8 +34,11 @@ pub(super) fn next_keep(runs: &Runs, request: &Request, now: &RunTimes) -> Resul
 /// Without a recorded period, the oldest run tells how long the user has kept runs so far.
 fn has_kept_longer(runs: &Runs, now: &RunTimes, period: Duration) -> Result<bool, LogError> {
     for run in runs.read(runs.kept.first_run..=runs.last) {
-        if let Ok(oldest) = or_damage(run)? {
-            return Ok(oldest.times.own() < before(now.previous(), period));
+        let Ok(run) = or_damage(run)? else { continue };
+        let is_old = run.times.own() < before(now.previous(), period);
+        // A run that seems young may have had a clock that was ahead.
+        if is_old || now.are_in_order() {
+            return Ok(is_old);
         }
     }
     Ok(false)

@@ -1,20 +1,24 @@
 //! Finds the partitions that were truncated since the previous run, or whose start has passed saved records.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::lane::Lane;
-use crate::jobs::continuity::{Evidence, is_replaced};
+use crate::jobs::continuity::batch_before;
 use crate::log::backup::inventory::LogId;
 use crate::log::backup::topics::{Log, Succession};
 use crate::units::{Offset, TopicPartition};
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 
-/// A partition that lacks records of the previous run, for whatever reason.
+/// A partition that may lack records of the previous run, for whatever reason.
 pub(super) struct ShrunkLog {
     pub(super) name: TopicPartition,
     pub(super) saved: Log,
     /// `None` for a truncation.
     pub(super) deleted: Option<Range<Offset>>,
+    /// The source's log, if it begins earlier than the saved one and is no shorter.
+    longer: Option<Arc<PartitionView>>,
 }
 
 impl ShrunkLog {
@@ -24,14 +28,23 @@ impl ShrunkLog {
         let name = lane.name().clone();
         if log.since_run == saved.since_run || log.succession != Some(Succession::Diverged) {
             let deleted = saved.start..log.start.min(saved.end);
-            return (!deleted.is_empty()).then_some(Self { name, saved, deleted: Some(deleted) });
+            return (!deleted.is_empty()).then_some(Self {
+                name,
+                saved,
+                deleted: Some(deleted),
+                longer: None,
+            });
         }
-        // A new leader may still have records that the old one had deleted. Such a log is taken anew, but has lost nothing.
-        let snapshot = Snapshot::new(lane.view.clone());
-        let is_intact = |last| matches!(is_replaced(&snapshot, last, Evidence::EpochOrBytes), Ok(false));
-        let is_longer =
-            log.start < saved.start && log.end >= saved.end && saved.last_batch.is_some_and(is_intact);
-        (saved.start < saved.end && !is_longer).then_some(Self { name, saved, deleted: None })
+        let longer = (log.start < saved.start && log.end >= saved.end).then(|| lane.view.clone());
+        (saved.start < saved.end).then_some(Self { name, saved, deleted: None, longer })
+    }
+
+    /// A new leader may still have records that the old one had deleted. But a log that has grown again on a new disk has such
+    /// offsets too, so only the last saved batch proves that nothing is lost.
+    pub(super) fn is_intact(&self) -> bool {
+        let Some((view, last)) = self.longer.clone().zip(self.saved.last_batch) else { return false };
+        let found = batch_before(&Snapshot::new(view), Offset(last.offset).next()).ok().flatten();
+        found.is_some_and(|found| found.leader_epoch == last.leader_epoch && found.crc == last.crc)
     }
 
     pub(super) fn saved_id(&self) -> LogId {

@@ -137,14 +137,26 @@ impl DraftRun<'_> {
     }
 
     /// Drops the last states that the user has named. A topic that this run has taken stays.
+    /// So does a log whose truncation this run has found, since the user can't have meant that one.
     pub(super) fn forget(&mut self) {
         for name in &self.request.forget {
             let before = self.topics.all().count();
-            self.topics.former.retain(|former| former.name != *name);
+            let new_losses = self
+                .topics
+                .source_losses
+                .iter()
+                .filter(|loss| loss.topic == *name && loss.noticed_by == self.number);
+            let new_state = new_losses
+                .filter_map(|loss| self.topics.last_state(loss))
+                .map(|former| former.last_run)
+                .next();
+            self.topics.former.retain(|former| former.name != *name || Some(former.last_run) == new_state);
             self.topics.current.retain(|other, topic| other != name || topic.taken_by.is_none());
             self.observer.warn(if self.topics.all().count() < before {
                 self.topics.forgetting_run = Some(self.number);
                 format!("the last state of {name} is forgotten; earlier runs have it until --keep removes them")
+            } else if new_state.is_some() {
+                format!("--forget {name}: this run has only just found the truncation, so give the flag to a later run")
             } else {
                 format!(
                     "--forget {name}: the backup has no such topic that is deleted, created again, truncated or left out"

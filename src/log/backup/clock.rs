@@ -51,6 +51,11 @@ impl RunTimes {
         self.earlier_ms.first().copied().unwrap_or_else(|| self.own())
     }
 
+    /// Whether the clock has never gone back from one run to the next.
+    pub(crate) const fn are_in_order(&self) -> bool {
+        self.last_unordered_run.is_none()
+    }
+
     /// Whether the run may be younger than its time says.
     pub(crate) fn may_be_behind(&self) -> bool {
         let later = self.earlier_ms.iter().filter(|time| **time > self.own()).count();

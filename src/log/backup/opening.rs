@@ -117,7 +117,7 @@ impl OpenRun {
     }
 
     /// Returns the name under which it is shown in its backup.
-    pub(in crate::log) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         if self.wanted == Wanted::History {
             names::HISTORY.to_owned()
         } else {

@@ -30,7 +30,7 @@ impl Topics {
         }
         let mut losses = Vec::new();
         for (name, topic) in &mut self.current {
-            topic.unjudged_run = Some(run.saturating_sub(1));
+            topic.unjudged_run = topic.has_shrunk().then_some(run.saturating_sub(1));
             let truncated = topic.logs.iter().filter(|(_, log)| log.succession == Some(Succession::Diverged));
             losses.extend(truncated.map(|(partition, log)| SourceLoss {
                 topic: name.clone(),
@@ -43,11 +43,11 @@ impl Topics {
         losses.into_iter().for_each(|loss| self.add_loss(loss));
     }
 
-    /// Returns the losses whose records the backup still has.
+    /// Returns the losses whose records the backup may still have. A spared run can outlive the last one before a loss.
     pub(crate) fn recoverable_losses<'a>(&'a self, kept: &'a Kept) -> impl Iterator<Item = &'a SourceLoss> {
         self.source_losses
             .iter()
-            .filter(|loss| kept.contains(loss.last_run) || self.last_state(loss).is_some())
+            .filter(|loss| kept.up_to(loss.last_run).next().is_some() || self.last_state(loss).is_some())
     }
 
     /// Returns the logs that stay for a truncation until `--forget`.

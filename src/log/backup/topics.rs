@@ -223,6 +223,11 @@ impl Topic {
         self.config("delete.retention.ms")?.parse().ok().map(Duration::from_millis)
     }
 
+    /// Whether the source has deleted the beginning of a log, or has replaced a log.
+    pub(crate) fn has_shrunk(&self) -> bool {
+        self.logs.values().any(|log| log.start > Offset(0) || log.succession == Some(Succession::Diverged))
+    }
+
     pub(crate) fn may_be_compacted(&self) -> bool {
         self.config("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
     }
@@ -243,6 +248,12 @@ impl FormerTopic {
 }
 
 impl Log {
+    /// Whether an offset surely means the same record as in an earlier `run`. A log tells only of the one right before it.
+    pub(crate) fn continues_run(&self, run: RunNumber) -> bool {
+        self.since_run <= run
+            || self.since_run == run + 1 && self.succession.is_some_and(|kind| kind != Succession::Diverged)
+    }
+
     pub(super) fn move_end(&mut self, name: &SegmentName, bytes: u64) {
         self.end = name.end;
         self.link = name.link;

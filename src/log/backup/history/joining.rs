@@ -80,7 +80,7 @@ fn valid_parts<'a>(
         match parts.last().map(|(earlier, _)| *earlier) {
             Some(earlier) if !continues(stretches, earlier, stretch)? => {
                 warnings.insert(format!(
-                    "partition {} may have been truncated after run {}. The records that it then had from offset {} on are in {}",
+                    "partition {} may have been truncated after run {}. Its earlier records from offset {} on are in {} or an older run",
                     stretches.name.partition,
                     earlier.last_run.number,
                     start.min(earlier.log.end),
