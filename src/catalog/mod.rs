@@ -3,11 +3,13 @@
 //! | module | content |
 //! |---|---|
 //! | `replicas` | chooses among several copies of a partition |
+//! | `abandoned` | finds stray and deleted partitions, and gives the line that rescues them |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
 //! | [`coordinators`] | reads consumer groups and transactions from Kafka's internal topics |
 //! | `tree` | all topics and partitions at one moment |
 //! | `excerpts` | the catalog of a split |
 
+pub(crate) mod abandoned;
 pub mod coordinators;
 pub(crate) mod excerpts;
 pub(crate) mod known_partitions;
