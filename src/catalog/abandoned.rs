@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::catalog::{Catalog, Tree};
 use crate::format::names::MAX_DIR_LEN;
+use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::Pattern;
@@ -170,7 +171,11 @@ fn has_moved(tree: &Tree, copy: &Partition) -> bool {
 }
 
 fn bytes_of(copy: &Partition) -> Option<u64> {
-    copy.segments().ok()?.iter().map(|segment| segment.stored_len().ok()).sum()
+    match copy.segments().and_then(|all| all.iter().map(|segment| segment.stored_len()).sum()) {
+        // The directory was removed or renamed since it was listed.
+        Err(LogError::Stale { .. }) => Some(0),
+        bytes => bytes.ok(),
+    }
 }
 
 /// Returns labels or a pattern that select exactly `copies` among all of their topic.

@@ -48,6 +48,11 @@ impl Tree {
         same.find(|partition| partition.label == label)
     }
 
+    /// Whether a topic has several partitions with this number, such as `0` and `0.stray`.
+    pub(crate) fn has_copies(&self, topic: &str, number: PartitionId) -> bool {
+        self.topics.get(topic).is_some_and(|all| with_number(all, number).count() > 1)
+    }
+
     /// The chosen copies of a topic under their second labels. `topics` has each copy only once.
     pub(crate) fn aliases(&self, topic: &str) -> &[Arc<Partition>] {
         self.aliases.get(topic).map_or(&[], Vec::as_slice)

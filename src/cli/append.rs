@@ -150,6 +150,13 @@ fn create_if_missing(
     if target.partition.map_or(next > 0, |partition| present.contains(&partition)) {
         return Ok(());
     }
+    let name = target.partition.map_or_else(|| topic.to_owned(), |partition| format!("{topic}/{partition}"));
+    if !is_live
+        && !args.create
+        && let Some(advice) = super::named::rescue_advice(destination.spec, &name)
+    {
+        bail!("{name}: {advice}; --create begins an empty log");
+    }
     let partitions = match (args.layout.partitions, target.partition) {
         (_, Some(partition)) if next > 0 && is_live => {
             bail!(

@@ -7,7 +7,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 
 use super::args::upkeep::CleanArgs;
-use super::named::Named;
+use super::named::{self, Named};
 use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
 use super::status::FOUND_WRONG;
@@ -72,7 +72,8 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
             all.push(DuePartition::new(data, name, directory, due));
         }
     }
-    let checked = named.check(all.iter().map(|one| &one.name));
+    let checked =
+        named.check(all.iter().map(|one| &one.name), |name| named::rescue_advice(&args.source, name));
     let all_done = checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes, args.report);
     // Close the directories cleanly even after an error.
     owned.iter().try_for_each(OwnedDirectory::close)?;

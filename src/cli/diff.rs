@@ -49,7 +49,8 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let sources = sides.map(|(source, _)| source);
     let specs = [&args.a, &args.b].map(|spec| Printable(spec).to_string());
     let [a, b] = sources.each_ref().map(|source| partitions(source, &named));
-    named.check(a.values().chain(b.values()).map(|partition| &partition.name))?;
+    let advice = |name: &str| sources.iter().find_map(|source| source.rescue_advice(name));
+    named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;
     let is_one_partition =
         |source: &Catalog| source.has_local_files() && source.data_directories().next().is_none();
     let are_alone = sources.iter().all(is_one_partition) && a.len() == 1 && b.len() == 1;

@@ -38,7 +38,8 @@ pub(super) fn run(args: &DiffArgs, named: &Named, sources: &[Arc<Fs>; 2]) -> any
         let names = Vec::from_iter(of_services).join(", ");
         eprintln!("topicfs: a service's own topics are compared only if they are named: {names}");
     }
-    named.check(a.values().chain(b.values()).map(|partition| &partition.name))?;
+    let advice = |name: &str| sources.iter().find_map(|fs| fs.source.rescue_advice(name));
+    named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;
     ensure!(!a.is_empty() || !b.is_empty(), "neither source has a topic to compare");
     if args.cut {
         let topics: BTreeSet<_> = a.values().map(|partition| partition.name.topic.as_str()).collect();

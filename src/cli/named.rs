@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{anyhow, bail};
 
 use crate::catalog::Catalog;
 use crate::format::names::{INTERNAL_TOPICS, PartitionDir};
+use crate::fs::options::Options;
 pub(super) use crate::jobs::observer::path_of as text;
 use crate::log::partition::Partition;
 use crate::log::pattern::{Pattern, has_wildcards};
 use crate::units::TopicPartition;
+
+pub(super) const NO_PARTITION: &str = "there is no such partition";
 
 /// Partitions by name, as in `orders/0`.
 pub(super) type Partitions = BTreeMap<String, Arc<Partition>>;
@@ -23,6 +26,11 @@ pub(super) fn parse(text: &str) -> anyhow::Result<TopicPartition> {
     let parsed =
         text.rsplit_once('/').and_then(|(topic, number)| PartitionDir::parse(&format!("{topic}-{number}")));
     Ok(parsed.ok_or_else(|| anyhow!("{text:?}: expected TOPIC/PARTITION"))?.partition)
+}
+
+/// Like [`Catalog::rescue_advice`], for a command that changes data directories and has no catalog.
+pub(super) fn rescue_advice(source: &str, name: &str) -> Option<String> {
+    Catalog::open(source, Options::default().of_source()).ok()?.rescue_advice(name)
 }
 
 /// The names and patterns of a command. Without any, all partitions are selected.
@@ -72,18 +80,18 @@ impl Named {
         self.patterns.iter().any(|pattern| pattern.spells_topic(topic))
     }
 
-    /// Fails for the first name or pattern that selects none of these partitions.
+    /// Fails for the first name or pattern that selects none of these partitions. `rescue_advice` is asked about that name.
     pub(super) fn check<'a>(
         &self,
         found: impl IntoIterator<Item = &'a TopicPartition>,
+        rescue_advice: impl Fn(&str) -> Option<String>,
     ) -> anyhow::Result<()> {
         let found = Vec::from_iter(found);
         for pattern in &self.patterns {
-            ensure!(
-                found.iter().any(|name| self.selects(pattern, name)),
-                "{}: there is no such partition",
-                pattern.text
-            );
+            if !found.iter().any(|name| self.selects(pattern, name)) {
+                let name = &pattern.text;
+                bail!("{name}: {}", rescue_advice(name).as_deref().unwrap_or(NO_PARTITION));
+            }
         }
         Ok(())
     }

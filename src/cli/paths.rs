@@ -129,7 +129,7 @@ pub(super) fn file_to_print(
 ) -> Option<ExistingPath> {
     let has_flags = print.narrows() || print.format.is_some() || print.decoded || print.pretty;
     let log = stands_for_log(&found.node).then(|| fs.log_of(found)).transpose();
-    let log = log.map_err(|error| *code = report_path_error(&found.path, &error)).ok()?;
+    let log = log.map_err(|error| *code = report_invalid_path(fs, &found.path, &error)).ok()?;
     let mut file = log.unwrap_or_else(|| found.clone());
     // The kernel repeats such a look-up for a mount. Opening the file reports any error.
     while gaps::compare_uploads(&fs.call(), &file.node).unwrap_or(false) {
@@ -172,6 +172,12 @@ fn as_flags_say(fs: &Fs, node: &Node, print: &PrintArgs) -> anyhow::Result<Node>
 
 /// Reports an invalid path, with a suggestion if a similar one exists. Returns the exit code to end with.
 pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitCode {
+    if matches!(error, FsError::NotFound)
+        && let Some(advice) = fs.source.rescue_advice(path)
+    {
+        eprintln!("topicfs: {path}: {advice}");
+        return ExitCode::from(FOUND_WRONG);
+    }
     let near = match error {
         FsError::NotFound if path.ends_with(".parquet") => Some(PARQUET_ADVICE.to_owned()),
         FsError::NotFound | FsError::NotADirectory => fs.why_missing(path).or_else(|| fs.suggest(path)),

@@ -77,7 +77,8 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
             results.status = COULD_NOT_RUN;
         }
     }
-    selection.check(partitions.values().map(|partition| &partition.name))?;
+    selection
+        .check(partitions.values().map(|partition| &partition.name), |name| source.rescue_advice(name))?;
     own::create_empty_directory("into", out, &source.directories())?;
     let configs =
         Configs { options: &config.options, cluster: Cluster::of(&source, config.options.of_source()) };
@@ -133,7 +134,8 @@ fn selected_partitions<'a>(
     for partitions in &mut all {
         partitions.retain(|(name, _)| selection.has(name));
     }
-    selection.check(all.iter().flatten().map(|(name, _)| name))?;
+    selection
+        .check(all.iter().flatten().map(|(name, _)| name), |name| named::rescue_advice(&args.source, name))?;
     Ok(all)
 }
 

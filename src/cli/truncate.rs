@@ -64,7 +64,7 @@ fn dry_run(args: &TruncateArgs, name: &TopicPartition, config: &Config) -> anyho
             return Ok(());
         }
     }
-    Err(no_partition(name))
+    Err(no_partition(&args.source, name))
 }
 
 fn cut(
@@ -88,7 +88,7 @@ fn cut(
         }
         return Ok(());
     }
-    Err(no_partition(name))
+    Err(no_partition(&args.source, name))
 }
 
 /// Shows what will be cut, and asks the user. Returns false if there is nothing to cut.
@@ -115,8 +115,9 @@ fn find(directory: &Path, name: &TopicPartition) -> anyhow::Result<Option<PathBu
     Ok(found.map(|(_, path)| path))
 }
 
-fn no_partition(name: &TopicPartition) -> anyhow::Error {
-    anyhow!("{}: there is no such partition", named::text(name))
+fn no_partition(source: &str, name: &TopicPartition) -> anyhow::Error {
+    let name = named::text(name);
+    anyhow!("{name}: {}", named::rescue_advice(source, &name).as_deref().unwrap_or(named::NO_PARTITION))
 }
 
 /// Asks the user for confirmation.

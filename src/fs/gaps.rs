@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
+use crate::catalog::abandoned::Abandoned;
 use crate::catalog::coordinators::spread::Spread;
 use crate::fs::call::Call;
 use crate::fs::error::FsError;
@@ -15,7 +17,7 @@ use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::Cluster;
-use crate::log::partition::ALL_OFFSETS;
+use crate::log::partition::{ALL_OFFSETS, Partition};
 use crate::units::{Offset, PartitionId, Period, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 
@@ -155,7 +157,27 @@ pub(crate) fn of_topic(call: &Call<'_>, topic: &str) -> Vec<Gap> {
     if call.source.data_directories().next().is_some() {
         gaps.extend(absent_partitions(call, topic));
     }
+    gaps.extend(abandoned(call, topic));
     gaps
+}
+
+/// Warns the reader of a partition that has a stray or deleted copy. A copy that the user names by its label has no such gaps.
+pub(crate) fn beside_partition(call: &Call<'_>, topic: &str, label: &str) -> Vec<Gap> {
+    let has_copies = label.parse().is_ok_and(|number| call.tree().has_copies(topic, number));
+    if has_copies { abandoned(call, topic) } else { Vec::new() }
+}
+
+/// Names the stray and deleted partitions of a topic, which may have been created again.
+fn abandoned(call: &Call<'_>, topic: &str) -> Vec<Gap> {
+    let tree = call.tree();
+    let device = |partition: &Arc<Partition>| tree.remote_device(partition.origin.path());
+    // A topic must stay readable while another data directory hangs.
+    let own = tree.numbered(topic).next().map(device);
+    let mut remote = tree.topics.get(topic).into_iter().flatten().filter_map(device);
+    if own.is_some_and(|own| remote.any(|other| Some(other) != own)) {
+        return Vec::new();
+    }
+    call.source.abandoned_of(&tree, topic).iter().map(Abandoned::gap).collect()
 }
 
 /// Returns the gaps that make the start and end offsets of a topic wrong. The overview itself names unreadable partitions.
@@ -213,6 +235,7 @@ pub(crate) fn absent_partitions(call: &Call<'_>, topic: &str) -> Option<Gap> {
 fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsError> {
     let mut gaps = match (moment, node) {
         (Moment::Start, Node::OfAll(key, _)) if has_records(node) => of_topic(call, &key.topic),
+        (Moment::Start, Node::Of(key, Item::Records(_))) => beside_partition(call, &key.topic, &key.label),
         (Moment::Start, _) => Vec::new(),
         (Moment::End, _) => call.tree().archive_gaps().to_vec(),
     };

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 
-use crate::catalog::Tree;
+use crate::catalog::{Catalog, Tree};
 use crate::format::names::INTERNAL_TOPICS;
 use crate::log::pattern::Pattern;
 
@@ -75,6 +75,11 @@ impl Selection {
     /// Whether the user has written this name out.
     pub(super) fn spells(&self, topic: &str) -> bool {
         self.named.iter().any(|name| name.spells_topic(topic))
+    }
+
+    /// Describes the stray and deleted partitions of the selected topics, which no job takes.
+    pub(super) fn abandoned_in(&self, source: &Catalog) -> impl Iterator<Item = String> {
+        source.abandoned().into_iter().filter(|one| self.has(&one.topic)).map(|one| one.to_string())
     }
 
     /// Returns the names and patterns that match none of these topics.

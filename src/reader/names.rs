@@ -47,8 +47,7 @@ impl Names {
         match selection.names.iter().find(|name| !selects_any(name)) {
             // The partitions may be those that can't be listed.
             Some(Pattern { text, .. }) if !names.is_empty() && unlisted.is_empty() => {
-                let near = fs.suggest(text).map(|near| format!("; {near}")).unwrap_or_default();
-                Err(Error::argument(format!("{text}: the source has no such topic or partition{near}")))
+                Err(Error::argument(fs.absence(text, "the source has no such topic or partition")))
             }
             Some(_) if unlisted.is_empty() => {
                 Err(Error::argument("the source has no topic to search, or none that this user may see"))
@@ -96,9 +95,11 @@ impl Names {
         };
         let of_topics =
             self.tree.topics.keys().filter(is_whole).flat_map(|topic| gaps::of_topic(&call, topic));
+        let single = self.names.iter().filter_map(|name| name.text.split_once('/'));
         self.unlisted()
             .into_iter()
             .chain(of_topics)
+            .chain(single.flat_map(|(topic, label)| gaps::beside_partition(&call, topic, label)))
             .chain(self.names.iter().filter_map(|name| self.copies(name)))
             .collect()
     }

@@ -1,5 +1,6 @@
 //! Commands that repair a data directory or copy its intact records.
 
+mod abandoned;
 mod broker_epoch;
 mod dry_runs;
 mod recover;

@@ -7,8 +7,9 @@ use parking_lot::Mutex;
 use serde_json::json;
 
 use super::{due, explained, selected_partitions};
+use crate::catalog::Catalog;
 use crate::cli::args::upkeep::CleanArgs;
-use crate::cli::named::Named;
+use crate::cli::named::{self, Named};
 use crate::cli::own::{self, Configs};
 use crate::cli::progress;
 use crate::cli::report::print_json_of;
@@ -69,7 +70,20 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
         });
     bar.finish_and_clear();
     let Ok(()) = printed;
+    note_abandoned(args, config)?;
     Ok(all_done)
+}
+
+/// Names the stray and deleted partitions, which take space that no policy frees.
+fn note_abandoned(args: &CleanArgs, config: &Config) -> anyhow::Result<()> {
+    let named = Named::new(&args.partitions)?;
+    let source = Catalog::open(&args.source, config.options.of_source());
+    for abandoned in source.iter().flat_map(Catalog::abandoned) {
+        if abandoned.copies.iter().any(|copy| named.has(&copy.name)) {
+            eprintln!("topicfs: not cleaned: {abandoned}");
+        }
+    }
+    Ok(())
 }
 
 fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
@@ -85,7 +99,7 @@ fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
             all.push(Selected { bounds: written.bounds(&name), name, directory, due, repair });
         }
     }
-    named.check(all.iter().map(|one| &one.name))?;
+    named.check(all.iter().map(|one| &one.name), |name| named::rescue_advice(&args.source, name))?;
     Ok(all)
 }
 

@@ -18,6 +18,9 @@ use crate::view::reports::coordinators::lag::GroupLag;
 pub(super) fn look(fs: &Fs, args: &GroupsArgs, depth: Depth) -> anyhow::Result<GroupsNow> {
     let groups = match fs.groups_named(args.group.as_deref(), depth) {
         Err(FsError::NotFound) => {
+            if let Some(advice) = fs.source.rescue_advice(OFFSETS_TOPIC) {
+                bail!("{}: {advice}", args.source);
+            }
             bail!("{} has no topic {OFFSETS_TOPIC}, in which Kafka keeps its groups", args.source)
         }
         groups => groups?,

@@ -58,7 +58,14 @@ pub(super) fn changes(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Resu
         _ => named::text(name),
     };
     let snapshots = goals.keys().zip(fs.snapshots_of(goals.keys())).map(|(name, snapshot)| match snapshot {
-        Err(FsError::NotFound) => Err(anyhow!("{}: the source has no such partition", subject(name))),
+        Err(FsError::NotFound) => {
+            let advice = fs.source.rescue_advice(&named::text(name));
+            Err(anyhow!(
+                "{}: {}",
+                subject(name),
+                advice.as_deref().unwrap_or("the source has no such partition")
+            ))
+        }
         snapshot => snapshot.with_context(|| subject(name)),
     });
     let snapshots: Vec<_> = snapshots.collect::<Result<_, _>>()?;
@@ -98,17 +105,22 @@ fn partitions(fs: &Fs, named: &[String], lag: &GroupLag) -> anyhow::Result<Vec<T
     let (tree, mut all) = (fs.source.tree(), Vec::new());
     for text in if named.is_empty() { Vec::from_iter(own) } else { Vec::from_iter(named) } {
         let of_topic: Vec<_> = copies(&tree, text).values().map(|partition| partition.name.clone()).collect();
+        let absence = || fs.source.absence(text, "the source has no such topic");
         match of_topic.is_empty() {
             true if has_wildcards(text) => {
                 let matches = Named::new(std::slice::from_ref(text))?.partitions(&fs.source);
-                ensure!(!matches.is_empty(), "{text}: the source has no such topic");
+                ensure!(!matches.is_empty(), absence());
                 all.extend(matches.values().map(|partition| partition.name.clone()));
             }
             true if text.contains('/') => all.push(named::parse(text)?),
             true if named.is_empty() => {
-                eprintln!("topicfs: {text} is left out: the source has no such topic");
+                let advice = fs.source.rescue_advice(text);
+                eprintln!(
+                    "topicfs: {text} is left out: {}",
+                    advice.as_deref().unwrap_or("the source has no such topic")
+                );
             }
-            true => bail!("{text}: the source has no such topic"),
+            true => bail!(absence()),
             false => {
                 let committed =
                     lag.partitions.iter().filter(|one| one.topic == *text).map(GroupPartition::name);

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use serde::Serialize;
 
 use crate::catalog::Tree;
+use crate::catalog::abandoned::Abandoned;
 use crate::client::{BrokerId, Cluster, Metadata};
 use crate::fs::mounted::Fs;
 use crate::fs::options::topic_configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TopicConfigs};
@@ -36,6 +37,8 @@ pub(super) struct TopicFacts {
     pub(super) offline: Option<Vec<PartitionId>>,
     /// The partitions that have a leader, and a replica that is not in sync.
     pub(super) under_replicated: Option<Vec<PartitionId>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) abandoned: Vec<Abandoned>,
     #[serde(skip)]
     pub(super) by_partition: Vec<PartitionFacts>,
 }
@@ -90,12 +93,18 @@ pub(super) fn of_topics(fs: &Fs, tree: &Tree, names: &[&str]) -> Vec<TopicFacts>
         _ => names.iter().map(|name| ((*name).to_owned(), configs_on_disk(fs, name))).collect(),
     };
     let of_topic = |(name, partitions): (&&str, _)| {
-        of_topic(name, partitions, &configs.remove(*name).unwrap_or_default())
+        let abandoned = fs.source.abandoned_of(tree, name);
+        of_topic(name, partitions, abandoned, &configs.remove(*name).unwrap_or_default())
     };
     names.iter().zip(partitions).map(of_topic).collect()
 }
 
-fn of_topic(name: &str, partitions: Vec<PartitionFacts>, configs: &Configs) -> TopicFacts {
+fn of_topic(
+    name: &str,
+    partitions: Vec<PartitionFacts>,
+    abandoned: Vec<Abandoned>,
+    configs: &Configs,
+) -> TopicFacts {
     let number = |name| configs.get(name).and_then(|value| value.trim().parse().ok());
     // A topic may have only leftovers, whose records and bytes are not counted.
     let counted = Some(&partitions).filter(|partitions| !partitions.is_empty());
@@ -117,6 +126,7 @@ fn of_topic(name: &str, partitions: Vec<PartitionFacts>, configs: &Configs) -> T
         retention_bytes: number(RETENTION_BYTES),
         offline: select(|one| one.leader.is_none()),
         under_replicated: select(|one| one.leader.is_some() && one.in_sync.len() < one.replicas.len()),
+        abandoned,
         by_partition: partitions,
     }
 }

@@ -24,6 +24,7 @@ use super::status::{self, FOUND_WRONG, Reading};
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::suggest::near;
+use crate::log::gap::Cause;
 use crate::log::pattern::Pattern;
 use facts::{PartitionFacts, TopicFacts};
 use histogram::Bar;
@@ -63,13 +64,16 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
         [] if args.topic.is_none() => {
             eprintln!("topicfs: the source has no topic, or none that this user may see");
         }
-        [] if pattern.label().is_some() => faults.push(format!("{text}: the source has no such partition")),
+        [] if pattern.label().is_some() => {
+            faults.push(fs.source.absence(text, "the source has no such partition"))
+        }
         [] => {
             let near = near(text, tree.topics.keys().map(String::as_str))
                 .map(|near| format!("; did you mean {near}?"));
-            faults.push(format!("{text}: the source has no such topic{}", near.unwrap_or_default()));
+            let cause = format!("the source has no such topic{}", near.unwrap_or_default());
+            faults.push(fs.source.absence(text, &cause));
         }
-        [topic] if pattern.spells_topic(&topic.topic) => faults
+        [topic] if pattern.spells_topic(&topic.topic) && (args.json || topic.partitions > 0) => faults
             .extend(describe(&fs, topic, args).err().map(|error| format!("{text}: no histogram: {error}"))),
         _ if args.json => topics.iter().for_each(print_json),
         _ => result_bytes(tables::topics(&topics)),
@@ -97,7 +101,7 @@ fn report_gaps(fs: &Fs, topics: &[TopicFacts]) -> u8 {
         let new = gaps.into_iter().filter(|gap| named.insert(gap.to_string()));
         all.extend(new.map(|gap| (status::of_gap(command, &gap), gap)));
     }
-    all.sort_by_key(|(status, gap)| Reverse((*status, gap.is_fault())));
+    all.sort_by_key(|(status, gap)| Reverse((*status, gap.is_fault(), gap.cause() == Cause::OtherReplica)));
     all.iter().take(MAX_GAPS).for_each(|(_, gap)| eprintln!("topicfs: {gap}"));
     if all.len() > MAX_GAPS {
         eprintln!("topicfs: {} not shown", counted(all.len() - MAX_GAPS, "more message"));

@@ -5,7 +5,7 @@ use jiff::tz::TimeZone;
 use super::facts::{PartitionFacts, TopicFacts};
 use super::histogram::Bar;
 use crate::cli::columns::{cell, duration, table};
-use crate::cli::ls::human;
+use crate::cli::ls::{human, with_unit};
 use crate::write::append::now;
 
 /// The length of the longest bar, in characters.
@@ -18,8 +18,12 @@ pub(super) fn topics(topics: &[TopicFacts]) -> String {
         let is_compacted = topic.policy.as_ref().is_some_and(|policy| policy.contains("compact"));
         let at_most = |records| format!("{}{records}", if is_compacted && records > 0 { "<=" } else { "" });
         let notes = [("offline", &topic.offline), ("under-replicated", &topic.under_replicated)];
-        let notes: Vec<_> =
+        let mut notes: Vec<_> =
             notes.into_iter().filter_map(|(state, partitions)| note(state, partitions.as_ref()?)).collect();
+        for one in &topic.abandoned {
+            let size = cell(one.bytes.map(with_unit));
+            notes.extend(note(one.reason.name(), &one.partitions).map(|note| format!("{note} ({size})")));
+        }
         vec![
             topic.topic.clone(),
             topic.partitions.to_string(),

@@ -16,7 +16,12 @@ impl Fs {
             .rev()
             .find_map(|count| Some((count, self.resolve(&names[..count].join("/")).ok()?)))?;
         let call = self.call();
-        let lacks = |topic, what| format!("the source has no topic {topic}, in which Kafka keeps its {what}");
+        let lacks = |topic, what| {
+            let advice = self.source.rescue_advice(topic);
+            advice.unwrap_or_else(|| {
+                format!("the source has no topic {topic}, in which Kafka keeps its {what}")
+            })
+        };
         Some(match (parent, names[count]) {
             (Node::Root | Node::Control, "transactions.tsv") => lacks(TRANSACTIONS_TOPIC, "transactions"),
             (Node::Root | Node::Control | Node::Topic(_), "groups" | "groups.tsv" | "groups.jsonl")

@@ -23,6 +23,12 @@ pub(crate) const UNLISTED: [&str; 12] = [
 ];
 
 impl Fs {
+    /// Returns the error for a name that selects nothing, with a hint.
+    pub(crate) fn absence(&self, name: &str, cause: &str) -> String {
+        let near = self.suggest(name).map(|near| format!("; {near}")).unwrap_or_default();
+        self.source.absence(name, &format!("{cause}{near}"))
+    }
+
     /// Returns a hint for a user who typed `path`; `None` if no existing name is similar.
     pub fn suggest(&self, path: &str) -> Option<String> {
         let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();

@@ -67,7 +67,7 @@ pub enum PlanError {
         /// The pattern as the user wrote it.
         pattern: String,
     },
-    /// A pattern is malformed.
+    /// A pattern is malformed, or lacks the suffix of the stray or deleted partitions that it means.
     #[error("{pattern}: {cause}")]
     Pattern {
         /// The pattern as the user wrote it.
@@ -148,7 +148,11 @@ pub fn plan(source: &Catalog, patterns: &[String], out: &Path) -> Result<Plan, P
     }
     plan.left_out.extend(tree.notes.iter().map(|note| left_out(note, &patterns, &mut used)));
     if let Some(at) = used.iter().position(|used| !used) {
-        return Err(PlanError::NoMatch { pattern: patterns[at].text.clone() });
+        let pattern = patterns[at].text.clone();
+        return Err(match source.rescue_advice(&pattern) {
+            Some(cause) => PlanError::Pattern { pattern, cause },
+            None => PlanError::NoMatch { pattern },
+        });
     }
     check_conflicts(&plan.jobs)?;
     Ok(plan)

@@ -45,9 +45,12 @@ impl DraftRun<'_> {
         let saved = self.topics.all().map(|(name, _)| name.as_str());
         let unknown = selection.unmatched(&saved.chain(present.iter().copied()).collect::<Vec<_>>());
         for name in selection.unmatched(present) {
-            let text = format!("{name}: the source has no such topic, or the user may not see it");
+            let text =
+                self.fs.source.absence(name, "the source has no such topic, or the user may not see it");
             if unknown.contains(&name) { self.faults.push(text) } else { self.observer.warn(text) }
         }
+        let is_new = |text: &String| !self.faults.iter().any(|fault| fault.contains(text));
+        selection.abandoned_in(&self.fs.source).filter(is_new).for_each(|text| self.observer.warn(text));
         let is_empty = !present.iter().any(|topic| selection.has(topic));
         if is_empty && self.faults.is_empty() && self.request.forget.is_empty() {
             self.faults.push("the source has no topic to save, or none that the user may see".to_owned());

@@ -56,8 +56,7 @@ impl Source {
     pub(crate) fn check_usable(&self) -> anyhow::Result<()> {
         let views = self.views()?;
         if views.is_empty() {
-            let near = self.fs.suggest(&self.name()).map(|near| format!("; {near}")).unwrap_or_default();
-            bail!("{}: the source has no such topic or partition{near}", self.name());
+            bail!(self.fs.absence(&self.name(), "the source has no such topic or partition"));
         }
         self.check(&self.gaps())?;
         let tree = self.fs.source.tree();
@@ -144,8 +143,10 @@ impl Source {
     /// Returns the gaps that lie in none of the partitions.
     pub(crate) fn gaps(&self) -> Vec<Gap> {
         let mut found = self.fs.source.tree().archive_gaps().to_vec();
-        if self.partition.is_none() {
-            let call = self.fs.call();
+        let call = self.fs.call();
+        if let Some(partition) = self.partition {
+            found.extend(gaps::beside_partition(&call, &self.topic, &partition.to_string()));
+        } else {
             found.extend(gaps::of_topic(&call, &self.topic));
             // A copy of the topic lacks them even if SOURCE names only one partition or broker.
             found.extend(gaps::absent_partitions(&call, &self.topic));

@@ -150,9 +150,9 @@ impl<'a> Restore<'a> {
     fn choose_topics<'b>(&self, mut names: Vec<&'b str>) -> anyhow::Result<Vec<&'b str>> {
         let Request { selection, renames, .. } = self.request;
         if let Some(name) = selection.unmatched(&names).first() {
-            let near = self.source.suggest(name).map(|near| format!("; {near}")).unwrap_or_default();
-            bail!("{name}: the source has no such topic{near}");
+            bail!(self.source.absence(name, "the source has no such topic"));
         }
+        selection.abandoned_in(&self.source.source).for_each(|text| self.observer.warn(text));
         names.retain(|name| selection.has(name));
         let is_named = |name: &str| selection.spells(name) || renames.contains_key(name);
         let of_services: Vec<_> =

@@ -184,6 +184,9 @@ impl Session<'_> {
             self.verdict.faults.add_gaps(view, self.fs.source.tree().archive_gaps());
             if let Node::OfAll(key, _) = &self.request.files[of_file[0].file].node {
                 self.verdict.faults.add_gaps(view, &gaps::of_topic(&call, &key.topic));
+            } else {
+                let beside = gaps::beside_partition(&call, &view.partition.name.topic, &view.partition.label);
+                self.verdict.faults.add_gaps(view, &beside);
             }
         }
         if let Some(gap) = self.bookmark.as_mut().and_then(Bookmark::take_vanished) {
