@@ -1,5 +1,6 @@
 //! `topicfs clean`: applies the retention and compaction policies of topics.
 
+use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
@@ -14,15 +15,19 @@ use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::Config;
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
+use crate::log::LogError;
 use crate::log::pattern::has_wildcards;
 use crate::units::TopicPartition;
-use crate::write::append::owned::OwnedDirectory;
+use crate::write::append::owned::{OwnedDirectory, recovery_input};
+use crate::write::append::recovery::RecoveryInput;
 use crate::write::append::written_down::{self, Checkpoints};
 use crate::write::upkeep::removal;
-use crate::write::upkeep::work::{Job, UpkeepError};
+use crate::write::upkeep::survey::{Bounds, Survey};
+use crate::write::upkeep::work::{Job, RetentionResult, UpkeepError};
 
 mod dry_run;
 mod explained;
+mod full_disk;
 
 /// Runs `topicfs clean`.
 ///
@@ -43,38 +48,73 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
     Ok(if all_done { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }
 
-/// Determines the policy for a partition, and whether it is certain enough to delete or compact records.
-fn due(
+/// A partition that the arguments select.
+struct Selected {
+    name: TopicPartition,
+    directory: PathBuf,
+    bounds: Bounds,
+    due: Due,
+    /// The input for the repair that precedes any change.
+    recovery: RecoveryInput,
+}
+
+impl Selected {
+    fn survey(&self) -> Result<Survey, LogError> {
+        Survey::new(&self.directory, &self.name, &self.bounds, self.recovery.limits)
+    }
+
+    const fn has_policy(&self) -> bool {
+        self.due.policy.delete || self.due.policy.compact
+    }
+}
+
+/// Returns the selected partitions of a data directory, each with the policy that is certain enough to be carried out.
+fn select_in(
+    data: &Path,
+    written: &Checkpoints,
     args: &CleanArgs,
     named: &Named,
     configs: &Configs<'_>,
-    written: &Checkpoints,
-    name: &TopicPartition,
-    directory: &Path,
-) -> Due {
+) -> anyhow::Result<Vec<Selected>> {
     let metadata = if args.trust_metadata { Trust::Full } else { Trust::OfOneNode };
     let cluster = &configs.cluster.now();
-    let is_named = named.spells(&name.topic) || has_own_policy(configs.options, &name.topic);
-    let evidence = Evidence { name, directory, bounds: written.bounds(name), cluster, metadata, is_named };
-    Due::new(configs.of(name), &evidence)
+    let mut selected = Vec::new();
+    for (name, directory) in
+        written_down::current_partitions(data)?.into_iter().filter(|(name, _)| named.has(name))
+    {
+        let bounds = written.bounds(&name);
+        let is_named = named.spells(&name.topic) || has_own_policy(configs.options, &name.topic);
+        let evidence = Evidence { name: &name, directory: &directory, bounds, cluster, metadata, is_named };
+        let due = Due::new(configs.of(&name), &evidence);
+        let interval = due.configs.log_config().index_interval_bytes;
+        let recovery = recovery_input(written, &name, interval, configs.options.of_source().limits);
+        selected.push(Selected { name, directory, bounds, due, recovery });
+    }
+    Ok(selected)
 }
 
 /// Deletes and compacts what is due. Returns false if a partition was skipped or failed.
 fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
     let named = Named::new(&args.partitions)?.for_deleting();
-    let owned = own::lock_and_recover(&args.source, config)?;
-    let configs = Configs::new(&args.source, config);
-    let mut all = Vec::new();
+    let configs = LazyCell::new(|| Configs::new(&args.source, config));
+    let select = |data: &Path, written| select_in(data, &written, args, &named, &configs);
+    let free_one_file = |data: &Path| full_disk::free_one_file(&select(data, Checkpoints::read(data))?);
+    let owned = own::lock_with(&args.source, config, free_one_file)?;
+    let mut selected = Vec::new();
     for data in &owned {
-        let written = Checkpoints::read(data.path());
-        for (name, directory) in selected_partitions(data.path(), &named)? {
-            let due = due(args, &named, &configs, &written, &name, &directory);
-            all.push(DuePartition::new(data, name, directory, due));
-        }
+        // Locking has taken the mark of a clean shutdown away.
+        let written = Checkpoints { is_clean: data.is_sound(), ..Checkpoints::read(data.path()) };
+        selected.extend(select(data.path(), written)?.into_iter().map(|one| (data, one)));
     }
-    let checked =
-        named.check(all.iter().map(|one| &one.name), |name| named::rescue_advice(&args.source, name));
-    let all_done = checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes, args.report);
+    let names = selected.iter().map(|(_, one)| &one.name);
+    let checked = named.check(names, |name| named::rescue_advice(&args.source, name));
+    let mut all_done = checked.is_ok() && full_disk::make_room(&owned, &selected, args.report);
+    own::recover_tails(&args.source, config, &owned)?;
+    let all: Vec<_> = selected
+        .into_iter()
+        .map(|(data, one)| DuePartition::new(data, one.name, one.directory, one.due))
+        .collect();
+    all_done &= checked.is_ok() && clean_all(&all, config.options.dedupe_buffer_bytes, args.report);
     // Close the directories cleanly even after an error.
     owned.iter().try_for_each(OwnedDirectory::close)?;
     checked?;
@@ -119,11 +159,7 @@ fn clean_one(job: &Job<'_>, map_bytes: usize, report: ReportArgs) -> Result<(), 
     }
     let bar = progress::bar(0);
     bar.set_message(name.to_string());
-    let retained = job.retain()?;
-    if retained.segments > 0 {
-        let object = json!({"deleted_segments": retained.segments, "deleted_bytes": retained.bytes});
-        print_step(report, name, &explained::retained(&retained), object);
-    }
+    print_retained(report, name, &job.retain()?);
     if policy.compact {
         if !bar.is_hidden() {
             bar.set_length(job.survey()?.bytes() * 2);
@@ -149,9 +185,9 @@ fn print_step(report: ReportArgs, name: &TopicPartition, text: &str, object: Val
     }
 }
 
-/// The partitions of a data directory that the arguments select, with their directories.
-fn selected_partitions(data: &Path, named: &Named) -> anyhow::Result<Vec<(TopicPartition, PathBuf)>> {
-    let mut partitions = written_down::current_partitions(data)?;
-    partitions.retain(|(name, _)| named.has(name));
-    Ok(partitions)
+fn print_retained(report: ReportArgs, name: &TopicPartition, retained: &RetentionResult) {
+    if retained.segments > 0 {
+        let object = json!({"deleted_segments": retained.segments, "deleted_bytes": retained.bytes});
+        print_step(report, name, &explained::retained(retained), object);
+    }
 }

@@ -15,14 +15,14 @@ use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::jobs::destination::Destination;
 use crate::log::metadata::Cluster;
-use crate::log::source;
+use crate::log::{LogError, source};
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::storage::files::access::Access;
 use crate::storage::files::disk::{self, SystemDisk};
 use crate::units::TopicPartition;
 use crate::write::append::closing::close_before_exit;
-use crate::write::append::lock::DirectoryLock;
-use crate::write::append::owned::{OwnedDirectory, plan_recovery};
+use crate::write::append::lock::{DirectoryLock, LockError};
+use crate::write::append::owned::{OwnError, OwnedDirectory, plan_recovery};
 use crate::write::append::recovery::{Plan, RecoveryError};
 use crate::write::append::written_down::{self, Checkpoints};
 use crate::write::upkeep::destination;
@@ -116,14 +116,20 @@ pub(super) fn lock_and_recover(source: &str, config: &Config) -> anyhow::Result<
 /// # Errors
 /// If another process has locked a directory, or recovery would cut more than torn and zero tails.
 pub(super) fn lock_for_mount(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
-    let owned = open_all(source, config)?;
+    let owned = open_all(source, config, |_| Ok(false))?;
+    recover_tails(source, config, &owned)?;
+    Ok(owned)
+}
+
+/// Recovers locked directories after an unclean shutdown. Fails if that would cut more than torn and zero tails.
+pub(super) fn recover_tails(source: &str, config: &Config, owned: &[OwnedDirectory]) -> anyhow::Result<()> {
     let configs = Configs::new(source, config);
     for directory in owned.iter().filter(|directory| !directory.is_sound()) {
         let mut obstacles = Obstacles::default();
         recover(directory, &configs, None, |name, plan| obstacles.add(name, plan))?;
         obstacles.refuse(source, directory.path())?;
     }
-    Ok(owned)
+    Ok(())
 }
 
 /// For dry runs: makes the checks of [`lock_and_recover`] without a change. Returns the data directories.
@@ -161,8 +167,8 @@ pub(super) fn check_lock(source: &str) -> anyhow::Result<Vec<PathBuf>> {
         }
         if disk::is_full(directory) {
             eprintln!(
-                "topicfs: the disk of {} is full: without --dry-run, the command needs a little free space, so first move \
-                 some other file off that disk",
+                "topicfs: the disk of {} is full: `topicfs clean` can still delete expired segments. Any other change \
+                 needs a little free space, so do that first, or move some other file off that disk",
                 directory.display()
             );
         }
@@ -211,8 +217,17 @@ impl Obstacles {
 /// # Errors
 /// If another process has locked a directory.
 pub(super) fn lock(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
+    lock_with(source, config, |_| Ok(false))
+}
+
+/// Like [`lock`]. While a directory is too full to be locked, `make_room` is called for it, until it returns false.
+pub(super) fn lock_with(
+    source: &str,
+    config: &Config,
+    make_room: impl Fn(&Path) -> anyhow::Result<bool>,
+) -> anyhow::Result<Vec<OwnedDirectory>> {
     close_on_signals()?;
-    open_all(source, config)
+    open_all(source, config, make_room)
 }
 
 fn close_on_signals() -> anyhow::Result<()> {
@@ -227,11 +242,22 @@ fn close_on_signals() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn open_all(source: &str, config: &Config) -> anyhow::Result<Vec<OwnedDirectory>> {
+fn open_all(
+    source: &str,
+    config: &Config,
+    make_room: impl Fn(&Path) -> anyhow::Result<bool>,
+) -> anyhow::Result<Vec<OwnedDirectory>> {
     let limits = config.options.of_source().limits;
     let directories = source::data_directories(source)?;
-    let open = |path: &PathBuf| OwnedDirectory::open(path, Arc::new(SystemDisk), limits);
-    directories.iter().map(|path| open(path).map_err(Into::into)).collect()
+    let open = |path: &PathBuf| loop {
+        match OwnedDirectory::open(path, Arc::new(SystemDisk), limits) {
+            Err(
+                OwnError::Lock(LockError::Io { source, .. }) | OwnError::Log(LogError::Io { source, .. }),
+            ) if disk::lacks_space(&source) && make_room(path)? => {}
+            opened => return anyhow::Ok(opened?),
+        }
+    };
+    directories.iter().map(open).collect()
 }
 
 /// Waits until the process of an unmounted file system has closed its logs. Then a broker may start.

@@ -3,4 +3,5 @@
 mod compact;
 mod crash;
 mod deleting;
+mod full_disk;
 mod mount;

@@ -1,12 +1,11 @@
 //! `topicfs clean --dry-run`: makes the decisions of `topicfs clean` with the same functions, and explains them.
 
-use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::{due, explained, selected_partitions};
+use super::{Selected, explained, select_in};
 use crate::catalog::Catalog;
 use crate::cli::args::upkeep::CleanArgs;
 use crate::cli::named::{self, Named};
@@ -16,30 +15,19 @@ use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
 use crate::threads::side_by_side::Crew;
-use crate::units::TopicPartition;
 use crate::units::printable::Printable;
 use crate::write::append::lock::DirectoryLock;
 use crate::write::append::now;
-use crate::write::append::owned::{OpenError, recovery_input};
-use crate::write::append::recovery::{Plan, RecoveryInput};
+use crate::write::append::owned::OpenError;
+use crate::write::append::recovery::Plan;
 use crate::write::append::written_down::Checkpoints;
 use crate::write::upkeep::compaction::{Callbacks, CompactionError, RoundCounts, Settings};
 use crate::write::upkeep::policy::Policy;
-use crate::write::upkeep::survey::{Bounds, Survey};
+use crate::write::upkeep::survey::Survey;
 use crate::write::upkeep::work::UpkeepError;
 
 /// The number of threads. They mostly wait for the disk.
 const THREADS: usize = 8;
-
-/// A partition that the arguments select.
-struct Selected {
-    name: TopicPartition,
-    directory: PathBuf,
-    bounds: Bounds,
-    due: Due,
-    /// The input for the repair that precedes any change. `None` while a broker runs: it completes the log when it stops.
-    repair: Option<RecoveryInput>,
-}
 
 /// Explains what is due, without changes. Returns false if `topicfs clean` would skip a partition, or fail there.
 ///
@@ -48,7 +36,7 @@ struct Selected {
 pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
     let all = select(args, config)?;
     let explainer = Explainer { config, key_map_lock: Mutex::new(()) };
-    let check_keys = |one: &Selected| explainer.check_keys(&explainer.survey(one)?, &one.due);
+    let check_keys = |one: &Selected| explainer.check_keys(&one.survey()?, &one.due);
     let refused = refused_topics(&all, |one| (&one.name, &one.due), check_keys);
     let explain = |one: &Selected| (one.name.clone(), explainer.explain(one, refused.get(&*one.name.topic)));
     let bar = progress::counter(all.len() as u64);
@@ -87,17 +75,11 @@ fn note_abandoned(args: &CleanArgs, config: &Config) -> anyhow::Result<()> {
 }
 
 fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
-    let (configs, limits) = (Configs::new(&args.source, config), config.options.of_source().limits);
+    let configs = Configs::new(&args.source, config);
     let named = Named::new(&args.partitions)?.for_deleting();
     let mut all = Vec::new();
     for data in own::check_lock_and_recovery(&args.source, config)? {
-        let (written, is_stopped) = (Checkpoints::read(&data), !DirectoryLock::is_taken(&data));
-        for (name, directory) in selected_partitions(&data, &named)? {
-            let due = due(args, &named, &configs, &written, &name, &directory);
-            let interval = due.configs.log_config().index_interval_bytes;
-            let repair = is_stopped.then(|| recovery_input(&written, &name, interval, limits));
-            all.push(Selected { bounds: written.bounds(&name), name, directory, due, repair });
-        }
+        all.extend(select_in(&data, &Checkpoints::read(&data), args, &named, &configs)?);
     }
     named.check(all.iter().map(|one| &one.name), |name| named::rescue_advice(&args.source, name))?;
     Ok(all)
@@ -114,7 +96,7 @@ impl Explainer<'_> {
     /// Explains a broker's retention and compaction of a partition. The last line says what `topicfs clean` would do. Also returns
     /// whether it would succeed. `refused` is why it would leave the whole topic alone.
     fn explain(&self, one: &Selected, refused: Option<&UpkeepError>) -> (String, bool) {
-        let survey = match self.survey(one) {
+        let survey = match one.survey() {
             Ok(survey) => survey,
             Err(error) => return (Printable(error).to_string(), false),
         };
@@ -167,7 +149,7 @@ impl Explainer<'_> {
         steps: &mut Vec<String>,
     ) -> Result<(), UpkeepError> {
         let Due { policy, brokers, .. } = &one.due;
-        if !policy.delete && !policy.compact {
+        if !one.has_policy() {
             steps.push("nothing, until a policy is named, as with -o cleanup.policy=...".to_owned());
             return Ok(());
         }
@@ -198,10 +180,6 @@ impl Explainer<'_> {
         Ok(())
     }
 
-    fn survey(&self, one: &Selected) -> Result<Survey, UpkeepError> {
-        Ok(Survey::new(&one.directory, &one.name, &one.bounds, self.config.options.of_source().limits)?)
-    }
-
     fn check_keys(&self, survey: &Survey, due: &Due) -> Result<(), UpkeepError> {
         if survey.is_half_done()? {
             return Ok(());
@@ -230,7 +208,10 @@ impl Explainer<'_> {
 impl Selected {
     /// Checks that the log can be opened for changes.
     fn check_repair(&self) -> Result<(), OpenError> {
-        let Some(input) = &self.repair else { return Ok(()) };
-        Plan::with_end(&self.directory, &self.name, input)?.without_loss().map(drop)
+        // A running broker completes the log when it stops.
+        if self.directory.parent().is_some_and(DirectoryLock::is_taken) {
+            return Ok(());
+        }
+        Plan::with_end(&self.directory, &self.name, &self.recovery)?.without_loss().map(drop)
     }
 }

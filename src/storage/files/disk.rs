@@ -211,11 +211,21 @@ impl DiskFile for File {
 pub(crate) fn is_full(directory: &Path) -> bool {
     /// Enough for a checkpoint of some thousand partitions.
     const NEEDED_BYTES: u64 = 256 << 10;
+    has_less_than(directory, NEEDED_BYTES, 1)
+}
+
+/// Whether a call has failed for lack of blocks or inodes.
+pub(crate) fn lacks_space(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether this user has fewer free bytes or fewer free inodes in `directory`.
+pub(crate) fn has_less_than(directory: &Path, bytes: u64, inodes: u64) -> bool {
     let Ok(space) = statvfs(directory) else { return false };
     let free_blocks = if rustix::process::geteuid().is_root() { space.f_bfree } else { space.f_bavail };
     // A total of 0 means that the file system doesn't report it.
-    let lacks_blocks = space.f_blocks > 0 && free_blocks.saturating_mul(space.f_frsize) < NEEDED_BYTES;
-    let lacks_inodes = space.f_files > 0 && space.f_ffree == 0;
+    let lacks_blocks = space.f_blocks > 0 && free_blocks.saturating_mul(space.f_frsize) < bytes;
+    let lacks_inodes = space.f_files > 0 && space.f_ffree < inodes;
     (lacks_blocks || lacks_inodes) && !space.f_flag.contains(StatVfsMountFlags::RDONLY)
 }
 

@@ -8,6 +8,7 @@
 //! | [`compaction`] | removes records that a newer record with the same key has replaced |
 //! | [`destination`] | checks directories into which commands write copies |
 //! | `removal` | removes segments in two steps, as Kafka does |
+//! | `full_disk` | removes expired segments without needing free space |
 //! | [`listing`] | lists the segments of a directory without reading them |
 //! | [`retention`] | chooses segments that are too old, too many, or below the log start offset |
 //! | [`reindex`] | rebuilds indexes, snapshots and leader epochs from logs |
@@ -18,6 +19,7 @@
 
 pub mod compaction;
 pub mod destination;
+pub(crate) mod full_disk;
 pub mod listing;
 pub mod policy;
 pub mod reindex;

@@ -96,7 +96,22 @@ impl Survey {
         if self.retention(policy, now)?.gone.is_empty() {
             return Ok(0);
         }
-        let confirmed = |number| self.time_of(number, ListedSegment::confirmed);
+        self.segments_to_remove_with(policy, now, |_| false)
+    }
+
+    /// Like [`Self::segments_to_remove`]. `has_stale_index` is asked with a base offset whether a time index may lack entries.
+    pub(super) fn segments_to_remove_with(
+        &self,
+        policy: &Policy,
+        now: Timestamp,
+        has_stale_index: impl Fn(Offset) -> bool,
+    ) -> Result<usize, LogError> {
+        let confirmed = |number: usize| match self.segments.get(number) {
+            Some(segment) if has_stale_index(segment.base) => {
+                self.time_of(number, ListedSegment::largest_of_batches)
+            }
+            _ => self.time_of(number, ListedSegment::confirmed),
+        };
         Ok(Decision::new(&self.log(now), policy, confirmed)?.gone.len())
     }
 

@@ -187,6 +187,16 @@ impl Plan {
         !self.cuts.iter().all(Cut::is_expected)
     }
 
+    /// Returns the length that a segment will have, if it gets new indexes.
+    pub(in crate::write) fn rebuilt_len(&self, base: Offset) -> Option<u64> {
+        self.rebuilt.iter().find(|segment| segment.base == base).map(|segment| segment.len)
+    }
+
+    /// Returns the producers at the end of the log, if they get a new snapshot.
+    pub(in crate::write) fn rebuilt_producers(&self) -> Option<&Producers> {
+        (!self.rebuilt.is_empty()).then_some(&self.producers)
+    }
+
     /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
         self.rebuilt.is_empty() && self.cuts.is_empty() && self.files.is_tidy()
