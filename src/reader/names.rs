@@ -58,7 +58,8 @@ impl Names {
 
     /// Returns the selected partitions that no earlier call has returned, in the order of their names.
     pub(crate) fn take_new(&mut self, fs: &Fs) -> Vec<Selected> {
-        if !std::mem::take(&mut self.is_first_look) {
+        let is_first_look = std::mem::take(&mut self.is_first_look);
+        if !is_first_look {
             let old = std::mem::replace(&mut self.tree, fs.source.tree());
             if Arc::ptr_eq(&old, &self.tree) {
                 return Vec::new();
@@ -72,7 +73,10 @@ impl Names {
             // A pattern may match both labels of a chosen copy.
             let mut places = HashSet::new();
             let is_selected = |partition: &&Arc<Partition>| {
-                self.names.iter().any(|name| selects(name, &self.tree, partition))
+                // A leftover that appears later is a partition that is being created, or one that was read already.
+                let may_be_implied = is_first_look || partition.label.parse::<PartitionId>().is_ok();
+                let mut names = self.names.iter().filter(|name| may_be_implied || name.label().is_some());
+                names.any(|name| selects(name, &self.tree, partition))
                     && places.insert((partition.name.partition, partition.origin.path().to_owned()))
                     && !known.contains(&Arc::as_ptr(partition))
             };

@@ -168,6 +168,7 @@ fn a_search_follows_new_records_partitions_and_topics() {
     let hits = || std::fs::read_to_string(made.path().join("hits")).unwrap_or_default();
     for (count, target) in (1..).zip(["t/0", "t/1", "u/0", "t/0"]) {
         wait_until("the hit is printed", || search.has_ended() || hits().lines().count() == count);
+        run(made.path(), 0, &format!("cp -r d/t-0 copy; mv copy d/gone-{count}.{count:032}-delete"));
         run(made.path(), 0, &format!("printf 'other\nhit\n' | topicfs append --create d {target}"));
     }
     wait_until("the hit is printed", || search.has_ended() || hits().lines().count() == 5);
