@@ -109,7 +109,9 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
     let names = selected.iter().map(|(_, one)| &one.name);
     let checked = named.check(names, |name| named::rescue_advice(&args.source, name));
     let mut all_done = checked.is_ok() && full_disk::make_room(&owned, &selected, args.report);
-    own::recover_tails(&args.source, config, &owned)?;
+    if checked.is_ok() {
+        own::recover_tails(&args.source, config, &owned)?;
+    }
     let all: Vec<_> = selected
         .into_iter()
         .map(|(data, one)| DuePartition::new(data, one.name, one.directory, one.due))

@@ -115,6 +115,7 @@ fn a_crash_at_any_step_leaves_a_log_that_the_next_run_finishes() {
 fn a_full_disk_is_no_reason_to_delete_more() {
     let Some(disk) = SmallDisk::tmpfs() else { return };
     let clean = disk.prepare(KILLED, ALL);
+    assert!(disk.run(&format!("place; ! {clean} typo 2>&1")).contains("typo: there is no such partition"));
     let corrupt = "echo X | dd of=$(ls disk/d/*/*1937.log) bs=1 seek=999 conv=notrunc";
     for command in
         ["topicfs clean disk/d".to_owned(), format!("{clean} payments typo"), format!("{corrupt}; {clean}")]

@@ -65,7 +65,7 @@ pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
             eprintln!("topicfs: the source has no topic, or none that this user may see");
         }
         [] if pattern.label().is_some() => {
-            faults.push(fs.source.absence(text, "the source has no such partition"))
+            faults.push(fs.source.absence(text, "the source has no such partition"));
         }
         [] => {
             let near = near(text, tree.topics.keys().map(String::as_str))
