@@ -51,6 +51,9 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let [a, b] = sources.each_ref().map(|source| partitions(source, &named));
     let advice = |name: &str| sources.iter().find_map(|source| source.rescue_advice(name));
     named.check(a.values().chain(b.values()).map(|partition| &partition.name), advice)?;
+    for source in sources.iter().filter(|source| source.data_directories().next().is_some()) {
+        named.warn_of_abandoned(source, "not compared");
+    }
     let is_one_partition =
         |source: &Catalog| source.has_local_files() && source.data_directories().next().is_none();
     let are_alone = sources.iter().all(is_one_partition) && a.len() == 1 && b.len() == 1;

@@ -80,6 +80,15 @@ impl Named {
         self.patterns.iter().any(|pattern| pattern.spells_topic(topic))
     }
 
+    /// Warns of the selected stray and deleted partitions. `effect` says what the command doesn't do with them.
+    pub(super) fn warn_of_abandoned(&self, source: &Catalog, effect: &str) {
+        for abandoned in source.abandoned() {
+            if abandoned.copies.iter().any(|copy| self.has(&copy.name)) {
+                eprintln!("topicfs: {effect}: {abandoned}");
+            }
+        }
+    }
+
     /// Fails for the first name or pattern that selects none of these partitions. `rescue_advice` is asked about that name.
     pub(super) fn check<'a>(
         &self,

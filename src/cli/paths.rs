@@ -172,11 +172,16 @@ fn as_flags_say(fs: &Fs, node: &Node, print: &PrintArgs) -> anyhow::Result<Node>
 
 /// Reports an invalid path, with a suggestion if a similar one exists. Returns the exit code to end with.
 pub(super) fn report_invalid_path(fs: &Fs, path: &str, error: &FsError) -> ExitCode {
-    if matches!(error, FsError::NotFound)
-        && let Some(advice) = fs.source.rescue_advice(path)
-    {
-        eprintln!("topicfs: {path}: {advice}");
-        return ExitCode::from(FOUND_WRONG);
+    if matches!(error, FsError::NotFound) {
+        if let Some(advice) = fs.source.rescue_advice(path) {
+            eprintln!("topicfs: {path}: {advice}");
+            return ExitCode::from(FOUND_WRONG);
+        }
+        // An earlier topic of this name may have the offset or the key.
+        let topic = path.split('/').find(|name| !name.is_empty()).unwrap_or_default();
+        for abandoned in fs.source.abandoned_of(&fs.source.tree(), topic) {
+            eprintln!("topicfs: {abandoned}");
+        }
     }
     let near = match error {
         FsError::NotFound if path.ends_with(".parquet") => Some(PARQUET_ADVICE.to_owned()),

@@ -235,7 +235,9 @@ pub(crate) fn absent_partitions(call: &Call<'_>, topic: &str) -> Option<Gap> {
 fn of_file(call: &Call<'_>, node: &Node, moment: Moment) -> Result<Vec<Gap>, FsError> {
     let mut gaps = match (moment, node) {
         (Moment::Start, Node::OfAll(key, _)) if has_records(node) => of_topic(call, &key.topic),
-        (Moment::Start, Node::Of(key, Item::Records(_))) => beside_partition(call, &key.topic, &key.label),
+        (Moment::Start, Node::Of(key, _)) if has_records(node) => {
+            beside_partition(call, &key.topic, &key.label)
+        }
         (Moment::Start, _) => Vec::new(),
         (Moment::End, _) => call.tree().archive_gaps().to_vec(),
     };

@@ -58,20 +58,11 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
         });
     bar.finish_and_clear();
     let Ok(()) = printed;
-    note_abandoned(args, config)?;
-    Ok(all_done)
-}
-
-/// Names the stray and deleted partitions, which take space that no policy frees.
-fn note_abandoned(args: &CleanArgs, config: &Config) -> anyhow::Result<()> {
-    let named = Named::new(&args.partitions)?;
-    let source = Catalog::open(&args.source, config.options.of_source());
-    for abandoned in source.iter().flat_map(Catalog::abandoned) {
-        if abandoned.copies.iter().any(|copy| named.has(&copy.name)) {
-            eprintln!("topicfs: not cleaned: {abandoned}");
-        }
+    // Stray and deleted partitions take space that no policy frees.
+    if let Ok(source) = Catalog::open(&args.source, config.options.of_source()) {
+        Named::new(&args.partitions)?.warn_of_abandoned(&source, "not cleaned");
     }
-    Ok(())
+    Ok(all_done)
 }
 
 fn select(args: &CleanArgs, config: &Config) -> anyhow::Result<Vec<Selected>> {
