@@ -5,6 +5,7 @@
 //! | `replicas` | chooses among several copies of a partition |
 //! | `abandoned` | finds stray and deleted partitions, and gives the line that rescues them |
 //! | `known_partitions` | finds the partitions that were added to a topic while it is read |
+//! | `past_damage` | finds where consumers of a live cluster can go on behind a corrupt batch |
 //! | [`coordinators`] | reads consumer groups and transactions from Kafka's internal topics |
 //! | `tree` | all topics and partitions at one moment |
 //! | `excerpts` | the catalog of a split |
@@ -13,6 +14,7 @@ pub(crate) mod abandoned;
 pub mod coordinators;
 pub(crate) mod excerpts;
 pub(crate) mod known_partitions;
+pub(crate) mod past_damage;
 mod replicas;
 mod tree;
 

@@ -55,6 +55,22 @@ fn check_purge_during_run(kafka: &mut Kafka, cluster: &LivedIn, session: &Sessio
     assert_eq!(session.records("purged app-output/0/log.jsonl").len(), 5);
 }
 
+/// The applications are at work. Then records are deleted while `verify` waits for them.
+fn check_verify(kafka: &mut Kafka, cluster: &LivedIn, session: &Session) {
+    session.says(0, "topicfs verify $OLD $OLD/broker-2", ": 0 problems");
+    let relay = cluster.brokers.relay("3");
+    kafka.run(&["create", cluster.boot(), "Purged", "3", "retention.ms=-1"]);
+    kafka.run(&["produce", cluster.boot(), "Purged", "5"]);
+    relay.hold(Held::Fetches);
+    let script = format!("topicfs verify -o cluster_timeout=300s kafka://{}/broker-3", relay.address);
+    let mut checking = session.command(&script).stdout(Stdio::piped()).stderr(Stdio::piped()).start();
+    wait_until("verify fetches", || relay.has_held());
+    kafka.run(&["delete-records", cluster.boot(), "Purged", "3"]);
+    relay.hold(Held::Nothing);
+    let output = checking.output();
+    assert!(output.status.success(), "{output:?}");
+}
+
 fn check_restored(kafka: &mut Kafka, boot: &str, session: &Session) {
     for (source, topic) in [("b", "transfers"), ("b", "clicks"), ("b/history", "transfers")] {
         let new = format!("{topic}-{}", source.len());
@@ -114,6 +130,7 @@ fn twenty_runs_in_a_row_are_complete_and_the_drill_passes() {
     let manual = document("docs/backup.md");
     let blocks = scripts(&manual);
     take_runs(&mut kafka, &cluster, &session, blocks[1]);
+    check_verify(&mut kafka, &cluster, &session);
     kafka.run(&["close-bank"]);
     check_purge_during_run(&mut kafka, &cluster, &session);
     check_handover(&mut kafka, &cluster, &session);

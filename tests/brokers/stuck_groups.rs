@@ -40,6 +40,41 @@ fn exported(kafka: &mut Kafka, boot: &str, group: &str, how: &[&str]) -> String 
     lines.concat()
 }
 
+/// Each partition has six batches of ten records, and the third is damaged in another way. kcat says where a consumer can go on.
+fn check_corrupt_batches(kafka: &mut Kafka, place: (&Path, &str), data: &Path) {
+    // A value, the length twice, the magic byte, and the base offset.
+    let damages = [(200, "X"), (10, r"\1"), (10, r"\0\0"), (16, "X"), (6, "X")];
+    kafka.run(&["create", place.1, "rotten", "1,1,1,1,1"]);
+    for (partition, (position, bytes)) in damages.iter().enumerate() {
+        let script = format!(
+            "seq -f %0500g 60 | kcat -P -b {} -t rotten -p {partition} -X batch.num.messages=10 -X linger.ms=60000
+            log={data:?}/rotten-{partition}/00000000000000000000.log
+            printf '{bytes}' | dd of=$log bs=1 conv=notrunc seek=$(($(topicfs dump $log | grep -Po '^baseOffset: 20 .*position: \\K\\d+') + {position}))",
+            place.1
+        );
+        run(place, 0, &script);
+    }
+    run(place, 0, "topicfs groups $k halted --create --topic rotten --to 20 --execute");
+    let (report, _) = run(place, 1, "topicfs verify -q -o cluster_timeout=5s $k");
+    let advice = Vec::from_iter(report.lines().filter_map(|line| Some(line.split_once("SOURCE GROUP ")?.1)));
+    assert_eq!(advice.len(), damages.len(), "{report}");
+    // Behind a corrupt length or offset, the broker finds a batch only by its own index entry, which has its last offset.
+    for (partition, offset) in [30, 39, 39, 30, 39].into_iter().enumerate() {
+        let words = advice[partition];
+        assert_eq!(words, format!("--topic rotten/{partition} --to {offset}"), "{report}");
+        if partition < 4 {
+            let (_, said) = run(place, 2, &format!("topicfs groups $k halted --skip rotten/{partition}"));
+            assert!(said.contains(words), "{said}");
+        }
+        let script = format!(
+            "topicfs groups $k halted {words} --execute >&2 && timeout 100 kcat -C -b {} -t rotten -p {partition} -e -o stored \
+             -X group.id=halted -X check.crcs=true -X fetch.wait.max.ms=10 -f '%o\n' | diff - <(seq {offset} 59)",
+            place.1
+        );
+        run(place, 0, &script);
+    }
+}
+
 #[test]
 #[ignore = "needs a JVM"]
 fn consumers_go_on_where_a_reset_has_put_them() {
@@ -66,6 +101,7 @@ fn consumers_go_on_where_a_reset_has_put_them() {
         check_resets(&mut kafka, place, group);
     }
     check_positions(&mut kafka, place, &broker.data());
+    check_corrupt_batches(&mut kafka, place, &broker.data());
 
     kafka.run(&["commit-in-transaction", boot, "classic", "orders", "5"]);
     let pending = "topicfs cat $k groups/classic/offsets.jsonl | jq -j '.commit_pending | tostring | .[:1]'";

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::offsets_file::{self, Row};
 use crate::catalog::coordinators::next_records::{Next, NextRecords};
 use crate::catalog::coordinators::state_topic::copies;
+use crate::catalog::past_damage::first_served;
 use crate::cli::args::ResetArgs;
 use crate::cli::named::{self, Named};
 use crate::fs::error::FsError;
@@ -77,7 +78,7 @@ pub(super) fn changes(fs: &Fs, args: &ResetArgs, lag: &GroupLag) -> anyhow::Resu
     let known = fs.next_records(skipping.map(|(_, place)| place), &NextRecords::new());
     let all = goals.values().zip(&snapshots).zip(&places);
     all.map(|((goal, snapshot), place)| {
-        change(*goal, snapshot, place, &known).with_context(|| subject(&place.name()))
+        change(fs, *goal, snapshot, place, &known).with_context(|| subject(&place.name()))
     })
     .collect()
 }
@@ -144,6 +145,7 @@ fn place(snapshot: &Snapshot, lag: &GroupLag) -> anyhow::Result<GroupPartition> 
 }
 
 fn change(
+    fs: &Fs,
     goal: Goal,
     snapshot: &Snapshot,
     place: &GroupPartition,
@@ -162,7 +164,7 @@ fn change(
             Next::Record(offset, _) => Some(offset.next().0),
             Next::Nothing => bail!("no record waits for the group"),
             Next::Unknown(cause) => {
-                bail!("the next record is unknown: {cause}; --topic and --to OFFSET move the group")
+                bail!("the next record is unknown: {cause}; {}", way_past(fs, place))
             }
         },
     };
@@ -181,4 +183,19 @@ fn change(
         skipped: step.max(0),
         repeated: (-step).max(0),
     })
+}
+
+/// Says how to move a group whose next record can't be read.
+fn way_past(fs: &Fs, place: &GroupPartition) -> String {
+    let name = place.name();
+    let served = fs.source.services().brokers.and_then(|cluster| {
+        first_served(cluster, &name, place.position().ok()?..Offset(place.ends.end?), fs.source.limits())
+    });
+    match served {
+        Some(offset) => format!(
+            "consumers can go on at offset {offset}. If no other replica is sound, replace --skip by --topic {} --to {offset}",
+            named::text(&name)
+        ),
+        None => "--topic and --to OFFSET move the group; `topicfs verify` of a live cluster names the offset behind damage".to_owned(),
+    }
 }

@@ -11,6 +11,7 @@ use crate::format::names::{FileState, FileType, SegmentFile, TieredType};
 use crate::inspect::verify::offset_index::WrongEntries;
 use crate::inspect::verify::txn_index::WrongTxn;
 use crate::log::problem::{Kind, Problem};
+use crate::log::segment::Segment;
 use crate::log::segment::file_state::may_be_written;
 use crate::storage::files::{self, ReadAt};
 use crate::units::{Offset, Position};
@@ -127,9 +128,13 @@ pub(super) fn wrong_txn(path: &Path, len: u64, wrong: WrongTxn) -> Problem {
     Problem::of_file(path, Kind::TxnIndex, cause).at(Position(position), len).about(wrong.offset)
 }
 
-/// Whether the segment needs no index files. A backup has none, and a tiered store keeps all in one file, which is not read.
-pub(super) fn are_optional(log: &Path) -> bool {
-    files::attached::is_in_backup(log) || files::is_file(&files::tiered::beside(log, TieredType::Indexes))
+/// Whether the segment needs no index files. A backup has none, a cluster sends none, and a tiered store keeps all in one file,
+/// which is not read.
+pub(super) fn are_optional(segment: &Segment) -> bool {
+    let log = &segment.path;
+    !segment.has_files_beside()
+        || files::attached::is_in_backup(log)
+        || files::is_file(&files::tiered::beside(log, TieredType::Indexes))
 }
 
 /// The log beside a segment's index.

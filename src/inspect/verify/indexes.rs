@@ -58,7 +58,7 @@ impl Indexes {
             offsets: read(FileType::OffsetIndex),
             times: read(FileType::TimeIndex),
             transactions: read(FileType::TxnIndex),
-            are_optional: are_optional(&segment.path),
+            are_optional: are_optional(segment),
         }
     }
 
@@ -175,7 +175,7 @@ impl Indexes {
 
     /// Reports missing and empty indexes.
     pub(super) fn report_missing(&self, log: &LogSummary<'_>, found: &mut ProblemList) {
-        if self.are_optional || !self.are_known() || !log.segment.has_files_beside() {
+        if self.are_optional || !self.are_known() {
             return;
         }
         let mut report = |file_type, cause| {

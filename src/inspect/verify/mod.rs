@@ -10,6 +10,7 @@
 //! | [`epochs`] | the order of leader epochs, and their checkpoint, without I/O |
 //! | `order` | the order of index entries |
 //! | `partition` | problems that only show when all segments are seen together |
+//! | `live` | a partition of a live cluster, while it is fetched |
 //! | `directory`, `small`, `kraft` | file names; text files and producer snapshots; KRaft snapshots |
 //! | `data_directory` | the files at the top of a data directory |
 //! | `topic_ids` | the ids of a topic's partitions |
@@ -33,6 +34,7 @@ mod file_kind;
 mod index_file;
 mod indexes;
 mod kraft;
+mod live;
 pub mod offset_index;
 mod order;
 mod partition;

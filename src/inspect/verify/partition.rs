@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::client::Cluster;
 use crate::format::batch::Limits;
 use crate::format::names::{self, FileType, METADATA_TOPIC, METADATA_TOPIC_2_8, PartitionDir};
 use crate::inspect::verify::data_directory::{Compaction, DataDirectory};
@@ -12,7 +13,7 @@ use crate::inspect::verify::index_file::{are_optional, wrong_txn};
 use crate::inspect::verify::report::{Counts, ProblemList, Progress, Report};
 use crate::inspect::verify::segment::{self, Gap, SegmentContext, SegmentReport};
 use crate::inspect::verify::txn_index::OpenTxns;
-use crate::inspect::verify::{kraft, small};
+use crate::inspect::verify::{kraft, live, small};
 use crate::log::LogError;
 use crate::log::gap::{self, Cause};
 use crate::log::partition::{ALL_OFFSETS, Partition};
@@ -65,21 +66,18 @@ impl Job {
     }
 
     /// Checks a partition of a live cluster, each segment as soon as it has arrived.
-    pub(super) fn fetch_and_check(&self, progress: Progress<'_>) -> Report {
-        let (mut segments, mut reports) = (Vec::new(), Vec::new());
-        let mut check_all = || {
-            for segment in self.partition.segments_in(self.segments.clone(), ALL_OFFSETS)? {
-                let segment = segment?;
-                reports.push(segment::check(&segment, self.context, progress));
-                segments.push(segment);
-            }
-            Ok(())
-        };
-        let unreadable = |error: LogError| Problem::unreadable(self.partition.origin.path(), &error);
-        let unlisted = self.unlisted.clone().or_else(|| check_all().err().map(unreadable));
+    pub(super) fn fetch_and_check(&self, cluster: Option<&Cluster>, progress: Progress<'_>) -> Report {
+        if self.unlisted.is_some() {
+            return self.conclude(Vec::new());
+        }
+        let mut check = live::Check::new(&self.partition, cluster, self.limits);
+        let (segments, reports) =
+            check.fetch(&self.segments, |segment| segment::check(segment, self.context, progress));
         let (partition, data_directory) = (self.partition.clone(), self.data_directory.clone());
         let (segments, listing) = (segments.into(), Listing::default());
-        Self { partition, segments, data_directory, listing, unlisted, ..*self }.conclude(reports)
+        check.complete(
+            Self { partition, segments, data_directory, listing, unlisted: None, ..*self }.conclude(reports),
+        )
     }
 
     /// Combines the segments' reports, and adds the checks of the whole partition.
@@ -108,7 +106,7 @@ impl Job {
             let path = beside(&segment.path, FileType::TxnIndex);
             let len = files::stat(&path).map_or(0, |meta| meta.len());
             let wrong = open.pass(carried);
-            if !are_optional(&segment.path) {
+            if !are_optional(segment) {
                 found.extend(wrong.into_iter().map(|wrong| wrong_txn(&path, len, wrong)));
             }
         }

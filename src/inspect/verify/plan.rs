@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use crate::catalog::Catalog;
+use crate::client::Cluster;
 use crate::inspect::verify::data_directory::{self, DataDirectory};
 use crate::inspect::verify::partition::Job;
 use crate::inspect::verify::report::{Progress, Report};
@@ -32,6 +33,7 @@ pub struct Plan {
     /// Numbers of jobs and their segments. A partition without segments, or of a live cluster, has one item.
     work: Vec<(usize, Option<usize>)>,
     backups: Vec<Arc<OpenRun>>,
+    cluster: Option<Cluster>,
 }
 
 impl Plan {
@@ -70,7 +72,8 @@ impl Plan {
                 count => work.extend((0..count).map(|segment| (number, Some(segment)))),
             }
         }
-        Self { top, jobs, work, backups: source.archives.backups.clone() }
+        let cluster = source.services().brokers.cloned();
+        Self { top, jobs, work, backups: source.archives.backups.clone(), cluster }
     }
 
     /// Bytes of logs to read.
@@ -109,7 +112,7 @@ impl Plan {
     ) -> Option<Report> {
         let job = &self.jobs[job];
         if job.partition.makes_segments() {
-            return Some(job.fetch_and_check(progress));
+            return Some(job.fetch_and_check(self.cluster.as_ref(), progress));
         }
         if let Some(number) = segment {
             let report = segment::check(&job.segments[number], job.context, progress);

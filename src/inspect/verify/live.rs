@@ -1,0 +1,115 @@
+//! Fetches a partition of a live cluster for its check, and says where consumers can go on behind damage.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::catalog::past_damage::first_served;
+use crate::client::Cluster;
+use crate::format::batch::Limits;
+use crate::inspect::verify::report::Report;
+use crate::inspect::verify::segment::SegmentReport;
+use crate::log::LogError;
+use crate::log::partition::Partition;
+use crate::log::problem::{Problem, Severity};
+use crate::log::segment::Segment;
+use crate::units::Offset;
+
+/// So many damaged places of a partition get advice. Each costs some round trips.
+const MAX_ADVISED: usize = 16;
+
+/// The check of one partition.
+pub(super) struct Check<'a> {
+    partition: &'a Partition,
+    cluster: Option<&'a Cluster>,
+    limits: Limits,
+    /// The end of the log when the check began.
+    end: Option<Offset>,
+    /// The first offset of the damage with which the last fetched segment ends.
+    last_damage: Option<Offset>,
+    failed_fetches: Vec<Problem>,
+}
+
+impl<'a> Check<'a> {
+    pub(super) const fn new(partition: &'a Partition, cluster: Option<&'a Cluster>, limits: Limits) -> Self {
+        Self { partition, cluster, limits, end: None, last_damage: None, failed_fetches: Vec::new() }
+    }
+
+    /// Checks each segment as soon as it has arrived. Continues behind records that retention deletes meanwhile, and behind
+    /// those that the broker can't send.
+    pub(super) fn fetch(
+        &mut self,
+        listed: &Arc<[Arc<Segment>]>,
+        check: impl Fn(&Arc<Segment>) -> SegmentReport,
+    ) -> (Vec<Arc<Segment>>, Vec<SegmentReport>) {
+        let (mut segments, mut reports) = (Vec::new(), Vec::new());
+        let mut next = listed.first().map_or(Offset(0), |first| first.base);
+        loop {
+            let mut check_rest = || {
+                let end = *self.end.get_or_insert(self.partition.log_end_of(listed)?);
+                for segment in self.partition.segments_in(listed.clone(), next.min(end)..end)? {
+                    let segment = segment?;
+                    next = segment.next_segment_offset();
+                    let report = check(&segment);
+                    self.last_damage = report.ends_damaged.then(|| report.next.unwrap_or(segment.base));
+                    reports.push(report);
+                    segments.push(segment);
+                }
+                Ok(())
+            };
+            let Some(later) = check_rest().err().and_then(|error| self.behind_failure(next, &error)) else {
+                return (segments, reports);
+            };
+            next = later;
+            // The skipped offsets are no gap in the log.
+            if let Some(last) = reports.last_mut() {
+                last.ends_damaged = true;
+            }
+        }
+    }
+
+    /// Notes why the fetch at `offset` has failed, unless retention was faster. Returns the offset to continue at.
+    fn behind_failure(&mut self, offset: Offset, error: &LogError) -> Option<Offset> {
+        if matches!(error, LogError::Stale { .. }) {
+            let start = self.partition.renew_end().and_then(|()| self.partition.log_start());
+            if let Some(start) = start.ok().filter(|start| *start > offset) {
+                return Some(start);
+            }
+        }
+        let damage = self.last_damage.take().unwrap_or(offset);
+        let later = self.behind_damage(damage).filter(|later| *later > offset);
+        let problem = Problem::unreadable(self.partition.origin.path(), error);
+        self.failed_fetches.push(Problem { offset: later.map(|_| offset), ..problem });
+        later
+    }
+
+    fn behind_damage(&self, offset: Offset) -> Option<Offset> {
+        first_served(self.cluster?, &self.partition.name, offset..self.end?, self.limits)
+    }
+
+    /// Adds the failed fetches to the report, and advice to the first problem of each damaged place.
+    pub(super) fn complete(mut self, mut report: Report) -> Report {
+        let failures = Report::of(std::mem::take(&mut self.failed_fetches));
+        report.counts.add(&failures.counts);
+        report.problems.extend(failures.problems);
+        let name = &self.partition.name;
+        let mut advised: Vec<Range<Offset>> = Vec::new();
+        for problem in report.problems.iter_mut().filter(|one| one.kind.severity() == Severity::Problem) {
+            let is_new = |offset: &Offset| !advised.iter().any(|place| place.contains(offset));
+            let Some(offset) = problem.offset.filter(is_new).filter(|_| advised.len() < MAX_ADVISED) else {
+                continue;
+            };
+            let later = self.behind_damage(offset);
+            advised.push(offset..later.unwrap_or(offset));
+            if let Some(later) = later {
+                let _ = write!(
+                    problem.cause,
+                    "; consumers can go on at offset {later}. If no other replica is sound, move each group that is stuck here: \
+                     topicfs groups SOURCE GROUP --topic {}/{} --to {later}",
+                    name.topic, name.partition
+                );
+            }
+        }
+        report
+    }
+}
