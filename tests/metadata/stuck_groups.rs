@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::batches::Plan;
+use crate::common::model::Numbers;
 use crate::common::mounted::{Mounted, has, wait_until};
 use crate::common::process::Run;
 use crate::common::script::{bash, sh};
@@ -475,4 +476,74 @@ fn a_topic_that_no_member_reads_does_not_make_a_group_stuck() {
     assert!(
         data.run(0, "topicfs groups d moved --summary").0.contains("has left old, which no member reads")
     );
+}
+
+/// A snapshot (0) or an update (1) of the share group `g`, with the delivery states of single offsets.
+fn share_state(kind: u8, partition: u8, start: i64, states: &[(usize, u8)]) -> Entry {
+    let (epochs, times) = if kind == 0 { (12, 16) } else { (8, 0) };
+    let mut value = [vec![0; 2 + epochs], start.to_be_bytes().to_vec(), vec![0; times]].concat();
+    value.push(states.len() as u8 + 1);
+    for (offset, state) in states {
+        value.extend([(*offset as i64).to_be_bytes().repeat(2), vec![*state, 0, 1, 0]].concat());
+    }
+    value.push(0);
+    ([vec![0, kind], string("g"), vec![7; 16], vec![0, 0, 0, partition]].concat(), Some(value))
+}
+
+/// Each partition has another history of acknowledgements, releases, snapshots and resets. The state of the last one is deleted.
+#[test]
+fn a_share_group_gets_its_first_unfinished_record() {
+    const PARTITIONS: u8 = 60;
+    let data = Data::new();
+    let numbers = (0..PARTITIONS).flat_map(|number| [0, 0, 0, number]).collect();
+    let topics = [vec![0, 0, 1, 2], vec![7; 16], vec![2, b't', PARTITIONS + 1], numbers, vec![0, 1, 0]];
+    let key = |kind| [vec![0, kind], string("g")].concat();
+    data.log(OFFSETS, 0, 0).add(vec![(key(11), Some(vec![0; 15])), (key(15), Some(topics.concat()))]);
+    let mut log = data.log("__share_group_state-0", 0, 0);
+    let mut expected = Vec::new();
+    for partition in 0..PARTITIONS {
+        data.log(&format!("t-{partition}"), 0, 0).add(values(6));
+        let mut random = Numbers::new(partition.into());
+        let (mut start, mut states) = (0, [0; 6]);
+        let mut entries = vec![share_state(0, partition, 0, &[])];
+        let next = |states: &[u8]| states.iter().position(|state| *state == 0);
+        for _ in 0..partition {
+            let offset = random.below(6);
+            let action = random.below(20);
+            if action == 0 {
+                states = [0; 6];
+            }
+            if action < 6 {
+                start = next(&states).unwrap_or(6) as i64;
+            }
+            if action < 3 {
+                entries.push(share_state(
+                    0,
+                    partition,
+                    start,
+                    &Vec::from_iter(states.into_iter().enumerate()),
+                ));
+            } else {
+                states[offset] = states[offset].max([0, 2, 4][random.below(3)]);
+                entries.push(share_state(
+                    1,
+                    partition,
+                    if action < 15 { start } else { -1 },
+                    &[(offset, states[offset])],
+                ));
+            }
+        }
+        log.add(entries);
+        let lag: i64 = states.iter().map(|state| i64::from(*state == 0)).sum();
+        expected.push(json!([start, next(&states), lag, lag > 0]));
+    }
+    log.add(vec![(share_state(0, PARTITIONS - 1, 0, &[]).0, None)]);
+    *expected.last_mut().unwrap() = json!([null, null, null, null]);
+    let shown =
+        data.json("topicfs cat d groups/g/offsets.jsonl", &["offset", "next_offset", "lag", "waiting"]);
+    assert_eq!(shown, json!(expected));
+    let (partition, moved) =
+        expected.iter().enumerate().find(|(_, one)| one[1].as_i64() > one[0].as_i64()).unwrap();
+    let script = format!("topicfs cat d t/{partition}/by-offset/group-g..+1.jsonl");
+    assert_eq!(data.json(&script, &["offset"]), json!([[moved[1]]]));
 }

@@ -1,12 +1,13 @@
 //! Reads a consumer group from its last records in `__consumer_offsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::catalog::coordinators::last_records::{LastRecord, OFFSET_COMMITS, OwnerRecords};
 use crate::catalog::coordinators::members::{
     AssignedTopic, CurrentAssignment, Member, Topology, numbers, text, text_of,
 };
-use crate::catalog::coordinators::share_state::ShareOffsets;
+use crate::catalog::coordinators::share_state::{FinishedOffsets, ShareOffsets};
 use crate::client::{self, BrokerId};
 use crate::format::schema::{Decoded, InternalTopic, Value, decode_key, decode_value};
 use crate::format::uuid::Uuid;
@@ -66,6 +67,7 @@ pub struct Group {
     pub shared: Vec<SharedTopic>,
     /// The offsets of a share group. They are not in its own records.
     pub shared_offsets: ShareOffsets,
+    pub(super) finished: FinishedOffsets,
     /// Committed offsets that were read, also replaced and aborted ones. A live coordinator doesn't count them.
     pub commits: Option<u64>,
     /// Whether some records are from a later release. Brokers of that release may know more about the group.
@@ -162,6 +164,7 @@ impl Group {
             offsets: BTreeMap::new(),
             shared: Vec::new(),
             shared_offsets: ShareOffsets::default(),
+            finished: FinishedOffsets::default(),
             commits: None,
             has_unknown: false,
             pending: None,
@@ -236,13 +239,23 @@ impl Group {
     /// Returns the committed offset of a partition. For a share group it is the first offset that is not finished.
     pub(crate) fn offset_in(&self, name: &TopicPartition) -> Option<i64> {
         let shared = || {
-            let topic = self.shared.iter().find(|topic| topic.name == name.topic)?;
-            self.shared_offsets.get(&(topic.id, name.partition))?.start
+            let start = self.shared_offsets.get(&self.shared_place(name)?)?.start?;
+            let first = self.finished_in(name).and_then(<[_]>::first);
+            Some(first.filter(|first| first.start == start).map_or(start, |first| first.end))
         };
         self.offsets
             .get(&(name.topic.clone(), name.partition))
             .map(|committed| committed.offset)
             .or_else(shared)
+    }
+
+    /// Returns the offsets that a share group has finished, from its start offset on; `None` if they are unknown.
+    pub(crate) fn finished_in(&self, name: &TopicPartition) -> Option<&[Range<i64>]> {
+        self.finished.get(&self.shared_place(name)?).map(Vec::as_slice)
+    }
+
+    fn shared_place(&self, name: &TopicPartition) -> Option<(Uuid, i32)> {
+        Some((self.shared.iter().find(|topic| topic.name == name.topic)?.id, name.partition))
     }
 
     /// Returns the number of members; `None` if the source has no information about them.

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::record::Record;
+use crate::format::schema::InternalTopic;
 use crate::log::LogError;
 use crate::log::batches::scan::{Start, Step, Tail};
 use crate::log::partition::Partition;
@@ -24,6 +25,11 @@ use crate::units::{Offset, ProducerId};
 
 /// The types of keys for committed offsets in `__consumer_offsets`.
 pub const OFFSET_COMMITS: [i16; 2] = [0, 1];
+/// The type of key for a snapshot in `__share_group_state`.
+const SHARE_SNAPSHOT: i16 = 0;
+
+/// The types and values of a snapshot and of the updates after it.
+pub(super) type ShareHistory = Vec<(i16, Vec<u8>)>;
 
 /// The last records of one partition, as of the last request.
 #[derive(Debug, Default)]
@@ -50,6 +56,7 @@ pub struct Table {
     pub is_damaged: bool,
     /// Whether the damage lies before the log's end. An incomplete last batch may still be completed.
     has_inner_damage: bool,
+    is_share_state: bool,
 }
 
 /// The records of one owner.
@@ -58,6 +65,8 @@ pub struct OwnerRecords {
     records: HashMap<Box<[u8]>, LastRecord>,
     /// Committed offsets that were read, also replaced and aborted ones.
     pub commits: u64,
+    /// By the snapshot's key. An update in `__share_group_state` adds to the earlier ones, so the last one is not enough.
+    pub(super) share_histories: HashMap<Vec<u8>, ShareHistory>,
 }
 
 /// The last record of a key.
@@ -116,6 +125,8 @@ impl ReadState {
             (0, None)
         });
         self.generation = partition.generation();
+        self.table.is_share_state =
+            InternalTopic::of_name(&partition.name.topic) == Some(InternalTopic::ShareState);
         // After an error, the next call starts again. Continuing would count some records twice.
         let mut at = self.at.take();
         let mut decoder = Decoder::default();
@@ -207,6 +218,9 @@ impl Table {
             self.owners.insert(owner.into(), OwnerRecords::default());
         }
         let Some(owned) = self.owners.get_mut(owner) else { return };
+        if self.is_share_state {
+            owned.add_share_state(key, record.value);
+        }
         let Some(value) = record.value else {
             owned.records.remove(key);
             self.undecided.values_mut().for_each(|records| drop(records.remove(key)));
@@ -244,6 +258,18 @@ impl OwnerRecords {
     /// Returns the keys and their last records, in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &LastRecord)> {
         self.records.iter().map(|(key, record)| (&**key, record))
+    }
+
+    fn add_share_state(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let Some((number, place)) = key.split_first_chunk() else { return };
+        let number = i16::from_be_bytes(*number);
+        let key = [&SHARE_SNAPSHOT.to_be_bytes(), place].concat();
+        if number == SHARE_SNAPSHOT {
+            self.share_histories.remove(&key);
+        }
+        if let Some(value) = value {
+            self.share_histories.entry(key).or_default().push((number, value.to_vec()));
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::catalog::coordinators::entries::{CoordinatorEntries, LogEnds, OFFSETS
 use crate::catalog::coordinators::groups::{Committed, Group, GroupType, SharedTopic};
 use crate::catalog::coordinators::members::{AssignedTopic, Member};
 use crate::catalog::coordinators::open_transactions::{OpenTransactions, SEARCH};
-use crate::catalog::coordinators::share_state::ShareOffsets;
+use crate::catalog::coordinators::share_state::ShareProgress;
 use crate::catalog::coordinators::spread::{Spread, Undescribed, partition_of};
 use crate::catalog::coordinators::transactional_ids::TransactionalId;
 use crate::catalog::coordinators::vacancies::{self, NO_COORDINATOR, VACANCY};
@@ -191,10 +191,14 @@ impl Reporters {
     }
 
     /// Adds the offsets of share groups. `offsets` has them by the groups' names.
-    pub(super) fn add_share_offsets(&self, groups: &mut [Group], mut offsets: HashMap<String, ShareOffsets>) {
+    pub(super) fn add_share_offsets(
+        &self,
+        groups: &mut [Group],
+        mut offsets: HashMap<String, ShareProgress>,
+    ) {
         let Ok(metadata) = self.cluster.metadata() else { return };
         for group in groups {
-            group.shared_offsets = offsets.remove(&group.name).unwrap_or_default();
+            (group.shared_offsets, group.finished) = offsets.remove(&group.name).unwrap_or_default();
             let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
             for (id, partition) in group.shared_offsets.keys() {
                 topics.entry(*id).or_default().push(*partition);

@@ -10,7 +10,7 @@ use crate::catalog::coordinators::entries::{
 };
 use crate::catalog::coordinators::groups::{Group, GroupType};
 use crate::catalog::coordinators::last_records::Table;
-use crate::catalog::coordinators::share_state::{self, ShareOffsets};
+use crate::catalog::coordinators::share_state::{self, ShareProgress};
 use crate::catalog::coordinators::spread::KnownNames;
 use crate::catalog::coordinators::state_topic::{StateTopic, Unreadable};
 use crate::catalog::coordinators::transactional_ids::TransactionalId;
@@ -73,20 +73,22 @@ impl StateTopics {
         {
             let mut offsets = self.share_offsets(tree)?;
             for group in found {
-                group.shared_offsets = offsets.remove(&group.name).unwrap_or_default();
+                (group.shared_offsets, group.finished) = offsets.remove(&group.name).unwrap_or_default();
             }
         }
         Ok(groups)
     }
 
     /// The offsets of all share groups, by their names.
-    pub(super) fn share_offsets(&self, tree: &Tree) -> Result<HashMap<String, ShareOffsets>, LogError> {
-        let mut all: HashMap<String, ShareOffsets> = HashMap::new();
+    pub(super) fn share_offsets(&self, tree: &Tree) -> Result<HashMap<String, ShareProgress>, LogError> {
+        let mut all: HashMap<String, ShareProgress> = HashMap::new();
         let add = |_, table: &Table| {
             for (name, owned) in table.owners() {
-                all.entry(String::from_utf8_lossy(name).into_owned())
-                    .or_default()
-                    .extend(share_state::offsets(owned));
+                let (offsets, finished) = share_state::progress(owned);
+                let known = all.entry(String::from_utf8_lossy(name).into_owned()).or_default();
+                known.0.extend(offsets);
+                // Damage may hide acknowledgements.
+                known.1.extend(finished.into_iter().filter(|_| !table.is_damaged));
             }
         };
         read(&self.share, tree, add)?.iter().flatten().for_each(warn_of);

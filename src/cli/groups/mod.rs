@@ -81,7 +81,7 @@ fn print_table(fs: &Fs, lag: &GroupLag) {
         fs.why_empty(&offsets).inspect(|cause| eprintln!("topicfs: {name}: {cause}"));
     }
     let deleted: Vec<_> =
-        lag.partitions.iter().filter_map(|one| one.deleted_unread().filter(|count| *count > 0)).collect();
+        lag.with_pending().filter_map(|one| one.deleted_unread().filter(|count| *count > 0)).collect();
     if !deleted.is_empty() {
         let offsets = counted(deleted.iter().copied().fold(0, i64::saturating_add), "unread offset");
         eprintln!(

@@ -36,7 +36,7 @@ pub struct GroupPartition {
     pub topic: String,
     /// The partition's number in its topic.
     pub partition: PartitionId,
-    /// The committed offset, which is the next one to read. For a share group, the first offset that is not finished.
+    /// The committed offset, which is the next one to read. For a share group, its start offset.
     pub offset: Option<i64>,
     /// The bounds of the partition's log.
     pub ends: LogEnds,
@@ -59,6 +59,8 @@ pub struct GroupLag {
     pub partitions: Vec<GroupPartition>,
     /// Other partitions, whose first commit waits in a transaction. Kafka's tools don't show them.
     only_pending: Vec<GroupPartition>,
+    /// The partitions of a share group again, each at its first offset that is not finished.
+    unfinished: Option<Vec<GroupPartition>>,
 }
 
 impl GroupPartition {
@@ -83,7 +85,7 @@ impl GroupPartition {
 
 impl GroupLag {
     pub(crate) const fn without_partitions(group: Group) -> Self {
-        Self { group, partitions: Vec::new(), only_pending: Vec::new() }
+        Self { group, partitions: Vec::new(), only_pending: Vec::new(), unfinished: None }
     }
 
     /// Computes the lag of `group`.
@@ -105,12 +107,15 @@ impl GroupLag {
                 GroupPartition::new(topic, *partition, None, (context.ends)(topic, *partition))
             })
             .collect();
-        Self { group, partitions, only_pending }
+        let moved =
+            |one: &GroupPartition| GroupPartition { offset: group.offset_in(&one.name()), ..one.clone() };
+        let unfinished = (group.kind == GroupType::Share).then(|| partitions.iter().map(moved).collect());
+        Self { group, partitions, only_pending, unfinished }
     }
 
-    /// Returns the partitions, and also those whose first commit waits in a transaction.
+    /// Returns where the group goes on in each partition, also in those whose first commit waits in a transaction.
     pub(crate) fn with_pending(&self) -> impl Iterator<Item = &GroupPartition> {
-        self.partitions.iter().chain(&self.only_pending)
+        self.unfinished.as_ref().unwrap_or(&self.partitions).iter().chain(&self.only_pending)
     }
 
     /// Returns the number of topics that the group reads or has read.

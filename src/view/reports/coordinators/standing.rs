@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use crate::catalog::coordinators::groups::GroupType;
 use crate::catalog::coordinators::next_records::{Next, NextRecords};
 use crate::units::{Offset, PartitionId, Timestamp, TopicPartition};
 use crate::view::reports::coordinators::files::push_json_line;
@@ -106,7 +107,7 @@ impl<'a> PartitionStanding<'a> {
         known: &NextRecords,
         now: Timestamp,
     ) -> Self {
-        let (record, unknown) = match one.next_in(known) {
+        let (record, unknown) = match next_of(lag, one, known) {
             Next::Record(offset, time) => (Some((offset, time)), None),
             Next::Nothing => (None, None),
             Next::Unknown(cause) => (None, Some(cause.to_string())),
@@ -147,6 +148,10 @@ impl<'a> GroupStanding<'a> {
             .with_pending()
             .map(|one| PartitionStanding::new(lag, one, &left_topics, known, now))
             .collect();
+        // Kafka's tool shows the stored start offset of a share group, even if that record is finished.
+        for (standing, stored) in partitions.iter_mut().zip(&lag.partitions) {
+            standing.offset = standing.offset.and(stored.offset);
+        }
         partitions.sort_by_key(|one| (one.topic, one.partition));
         let count = |is_counted: fn(&PartitionStanding<'_>) -> bool| {
             partitions.iter().filter(|one| !one.left && is_counted(one)).count()
@@ -187,6 +192,21 @@ impl<'a> GroupStanding<'a> {
         let mut out = Vec::new();
         self.partitions.iter().for_each(|one| push_json_line(one, &mut out));
         out
+    }
+}
+
+/// Returns the group's next record. It is never one that a share group may have finished.
+fn next_of(lag: &GroupLag, one: &GroupPartition, known: &NextRecords) -> Next {
+    let next = one.next_in(known);
+    let (GroupType::Share, Next::Record(offset, _)) = (lag.group.kind, &next) else { return next };
+    match lag.group.finished_in(&one.name()) {
+        None => {
+            Next::Unknown("the share group has not started here, or its state is missing or damaged".into())
+        }
+        Some(finished) if finished.iter().any(|range| range.contains(&offset.0)) => Next::Unknown(
+            format!("the share group has finished record {offset}; later ones were not read").into(),
+        ),
+        Some(_) => next,
     }
 }
 
