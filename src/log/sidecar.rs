@@ -37,7 +37,7 @@ use crate::storage::cache::{DiskCache, open_file};
 use crate::storage::files;
 
 const MAGIC: [u8; 8] = *b"topicfs\x02";
-/// Measurements of smaller local files aren't saved, since reading these files takes little time.
+/// Readers don't save their measurements of smaller local files, since reading one of these takes little time.
 pub const WORTH_SAVING: u64 = 1024 * 1024;
 const SAMPLE_LEN: u64 = 4096;
 const HEADER_LEN: usize = 64;
@@ -101,8 +101,13 @@ impl FileIdentity {
 pub(crate) fn open_if_saved(segment: &Segment) -> Option<(LogFile, u64)> {
     // A wide topic of a cluster consists of many small runs.
     let least = if segment.is_fetched() { 1 } else { WORTH_SAVING };
+    open_if_known(segment).filter(|(_, len)| *len >= least)
+}
+
+/// Like [`open_if_saved`], but also opens a small segment.
+pub(crate) fn open_if_known(segment: &Segment) -> Option<(LogFile, u64)> {
     let opened = segment.is_local().then(|| segment.open().ok())?;
-    opened.filter(|(file, len)| *len >= least && file.id().is_some())
+    opened.filter(|(file, len)| *len > 0 && file.id().is_some())
 }
 
 /// Like [`open_if_saved`], for measurements that aren't saved while a segment grows. A fetched file with an id never does.

@@ -9,6 +9,7 @@ use crate::common::batches::{self, Plan, plain_batch};
 use crate::common::exposition::Metrics;
 use crate::common::fixtures::{self, Case, ExpectedRecord, Partition, Reading};
 use crate::common::model::{self, Directory};
+use crate::common::script::Scripts;
 use crate::common::shown::{self, ShownRecord, info};
 use kafka_protocol::records::Compression;
 use serde_json::{Value, json};
@@ -368,6 +369,24 @@ fn counts_respect_a_log_start_and_a_high_watermark_within_a_segment() {
     let info = info(&fs, "t/0");
     assert_fields(&info, &of_shown(&all[15..20_994]), "to the high watermark");
     assert_eq!((&info["measured_to"], &info["high_watermark"]), (&json!(20_994), &json!(20_994)));
+}
+
+#[test]
+fn index_completes_the_counts_of_many_small_segments() {
+    let scripts = Scripts::new();
+    scripts.succeed("mkdir d; for n in 1 900 900 1 900; do seq -f %0800g $n | topicfs append --create -o segment.bytes=500000 d t/0; done");
+    let info = |name| scripts.succeed(&format!("topicfs cat -o cache_dir=$PWD/cache d t/{name}/info"));
+    for name in ["0", "0@committed"] {
+        let before = info(name);
+        let (command, _) = before.split_once("cover that; ").unwrap().1.split_once(" measures").unwrap();
+        scripts.succeed(&format!("{command} -o cache_dir=$PWD/cache d"));
+        assert!(info(name).contains("2702, the log's end\nrecords                 2702\n"), "{}", info(name));
+    }
+    scripts.succeed("gzip d/t-0/00000000000000000000.log");
+    assert!(info("0").contains("a mount measures the log"), "{}", info("0"));
+    let fs = shown::open_default(scripts.path("d"));
+    shown::read(&fs, "t/0/log");
+    assert_eq!(shown::info(&fs, "t/0")["records"], 2702);
 }
 
 #[test]

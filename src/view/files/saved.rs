@@ -11,7 +11,7 @@ use crate::decode::places::without_waiting;
 use crate::format::crc32c::crc32c;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
-use crate::log::sidecar::open_if_saved;
+use crate::log::sidecar::{open_if_known, open_if_saved};
 use crate::units::{Offset, Position};
 use crate::view::caches::layout::{Block, Layout};
 use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
@@ -23,7 +23,7 @@ impl SegmentMap {
     /// Loads the map from the cache, if it was saved for the current content of the file.
     pub fn load(&self, snapshot: &Snapshot) {
         let Some(sidecars) = &snapshot.shared.sidecars else { return };
-        let Some((file, len)) = open_if_saved(&self.segment) else { return };
+        let Some((file, len)) = open_if_known(&self.segment) else { return };
         let Ok(kind) = self.kind(snapshot) else { return };
         let Some(payload) = sidecars.load(&file, &kind) else { return };
         let Some((summary, rest)) = Summary::decode(payload.bytes()) else { return };
@@ -70,10 +70,12 @@ impl SegmentMap {
         }
     }
 
-    /// Saves the map in the cache if it is complete and the segment is large.
+    /// Saves the map in the cache if it is complete. That of a small segment is saved only by background work such as
+    /// `topicfs index`, because `info` reads too little to count many small segments itself.
     pub(in crate::view) fn save(&self, snapshot: &Snapshot) {
         let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| self.is_whole()) else { return };
-        let Some((file, len)) = open_if_saved(&self.segment) else { return };
+        let open = if snapshot.is_background() { open_if_known } else { open_if_saved };
+        let Some((file, len)) = open(&self.segment) else { return };
         let (plain, decoded) = {
             let mut measured = self.measured.write();
             let complete = measured.ended.is_some_and(|ended| {

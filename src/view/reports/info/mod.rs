@@ -190,7 +190,21 @@ pub(crate) fn render_asking(
     if json {
         return Ok(pretty_json(&info));
     }
-    Ok(text::render(&info, topic).into_bytes())
+    Ok(text::render(&info, topic, &how_to_measure(snapshot)?).into_bytes())
+}
+
+/// Says how to complete the counts. The results of `topicfs index` are of no use before a segment is fetched or unpacked.
+fn how_to_measure(snapshot: &Snapshot) -> Result<String, LogError> {
+    if snapshot.partition.makes_segments() || !snapshot.segments()?.iter().all(|segment| segment.is_local()) {
+        return Ok(
+            "a mount measures the log while you read it; topicfs cat --count counts its records".to_owned()
+        );
+    }
+    let option = match snapshot.isolation() {
+        Isolation::ReadUncommitted => "",
+        Isolation::ReadCommitted => " -o isolation=read_committed",
+    };
+    Ok(format!("topicfs index{option} measures the log, up to a segment that is damaged or still grows"))
 }
 
 /// Renders an `info.json`.

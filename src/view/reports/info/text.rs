@@ -9,13 +9,13 @@ use crate::view::reports::info::{CodecInfo, CountInfo, Epoch, Info, LogInfo, Ope
 const MAX_SHOWN: usize = 10;
 const WIDTH: usize = 24;
 
-pub(super) fn render(info: &Info<'_>, topic: &TopicDetails<'_>) -> String {
+pub(super) fn render(info: &Info<'_>, topic: &TopicDetails<'_>, how_to_measure: &str) -> String {
     let mut rows = log(info);
     let other_id = topic.other_id(info.log.topic_id.as_deref());
     rows.extend(other_id.map(|id| ("topic id in the cluster", id)));
     rows.extend(topic.lines().map(|line| ("config", line)));
     rows.extend(transactions(&info.log));
-    rows.push(("measured to", measured_to(info)));
+    rows.push(("measured to", measured_to(info, how_to_measure)));
     rows.extend(measured(&info.counts));
     rows.iter().map(|(name, value)| format!("{name:<WIDTH$}{}\n", Printable(value))).collect()
 }
@@ -111,12 +111,12 @@ fn measured(info: &CountInfo) -> Vec<Row> {
     rows
 }
 
-fn measured_to(info: &Info<'_>) -> String {
+fn measured_to(info: &Info<'_>, how_to_measure: &str) -> String {
     let end = info.log.log_end_offset;
     match info.counts.measured_to {
         to if to >= end => format!("{to}, the log's end"),
-        _ if info.counts.records.is_none() => "nothing yet: topicfs index measures the log".to_owned(),
-        to => format!("{to} of {end}: counts below cover that; topicfs index measures the rest"),
+        _ if info.counts.records.is_none() => format!("nothing yet: {how_to_measure}"),
+        to => format!("{to} of {end}: counts below cover that; {how_to_measure}"),
     }
 }
 
