@@ -9,12 +9,26 @@ use super::messages::counted;
 use super::own;
 use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
+use super::restore_steps::quoted;
 use super::status::FOUND_WRONG;
 use crate::config::Config;
 use crate::log::source;
 use crate::units::TopicPartition;
 use crate::write::append::owned::plan_recovery;
 use crate::write::append::recovery::{Plan, RecoveryError};
+
+/// The sums over all partitions.
+#[derive(Default)]
+struct Totals {
+    partitions: usize,
+    checked_segments: usize,
+    unchecked_segments: usize,
+    /// The partitions that stay unrecovered, and those of them for which a quarantine is enough.
+    unrecovered: usize,
+    needing_quarantine: usize,
+    /// The partitions whose line has an error.
+    skipped: usize,
+}
 
 /// Runs `topicfs recover`.
 ///
@@ -23,16 +37,18 @@ use crate::write::append::recovery::{Plan, RecoveryError};
 pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     own::ignore_fatal_signals();
     let (source, config) = args.options.load_for(&args.source)?;
+    let typed_source = quoted(&args.source);
     let args = &RecoverArgs { source, ..args.clone() };
-    let all_done = if args.dry_run { dry_run(args, &config)? } else { recover(args, &config)? };
-    Ok(if all_done { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
+    let totals = if args.dry_run { dry_run(args, &config)? } else { recover(args, &config)? };
+    totals.print(&typed_source);
+    Ok(if totals.unrecovered == 0 { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
 }
 
-/// Prints what recovery would do. Returns false if a partition would stay unrecovered.
-fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
+/// Prints what recovery would do.
+fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<Totals> {
     let configs = Configs::new(&args.source, config);
     let limits = config.options.of_source().limits;
-    let mut all_done = true;
+    let mut totals = Totals::default();
     let directories = own::check_lock(&args.source)?;
     if let Some(quarantine) = &args.quarantine {
         own::check_empty_directory("quarantine", quarantine, &directories)?;
@@ -40,28 +56,68 @@ fn dry_run(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
     for directory in directories {
         for partition in plan_recovery(&directory, limits, &|name| configs.interval_of(name))? {
             print_plan(args.report, &partition.name, &partition.plan, "would be ");
-            all_done &= own::is_recoverable(&partition.name, &partition.plan, args.quarantine.as_deref());
+            totals.add(args, &partition.name, &partition.plan);
         }
     }
-    Ok(all_done)
+    Ok(totals)
 }
 
-/// Recovers all partitions. Returns false if one of them needs a quarantine and none is given.
-fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<bool> {
+/// Recovers all partitions, except those that need a quarantine if none is given.
+fn recover(args: &RecoverArgs, config: &Config) -> anyhow::Result<Totals> {
     if let Some(quarantine) = &args.quarantine {
         own::create_empty_directory("quarantine", quarantine, &source::data_directories(&args.source)?)?;
     }
     let configs = Configs::new(&args.source, config);
-    let mut all_done = true;
+    let mut totals = Totals::default();
     for directory in own::lock(&args.source, config)? {
         own::recover(&directory, &configs, args.quarantine.as_deref(), |name, plan| {
-            let is_done = own::is_recoverable(name, plan, args.quarantine.as_deref());
+            let is_done = totals.add(args, name, plan);
             print_plan(args.report, name, plan, if is_done { "" } else { "would be " });
-            all_done &= is_done;
         })?;
         directory.close()?;
     }
-    Ok(all_done)
+    Ok(totals)
+}
+
+impl Totals {
+    /// Counts a partition. Returns whether it can be recovered.
+    fn add(&mut self, args: &RecoverArgs, name: &TopicPartition, plan: &Result<Plan, RecoveryError>) -> bool {
+        let is_recoverable = own::is_recoverable(name, plan, args.quarantine.as_deref());
+        self.unrecovered += usize::from(!is_recoverable);
+        self.skipped += usize::from(plan.is_err());
+        if let Ok(plan) = plan {
+            self.partitions += 1;
+            self.checked_segments += plan.segments();
+            self.unchecked_segments += plan.unchecked;
+            self.needing_quarantine += usize::from(!is_recoverable);
+        }
+        is_recoverable
+    }
+
+    /// Says what was checked, and what to run next.
+    fn print(&self, source: &str) {
+        eprintln!(
+            "topicfs: checked {} of {} in {}. Recovery skips the metadata log, and segments that no crash can have affected",
+            self.checked_segments,
+            counted(self.checked_segments + self.unchecked_segments, "segment"),
+            counted(self.partitions, "partition")
+        );
+        if self.needing_quarantine > 0 {
+            eprintln!(
+                "topicfs: {} can't be recovered without a place for the cut bytes. Next: topicfs recover --quarantine DIR {source}",
+                counted(self.needing_quarantine, "partition")
+            );
+        } else if self.skipped > 0 {
+            let skipped = counted(self.skipped, "partition");
+            eprintln!(
+                "topicfs: {skipped} could not be checked. Remove the cause that the report names, and run this again"
+            );
+        } else {
+            eprintln!(
+                "topicfs: if those are damaged, they need `topicfs salvage`. To check all files: topicfs verify {source}"
+            );
+        }
+    }
 }
 
 /// Prints a line for a partition that needs recovery, and one for each cut. `would_be` is empty if it was

@@ -213,3 +213,15 @@ fn a_dry_run_warns_of_a_full_disk_with_advice_that_works() {
         }
     }
 }
+
+#[test]
+fn recover_says_what_it_has_checked_and_what_comes_next() {
+    let scripts = prepared();
+    for (state, status, checked, next) in [(":", 0, 0, (1, "damaged")), (UNCLEAN, 1, 5, (0, "cut:"))] {
+        let (dry, real) = both(&scripts, &format!("{state}; {}", spoil(FIRST)), "recover d", status);
+        let summary = format!("checked {checked} of 5 segments in 2 partitions");
+        assert!(dry.contains(&summary) && real.contains(&summary), "{dry}{real}");
+        let (code, said) = scripts.run(real.rsplit_once(": ").unwrap().1);
+        assert!(code == next.0 && said.contains(next.1), "{real}{said}");
+    }
+}

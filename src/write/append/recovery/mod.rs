@@ -75,6 +75,8 @@ pub struct Plan {
     pub start: Offset,
     /// The log end offset after recovery.
     pub end: Offset,
+    /// The number of segments in which recovery has not looked for damage.
+    pub(crate) unchecked: usize,
     files: Files,
     rebuilt: Vec<Rebuilt>,
     producers: Producers,
@@ -276,6 +278,7 @@ impl Planner<'_> {
             cuts: self.cuts,
             start,
             end,
+            unchecked: self.segments.len() - rebuilt.len(),
             files: self.files,
             rebuilt,
             producers,
