@@ -10,6 +10,7 @@ use crate::common::fixtures;
 use crate::common::kafka::{Kafka, dump, free_ports, reported_damage};
 use crate::common::mounted::wait_until;
 use crate::common::salvaged::{files, salvage, scratch, with_interval};
+use crate::common::script::bash;
 use crate::common::shown::ShownRecord;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -277,6 +278,7 @@ struct Cluster {
     boot: String,
 }
 
+const MANY_SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots=1000\n";
 const BROKERS: [&str; 2] = ["1", "2"];
 
 impl Cluster {
@@ -293,7 +295,7 @@ impl Cluster {
             let properties = format!(
                 "process.roles={roles}\nnode.id={name}\nlisteners={listeners}\nadvertised.listeners={listener}\n\
                  controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@127.0.0.1:{controller}\n\
-                 log.dirs={}\nauto.create.topics.enable=false\nlog.cleaner.dedupe.buffer.size=4194304\n",
+                 log.dirs={}\nauto.create.topics.enable=false\nlog.cleaner.dedupe.buffer.size=4194304\n{MANY_SNAPSHOTS}",
                 cluster.data(name).display()
             );
             fs::write(cluster.properties(name), properties).unwrap();
@@ -414,6 +416,7 @@ fn check_brokers(kafka: &mut Kafka) {
         }
     }
     check_salvaged_controller(kafka, &cluster);
+    check_damaged_metadata(kafka, &cluster);
 }
 
 /// `txn-a` has an open transaction. Its coordinator was in another cluster and will never end it.
@@ -435,6 +438,8 @@ fn check_salvaged_controller(kafka: &mut Kafka, cluster: &Cluster) {
     let report = salvage(&old, &[], &data, Options::default());
     assert!(report.is_whole(), "{report:?}");
     assert!(data.join("__cluster_metadata-0/quorum-state").exists());
+    let properties = fs::read_to_string(cluster.properties("1")).unwrap();
+    fs::write(cluster.properties("1"), properties.replace(MANY_SNAPSHOTS, "")).unwrap();
     cluster.start(kafka);
     for topic in ["seg-size", "txn-a", "compact-a", "ep"] {
         let offsets = kafka.run(&["offsets", &cluster.boot, topic]);
@@ -444,7 +449,32 @@ fn check_salvaged_controller(kafka: &mut Kafka, cluster: &Cluster) {
         assert!(last >= offsets["latest"].as_i64().unwrap() - 2, "{topic}: {last} {offsets}");
         kafka.run(&["produce", &cluster.boot, topic, "1"]);
     }
+    for topic in ["younger", "youngest"] {
+        kafka.run(&["create", &cluster.boot, topic, "1", "retention.ms=-1"]);
+        kafka.run(&["produce", &cluster.boot, topic, "3"]);
+    }
+    kafka.run(&["configure", &cluster.boot, "younger", "retention.bytes=9000000"]);
     cluster.stop(kafka);
+}
+
+/// Both topics are younger than the newest snapshot. The log is damaged before that, and where it creates the second topic.
+fn check_damaged_metadata(kafka: &mut Kafka, cluster: &Cluster) {
+    let script = "mv 1 rotten; log=rotten/__cluster_metadata-0/00000000000000000000.log
+        for at in 200 $(grep -abo youngest $log | cut -d : -f 1); do printf XXXX | dd of=$log bs=1 seek=$at conv=notrunc; done
+        topicfs salvage -o 1 rotten";
+    let (code, report, said) = bash(cluster.scratch.path(), script);
+    assert!(code == 1 && report.contains("lacks partitions of youngest."), "{report}{said}");
+    assert!(report.contains("the newest settings of younger."), "{report}");
+    kafka.run(&["start", "1", cluster.properties("1").to_str().unwrap()]);
+    let (_, rescue) = report.lines().find_map(|line| line.split_once("load each topic: ")).unwrap();
+    let rescue = rescue.replace("SOURCE TOPIC", "rotten youngest").replace("HOST:PORT", &cluster.boot);
+    let (code, _, said) = bash(cluster.scratch.path(), &rescue);
+    assert_eq!(code, 0, "{said}");
+    for topic in ["younger", "youngest"] {
+        let answer = kafka.run(&["records", &cluster.boot, topic, "read_uncommitted"]);
+        assert_eq!(answer["records"].as_array().unwrap().len(), 3, "{topic}");
+    }
+    kafka.run(&["stop", "1"]);
 }
 
 /// Consumes all records, appends more, and consumes all of them again.

@@ -7,5 +7,6 @@ mod recover;
 mod recover_files;
 mod reindex;
 mod salvage;
+mod salvage_metadata;
 mod truncate;
 mod truncate_crash;

@@ -28,6 +28,7 @@ use crate::units::{LeaderEpoch, Offset, Position};
 
 /// The number of lost pieces per partition that the report lists. Others are only counted.
 const MAX_LISTED: usize = 10_000;
+const BEHIND_GAP: &str = "the metadata log may have no gap, and there is one before it";
 
 /// Copies the sound batches of one partition. `progress` is called with the number of bytes read since its last call.
 ///
@@ -44,6 +45,7 @@ pub fn partition(job: &Job, options: &Options, progress: &dyn Fn(u64)) -> Result
     if copier.may_have_no_gap() {
         let limits = segments.first().map_or_else(Limits::default, |first| first.limits());
         copier.left.extend(copier.small.read_kraft_snapshots(limits)?);
+        copier.choose_metadata_start(&segments)?;
     }
     for segment in segments.iter() {
         copier.segment(segment, progress)?;
@@ -99,8 +101,8 @@ struct Copier<'a> {
     end: Offset,
     /// The index in `left` of damage whose last offset isn't known before the next batch.
     unbounded: Option<usize>,
-    /// Whether a gap was found in a log that may have none. Nothing behind the gap is copied.
-    ended: bool,
+    /// A snapshot replaces the metadata log below this offset.
+    floor: Offset,
     kept: CopiedCounts,
     left: Vec<LostPart>,
     more_left: (u64, u64),
@@ -125,7 +127,7 @@ impl<'a> Copier<'a> {
             bases: None,
             end: Offset(0),
             unbounded: None,
-            ended: false,
+            floor: Offset(0),
             kept: CopiedCounts::default(),
             left: std::mem::take(&mut small.left),
             more_left: (0, 0),
@@ -133,6 +135,32 @@ impl<'a> Copier<'a> {
             small,
             decoder: Decoder::default(),
         }
+    }
+
+    /// Begins the metadata log at its newest snapshot if it has a gap before that. A controller needs nothing older.
+    fn choose_metadata_start(&mut self, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+        let covered = self.small.kraft_snapshot_end();
+        let Some(first) = segments.first() else { return Ok(()) };
+        self.end = first.start_offset;
+        if covered < self.end {
+            self.notes.push(format!(
+                "no sound snapshot has the metadata before offset {}, and Kafka won't start without one; copy the newest .checkpoint \
+                 file of another node",
+                self.end
+            ));
+        }
+        let mut trial = Self { end: self.end, ..Self::new(self.job, self.options, None) };
+        for segment in segments.iter().take_while(|segment| segment.start_offset < covered) {
+            trial.segment(segment, &|_| ())?;
+        }
+        if trial.end < covered {
+            (self.floor, self.end) = (covered, covered);
+            self.notes.push(format!(
+                "the log has a gap at offset {}, so it now begins at {covered}; a snapshot has all metadata before that",
+                trial.end
+            ));
+        }
+        Ok(())
     }
 
     fn segment(&mut self, segment: &Arc<Segment>, progress: &dyn Fn(u64)) -> Result<(), LogError> {
@@ -194,8 +222,10 @@ impl<'a> Copier<'a> {
             }
         };
         let first = contents.first_offset;
-        if self.ended {
-            self.leave(place, batch, first, &"the metadata log may have no gap, and there is one before it");
+        if batch.header.last_offset < self.floor {
+            self.bound(first);
+        } else if self.may_have_no_gap() && first > self.end {
+            self.leave(place, batch, first, &BEHIND_GAP);
         } else if first < self.end {
             let cause = format!("offsets below {} are kept already", self.end);
             self.leave(place, batch, first, &cause);
@@ -235,7 +265,7 @@ impl<'a> Copier<'a> {
             }
             // The source's base offset can't be kept if it is above the first record (a renamed file) or too far below.
             None if takes_offset(place.source.base, &new_batch) => {
-                self.begin(place.source.base, place.source.modified)?
+                self.begin(place.source.base.max(self.floor), place.source.modified)?
             }
             None => self.begin(first, place.source.modified)?,
         };
@@ -305,7 +335,6 @@ impl<'a> Copier<'a> {
             offsets: (last >= self.end).then_some(Offsets { first: first.max(self.end), last: Some(last) }),
             cause: cause.to_string(),
         });
-        self.ended |= self.may_have_no_gap();
     }
 
     fn damage(&mut self, file: &str, damage: &Damage, unreadable: &[Stretch]) {
@@ -323,7 +352,6 @@ impl<'a> Copier<'a> {
             cause: error_in(damage, unreadable).unwrap_or_else(|| damage.fault.to_string()),
         });
         self.unbounded = self.left.len().checked_sub(1).filter(|_| self.more_left.0 == 0);
-        self.ended |= self.may_have_no_gap();
     }
 
     fn tail(&mut self, file: &str, tail: &Tail, unreadable: &[Stretch]) {
@@ -340,7 +368,15 @@ impl<'a> Copier<'a> {
     }
 
     fn add_left(&mut self, left: LostPart) {
-        if self.left.len() < MAX_LISTED {
+        // A controller writes two batches a second. Those behind a gap share a line of the report.
+        if let Some(last) = self.left.last_mut()
+            && [&last.cause, &left.cause] == [BEHIND_GAP; 2]
+            && (&last.file, last.position + last.bytes) == (&left.file, left.position)
+        {
+            last.bytes += left.bytes;
+            last.offsets =
+                last.offsets.zip(left.offsets).map(|(old, new)| Offsets { first: old.first, ..new });
+        } else if self.left.len() < MAX_LISTED {
             self.left.push(left);
         } else {
             self.more_left = (self.more_left.0 + 1, self.more_left.1 + left.bytes);
@@ -397,9 +433,9 @@ impl<'a> Copier<'a> {
     /// its end.
     fn carry_end(&mut self, last: Option<&Arc<Segment>>) -> Result<(), LogError> {
         let Some(last) = last else { return Ok(()) };
-        let base = last.base.max(self.end);
+        let base = if self.may_have_no_gap() { self.end } else { last.base.max(self.end) };
         let is_there = self.bases.is_some_and(|(_, begun)| begun >= last.base);
-        let is_behind_gap = self.ended && self.bases.is_some();
+        let is_behind_gap = base < last.base && self.bases.is_some();
         if is_there || is_behind_gap {
             return Ok(());
         }

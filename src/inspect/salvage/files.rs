@@ -3,8 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::format::batch::Limits;
+use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::checkpoint;
+use crate::format::control::ControlType;
 use crate::format::names::{self, FileState, FileType, KraftSnapshot, SegmentFile};
 use crate::format::partition_metadata;
 use crate::format::snapshot::{self, ProducerEntry};
@@ -77,6 +78,12 @@ impl SmallFiles {
     /// The offset of the source's last producer snapshot.
     pub(super) fn last_snapshot(&self) -> Option<Offset> {
         snapshots(&self.directory).pop()
+    }
+
+    /// The offset up to which the newest sound KRaft snapshot has all metadata; 0 if there is none.
+    pub(super) fn kraft_snapshot_end(&self) -> Offset {
+        let newest = self.kraft_snapshots.last().and_then(|name| KraftSnapshot::parse(name));
+        newest.map_or(Offset(0), |name| name.end_offset)
     }
 
     /// Writes the copies and the leader epochs. A log without epochs (magic 0 and 1) gets no epoch checkpoint.
@@ -162,20 +169,31 @@ impl SmallFiles {
     }
 }
 
-/// Checks a file that consists of batches only. Returns its length and the first fault, or `None` if it is sound.
+/// Checks a KRaft snapshot. Returns its length and the first fault, or `None` if it is sound.
 fn fault_of_batches(path: &Path, limits: Limits) -> std::io::Result<Option<(u64, String)>> {
     let (file, metadata) = files::open_with_stat(path)?;
     let len = metadata.len();
     let mut scanner = Scanner::new(file, len, Start::ANY, limits);
+    let mut has_footer = false;
     loop {
         match scanner.step_within_limit()? {
-            Step::Batch { .. } => {}
-            Step::End(Tail::Clean) => return Ok(None),
+            Step::Batch { batch, .. } => has_footer = is_footer(&batch, limits),
+            Step::End(Tail::Clean) => {
+                return Ok((!has_footer)
+                    .then(|| (len, "the snapshot ends without its SNAPSHOT_FOOTER record".to_owned())));
+            }
             Step::Damage(damage) | Step::End(Tail::Torn(damage) | Tail::Zero(damage) | Tail::Bad(damage)) => {
                 return Ok(Some((len, format!("at {}: {}", damage.position, damage.fault))));
             }
         }
     }
+}
+
+fn is_footer(batch: &Batch<'_>, limits: Limits) -> bool {
+    let mut decoder = Decoder::default();
+    let mut last_type =
+        || ControlType::parse(batch.records(&mut decoder, &limits).ok()?.last()?.ok()?.key?).ok();
+    batch.header.is_control && last_type() == Some(ControlType::SnapshotFooter)
 }
 
 fn copy_file(from: &Path, to: PathBuf) -> Result<(), LogError> {

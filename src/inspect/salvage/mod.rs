@@ -12,6 +12,7 @@
 //! | `flat` | writes the committed batches of a partition for another cluster |
 //! | `segments` | writes the new segments with their indexes |
 //! | `files` | copies a partition's small files, such as its topic id |
+//! | `metadata` | names the topics that the salvaged metadata lacks |
 //! | [`report`] | says what was copied and what was left out |
 //!
 //! A new data directory gets these checkpoints:
@@ -27,6 +28,7 @@
 pub mod copy;
 mod files;
 pub(crate) mod flat;
+mod metadata;
 pub mod plan;
 pub mod report;
 mod segments;

@@ -9,7 +9,7 @@ use crate::format::checkpoint;
 use crate::format::names::{self, PartitionDir};
 use crate::format::properties::MetaProperties;
 use crate::inspect::salvage::report::{OmittedFile, PartitionReport, Report, Weight};
-use crate::inspect::salvage::{Options, Writing};
+use crate::inspect::salvage::{Options, Writing, metadata};
 use crate::log::LogError;
 use crate::log::gap::Gap;
 use crate::log::partition::{ALL_OFFSETS, Partition};
@@ -271,6 +271,8 @@ impl Plan {
     /// If a file can't be read or written.
     pub fn finish(self, partitions: Vec<PartitionReport>, options: &Options) -> Result<Report, LogError> {
         let mut report = Report { partitions, left_out: self.left_out };
+        let copied = Vec::from_iter(self.jobs.iter().map(|job| &*job.partition));
+        report.left_out.extend(metadata::losses(&copied, &report.partitions));
         for directory in &self.directories {
             let here = |partition: &&PartitionReport| partition.directory.parent() == Some(&directory.path);
             let partitions: Vec<_> = report.partitions.iter().filter(here).collect();

@@ -38,6 +38,8 @@ pub struct MetadataLog {
     directory: PathBuf,
     partition: Partition,
     limits: Limits,
+    /// The log is read below this offset only.
+    until: Offset,
     /// The state of the log when it was read last.
     last_version: Option<LogVersion>,
     read: ReadState,
@@ -63,7 +65,19 @@ impl MetadataLog {
     pub fn new(directory: PathBuf, limits: Limits) -> Self {
         let name = TopicPartition { topic: METADATA_TOPIC.to_owned(), partition: 0 };
         let partition = partition_at(&directory, name, OPEN_FILES, limits);
-        Self { directory, partition, limits, last_version: None, read: ReadState::default() }
+        Self {
+            directory,
+            partition,
+            limits,
+            until: Offset(i64::MAX),
+            last_version: None,
+            read: ReadState::default(),
+        }
+    }
+
+    /// Ignores the log from this offset on. It must not lie before the newest snapshot.
+    pub(crate) fn until(self, until: Offset) -> Self {
+        Self { until, ..self }
     }
 
     /// The topics and configurations that were read.
@@ -150,7 +164,7 @@ impl MetadataLog {
         }
         let segments = self.partition.segments()?;
         for segment in segments.iter().skip(Partition::floor(&segments, self.read.next)) {
-            self.read.segment(segment)?;
+            self.read.segment(segment, self.until)?;
         }
         Ok(())
     }
@@ -197,11 +211,11 @@ impl ReadState {
     }
 
     /// Reads the records of a segment that were not read before.
-    fn segment(&mut self, segment: &Segment) -> Result<(), LogError> {
+    fn segment(&mut self, segment: &Segment, until: Offset) -> Result<(), LogError> {
         let (mut scanner, mut decoder) = (segment.scan_near(self.next)?, Decoder::default());
         loop {
             match scanner.step().map_err(|error| segment.error(error))? {
-                Step::Batch { batch, .. } if batch.header.last_offset < self.next => {}
+                Step::Batch { batch, .. } if !(self.next..until).contains(&batch.header.last_offset) => {}
                 Step::Batch { position, batch } => {
                     if let Err(cause) =
                         apply(&batch, self.next, &mut decoder, segment.limits(), &mut self.replay)
