@@ -73,6 +73,7 @@ fn a_restore_refuses_to_do_harm_and_gives_each_group_its_next_record() {
         resuming_an_emptied_topic,
         the_printed_comparison_works,
         general_caveats_need_verbose,
+        uncompacted_state_is_named,
     ]);
 }
 
@@ -295,6 +296,23 @@ fn general_caveats_need_verbose(_: &mut Kafka, _: &str, session: &Session) {
         assert!(!said.contains("Debezium"), "{said}");
     }
     session.says(0, "add connect-offsets 1 1; topicfs restore d $K 'connect*'", "snapshot.mode=when_needed");
+}
+
+fn uncompacted_state_is_named(kafka: &mut Kafka, boot: &str, session: &Session) {
+    session.run(
+        r#"add connection-status 1 1; keyed() { printf '%s\tv\n' "$2" | topicfs append --create d $1/0.tsv; }
+        keyed my_connect_configs k; keyed positions '["pg",{"server":"a"}]'; keyed states status-task-pg-0
+        keyed shapes '{"keytype":"NOOP","magic":0}'"#,
+    );
+    let said = session.run("topicfs restore d $K 2>&1");
+    let options =
+        Vec::from_iter(said.lines().filter_map(|line| Some(line.split_once("or restore with ")?.1)));
+    assert_eq!(options.len(), 4, "{said}");
+    let said = session.run(&format!("topicfs restore --execute d $K {} 2>&1", options.join(" ")));
+    assert!(!said.contains("seems to hold"), "{said}");
+    for topic in ["my_connect_configs", "positions", "states", "shapes"] {
+        assert_configs(kafka, boot, topic, &["cleanup.policy=compact", "retention.ms=-1"]);
+    }
 }
 
 fn resuming(kafka: &mut Kafka, boot: &str, session: &Session) {

@@ -15,6 +15,7 @@
 //! | `loosening` | the settings that differ during the load |
 //! | `retention` | the records that the destination will delete at once |
 //! | `weakening` | the ways in which a topic protects its records less than in the source |
+//! | `state_topics` | the topics of a registry or of Connect that would stay uncompacted |
 //! | `access`, `acls`, `schemas` | the user's rights and the groups' members; ACLs; schemas |
 //! | `execution`, `preparing` | performs the plan; creates and configures the topics |
 //! | `offsets` | the new offsets of groups, and `--offsets-file` |
@@ -47,6 +48,7 @@ mod progress;
 mod retention;
 mod scan;
 mod schemas;
+mod state_topics;
 mod survey;
 mod target;
 mod weakening;

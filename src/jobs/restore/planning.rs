@@ -80,6 +80,7 @@ impl<'a> Restore<'a> {
         }
         self.warn_of_fillers(&topics);
         remarks.steps.extend(self.warn_of_weakening(&topics));
+        self.warn_of_uncompacted(&topics, &scans);
         let transactional = transactional_topics(&topics, &scans);
         let verdict = self.judge_transactions(&topics, &transactional, &mut remarks);
         let outside = self.outside_steps(&topics, &transactional);

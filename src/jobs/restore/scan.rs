@@ -45,6 +45,8 @@ pub(super) struct Scan {
     /// The size of the largest record in a batch of its own, and its offset. Only records near a limit are measured.
     pub(super) largest: Option<(usize, Offset)>,
     pub(super) keyless: Option<Offset>,
+    /// The key of the first record, if the source lacks the topic's configuration.
+    pub(super) first_key: Option<String>,
     /// It is exact only if the topic limits the age of new records.
     pub(super) oldest: Option<Timestamp>,
     pub(super) newest: Option<Timestamp>,
@@ -94,6 +96,7 @@ struct Rules {
     old_horizon: Timestamp,
     horizon: Timestamp,
     is_schemas_topic: bool,
+    needs_first_key: bool,
     /// Whether the header of a batch never tells enough.
     needs_records: bool,
 }
@@ -187,6 +190,7 @@ impl Restore<'_> {
             old_horizon: self.source_cleanup(topic).horizon(topic.source.saved_at().unwrap_or(source_time)),
             horizon: topic.target.cleanup().horizon(now()),
             is_schemas_topic,
+            needs_first_key: topic.description.configs.is_none(),
             needs_records: config.needs_keys || limits_age || is_schemas_topic || rewrites_ids,
         }
     }
@@ -252,6 +256,7 @@ impl Scan {
         self.cut_records += later.cut_records;
         self.largest = self.largest.max(later.largest);
         self.keyless = self.keyless.or(later.keyless);
+        self.first_key = self.first_key.take().or(later.first_key);
         self.old_bytes += later.old_bytes;
         self.new_bytes += later.new_bytes;
         self.has_sequence_keys |= later.has_sequence_keys;
@@ -265,6 +270,7 @@ impl Rules {
         let header = &batch.header;
         let offsets = header.first_known()..header.last_offset.next();
         let tells_enough = header.magic == 2
+            && (!self.needs_first_key || scan.first_key.is_some())
             && header.is_as_written()
             && !header.is_transactional
             && header.base_timestamp <= header.max_timestamp
@@ -290,6 +296,10 @@ impl Rules {
         }
         scan.count(scan.youngest, Count { records: 1, end: record.offset.next() });
         scan.note_offsets(record.offset..record.offset.next());
+        if self.needs_first_key {
+            scan.first_key
+                .get_or_insert_with(|| String::from_utf8_lossy(record.key.unwrap_or_default()).into_owned());
+        }
         match record.key {
             None => scan.keyless = scan.keyless.or(Some(record.offset)),
             Some(key) if self.is_schemas_topic => {
