@@ -454,6 +454,7 @@ fn check_salvaged_controller(kafka: &mut Kafka, cluster: &Cluster) {
         kafka.run(&["produce", &cluster.boot, topic, "3"]);
     }
     kafka.run(&["configure", &cluster.boot, "younger", "retention.bytes=9000000"]);
+    kafka.run(&["partitions", &cluster.boot, "younger", "2"]);
     cluster.stop(kafka);
 }
 
@@ -463,10 +464,10 @@ fn check_damaged_metadata(kafka: &mut Kafka, cluster: &Cluster) {
         for at in 200 $(grep -abo youngest $log | cut -d : -f 1); do printf XXXX | dd of=$log bs=1 seek=$at conv=notrunc; done
         topicfs salvage -o 1 rotten";
     let (code, report, said) = bash(cluster.scratch.path(), script);
-    assert!(code == 1 && report.contains("lacks partitions of youngest."), "{report}{said}");
+    assert!(code == 1 && report.contains("lacks partitions of younger/1, youngest."), "{report}{said}");
     assert!(report.contains("the newest settings of younger."), "{report}");
     kafka.run(&["start", "1", cluster.properties("1").to_str().unwrap()]);
-    let (_, rescue) = report.lines().find_map(|line| line.split_once("load each topic: ")).unwrap();
+    let (_, rescue) = report.lines().find_map(|line| line.split_once("load each of these: ")).unwrap();
     let rescue = rescue.replace("SOURCE TOPIC", "rotten youngest").replace("HOST:PORT", &cluster.boot);
     let (code, _, said) = bash(cluster.scratch.path(), &rescue);
     assert_eq!(code, 0, "{said}");

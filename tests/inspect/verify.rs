@@ -760,6 +760,16 @@ fn a_torn_tail_is_no_problem_while_it_may_be_written() {
     assert_eq!(lines(&check(directory.path())).matches("torn-tail").count(), 1);
 }
 
+#[test]
+fn a_corrupt_last_batch_is_a_note_while_it_may_be_written() {
+    let directory = Directory::default();
+    let mut log = [batch(0, 2), batch(3, 5)].concat();
+    log[batch(0, 2).len() + 65] ^= 1;
+    let _running = DirectoryLock::acquire(directory.path()).unwrap();
+    directory.write_segment(0, &log);
+    assert!(lines(&check(directory.path())).contains("may still be writing"));
+}
+
 /// KAFKA-16814, KAFKA-12835: `partition.metadata` missing, or empty.
 #[test]
 fn partition_metadata_missing_is_a_note_and_empty_a_problem() {

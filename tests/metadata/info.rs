@@ -378,6 +378,7 @@ fn index_completes_the_counts_of_many_small_segments() {
     let info = |name| scripts.succeed(&format!("topicfs cat -o cache_dir=$PWD/cache d t/{name}/info"));
     for name in ["0", "0@committed"] {
         let before = info(name);
+        assert!(before.contains("producers               unknown"), "{before}");
         let (command, _) = before.split_once("cover that; ").unwrap().1.split_once(" measures").unwrap();
         scripts.succeed(&format!("{command} -o cache_dir=$PWD/cache d"));
         assert!(info(name).contains("2702, the log's end\nrecords                 2702\n"), "{}", info(name));

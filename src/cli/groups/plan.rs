@@ -193,7 +193,8 @@ fn way_past(fs: &Fs, place: &GroupPartition) -> String {
     });
     match served {
         Some(offset) => format!(
-            "consumers can go on at offset {offset}. If no other replica is sound, replace --skip by --topic {} --to {offset}",
+            "consumers can go on at offset {offset}, though the broker's files may have valid records before it. \
+             If no other replica is sound, replace --skip by --topic {} --to {offset}",
             named::text(&name)
         ),
         None => "--topic and --to OFFSET move the group; `topicfs verify` of a live cluster names the offset behind damage".to_owned(),

@@ -31,7 +31,7 @@ pub(super) fn losses(copied: &[&Partition], reports: &[PartitionReport]) -> Vec<
         );
         (!names.is_empty()).then(|| OmittedFile { path: directory.to_owned(), name: None, cause, weight })
     };
-    let rescue = "a broker sets these partitions aside as stray. Keep the source, start the cluster, and load each topic: \
+    let rescue = "a broker sets these partitions aside as stray. Keep the source, start the cluster, add any missing partitions, and load each of these: \
                   topicfs copy --create -o retention.ms=-1 SOURCE TOPIC kafka://HOST:PORT";
     let caution =
         "older ones apply, whose retention may delete records. Keep the source until you have set them again";
@@ -41,7 +41,7 @@ pub(super) fn losses(copied: &[&Partition], reports: &[PartitionReport]) -> Vec<
         .collect()
 }
 
-/// Returns the topics with partitions that `kept` doesn't know, and those with other configurations.
+/// Returns the topics and added partitions that `kept` doesn't know, and the topics with other configurations.
 fn compare(
     copied: &[&Partition],
     kept: &MetadataLog,
@@ -56,7 +56,9 @@ fn compare(
     let (mut unknown, mut changed) = (BTreeSet::new(), BTreeSet::new());
     for (name, place) in copied.chain(logged).filter(|(name, _)| *name != METADATA_TOPIC) {
         if !known.contains_key(&place) {
-            unknown.insert(name.to_owned());
+            // Loading the whole topic would double the records of its known partitions.
+            let is_added = old.topic_name(place.0).is_some();
+            unknown.insert(if is_added { format!("{name}/{}", place.1) } else { name.to_owned() });
         } else if new.topic(name).is_some_and(|topic| old.topic(name) != Some(topic)) {
             changed.insert(name.to_owned());
         }

@@ -315,6 +315,12 @@ impl SegmentCheck<'_> {
         let is_active = self.segment.is_active();
         let kind = match tail {
             Tail::Clean => return,
+            // In a preallocated segment, half a batch looks like a corrupt one.
+            Tail::Bad(damage) if is_active && may_be_written(&self.segment.path) => {
+                let mut note = Problem::of_damage(&self.segment.path, damage, Kind::Remark);
+                note.cause.push_str("; the broker may still be writing this batch, so verify again in a minute");
+                return self.report.found.add(note);
+            }
             // The broker is still writing the last batch.
             _ if is_active && may_be_written(&self.segment.path) => return,
             Tail::Torn(_) => Kind::TornTail,

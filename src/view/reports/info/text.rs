@@ -16,7 +16,7 @@ pub(super) fn render(info: &Info<'_>, topic: &TopicDetails<'_>, how_to_measure: 
     rows.extend(topic.lines().map(|line| ("config", line)));
     rows.extend(transactions(&info.log));
     rows.push(("measured to", measured_to(info, how_to_measure)));
-    rows.extend(measured(&info.counts));
+    rows.extend(measured(&info.counts, info.counts.measured_to >= info.log.log_end_offset));
     rows.iter().map(|(name, value)| format!("{name:<WIDTH$}{}\n", Printable(value))).collect()
 }
 
@@ -84,7 +84,7 @@ fn transactions(info: &LogInfo) -> Vec<Row> {
     rows
 }
 
-fn measured(info: &CountInfo) -> Vec<Row> {
+fn measured(info: &CountInfo, is_whole: bool) -> Vec<Row> {
     let count = |count: Option<u64>| count.map_or_else(unknown, |count| count.to_string());
     let time = |ms| if info.records.is_some() { time(ms) } else { unknown() };
     let batches = info.batches.zip(info.control_batches);
@@ -106,7 +106,9 @@ fn measured(info: &CountInfo) -> Vec<Row> {
     if !info.batch_epochs.is_empty() {
         rows.push(("epochs of batches", epochs(&info.batch_epochs)));
     }
-    rows.push(("producers", count(info.producers.map(|producers| producers as u64))));
+    // The producers at the end of a log matter most, so a part without any proves nothing.
+    let producers = info.producers.filter(|producers| is_whole || *producers > 0);
+    rows.push(("producers", count(producers.map(|producers| producers as u64))));
     rows.extend(info.last_producers.iter().take(MAX_SHOWN).map(|last| ("producer", producer(last))));
     rows
 }
