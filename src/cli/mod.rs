@@ -29,7 +29,7 @@
 //! | `status`, `paths` | exit codes; reports invalid paths, with suggestions |
 //! | `own`, `named` | lock data directories for writing; select partitions by name |
 //! | [`dump`] | prints single files like kafka-dump-log |
-//! | [`verify`] | checks all files |
+//! | [`verify`], `verdict` | check all files; say whether a broker will start |
 //! | `cache` | shows or empties the cache |
 //! | [`config`] | checks a configuration file |
 //! | [`documents`], `completion` | print completion scripts and manual pages; answer a shell's Tab |
@@ -107,6 +107,7 @@ mod stream;
 pub mod tail;
 mod topics;
 pub mod truncate;
+mod verdict;
 pub mod verify;
 
 use std::ffi::OsString;

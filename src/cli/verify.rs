@@ -11,9 +11,11 @@ use super::messages::counted;
 use super::output::Stdout;
 use super::progress;
 use super::status::FOUND_WRONG;
+use super::verdict::Start;
 use crate::catalog::Catalog;
 use crate::config::Caller;
 use crate::inspect::verify::sources::Sources;
+use crate::inspect::verify::start::{self, Evidence};
 use crate::inspect::verify::{self, Counts, Plan, Report};
 use crate::log::problem::{Problem, Severity};
 use crate::reader::opening::archive_access;
@@ -33,7 +35,7 @@ struct Line<'a> {
 
 /// The summary in JSON format.
 #[derive(Serialize)]
-struct Summary {
+struct Summary<'a> {
     partitions: u64,
     segments: u64,
     batches: u64,
@@ -41,6 +43,8 @@ struct Summary {
     bytes: u64,
     problems: u64,
     notes: u64,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    start: &'a [Start<'a>],
 }
 
 /// Runs `topicfs verify`. It prints one line for each problem.
@@ -65,12 +69,31 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     for file in &sources.files {
         print(args, &mut out, &verify::single_file(file, options), &mut total)?;
     }
+    let mut evidence = Evidence::default();
     for source in &sources.catalogs {
-        check(args, source, &mut out, &mut total)?;
+        if sources.nodes.is_empty() {
+            print(
+                args,
+                &mut out,
+                &Report::of(start::notes(source.data_directories(), options.limits)),
+                &mut total,
+            )?;
+        }
+        check(args, source, &mut out, &mut total, (!sources.nodes.is_empty()).then_some(&mut evidence))?;
+    }
+    let predictions: Vec<_> =
+        sources.nodes.iter().map(|node| start::predict(node, &evidence, options.limits)).collect();
+    for prediction in &predictions {
+        print(args, &mut out, &Report::of(start::problems(prediction, &evidence)), &mut total)?;
     }
     out.flush()?;
     if !args.quiet {
-        eprintln!("{}", summary(args.format, &total));
+        let starts: Vec<_> =
+            sources.nodes.iter().zip(&predictions).map(|(node, one)| Start::new(node, one)).collect();
+        eprintln!("{}", summary(args.format, &total, &starts));
+        if let ReportFormat::Text = args.format {
+            starts.iter().for_each(Start::print);
+        }
     }
     Ok(if total.problems > 0 { ExitCode::from(FOUND_WRONG) } else { ExitCode::SUCCESS })
 }
@@ -81,6 +104,7 @@ fn check(
     source: &Catalog,
     out: &mut (impl Write + Send),
     total: &mut Counts,
+    mut evidence: Option<&mut Evidence>,
 ) -> io::Result<()> {
     let plan = Plan::new(source);
     let bar = if args.quiet { ProgressBar::hidden() } else { progress::bar(plan.bytes().unwrap_or(0)) };
@@ -92,6 +116,9 @@ fn check(
                 bar.suspend(|| print(args, out, &report, &mut Counts::default()).and_then(|()| out.flush()));
         }
         total.add(&report.counts);
+        if let Some(evidence) = &mut evidence {
+            evidence.add(&report.problems);
+        }
     });
     bar.finish_and_clear();
     result
@@ -126,11 +153,11 @@ fn print(args: &VerifyArgs, out: &mut impl Write, report: &Report, total: &mut C
 }
 
 /// Formats the counts of checked items and problems.
-fn summary(format: ReportFormat, counts: &Counts) -> String {
+fn summary(format: ReportFormat, counts: &Counts, start: &[Start<'_>]) -> String {
     let Counts { partitions, segments, batches, records, bytes, problems, notes } = *counts;
     if let ReportFormat::Json = format {
-        let summary = Summary { partitions, segments, batches, records, bytes, problems, notes };
-        return serde_json::to_string(&summary).unwrap_or_default();
+        let summary = Summary { partitions, segments, batches, records, bytes, problems, notes, start };
+        return escape_json(&serde_json::to_string(&summary).unwrap_or_default());
     }
 
     format!(

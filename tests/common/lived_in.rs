@@ -103,7 +103,18 @@ impl LivedIn {
 
     /// The command `close-bank` must have stopped the applications.
     pub fn stop(self, kafka: &mut Kafka) {
-        BROKERS.iter().chain(&["100"]).for_each(|node| _ = kafka.run(&["stop", node]));
+        for node in BROKERS.iter().chain(&["100"]) {
+            self.verify(node);
+            kafka.run(&["stop", node]);
+            self.verify(node);
+        }
+    }
+
+    /// A healthy node gets no alarm, whether it runs or not.
+    fn verify(&self, node: &str) {
+        let script = format!("topicfs verify {}", self.brokers.properties(node).display());
+        let (code, found, said) = shell("bash", self.scratch.path(), &script).outcome();
+        assert!(code == 0 && said.ends_with("nothing in these files stops the broker.\n"), "{found}{said}");
     }
 }
 

@@ -2,5 +2,6 @@
 
 mod diff;
 mod manifest;
+mod start;
 mod verify;
 mod verify_sources;

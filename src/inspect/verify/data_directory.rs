@@ -62,7 +62,7 @@ impl DataDirectory {
                 problems.push(Problem::of_file(
                     &meta,
                     Kind::Missing,
-                    "there is no such file; a KRaft broker refuses the directory until it is formatted",
+                    "there is no such file; a KRaft broker refuses the directory without it",
                 ));
             }
             Ok(None) => {}

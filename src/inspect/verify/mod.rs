@@ -14,6 +14,7 @@
 //! | `directory`, `small`, `kraft` | file names; text files and producer snapshots; KRaft snapshots |
 //! | `data_directory` | the files at the top of a data directory |
 //! | `topic_ids` | the ids of a topic's partitions |
+//! | `start` | what a broker does with all of this at its next start |
 //! | `sources` | the things that the arguments name, each once |
 //! | `file`, `file_kind` | a single file that was named as SOURCE |
 //! | `indexes`, `index_file` | read index files, and report about them |
@@ -43,6 +44,7 @@ mod report;
 mod segment;
 mod small;
 pub(crate) mod sources;
+pub(crate) mod start;
 pub mod time_index;
 mod topic_ids;
 pub mod txn_index;

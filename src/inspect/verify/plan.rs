@@ -18,7 +18,7 @@ use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
 use crate::log::backup::check;
 use crate::log::backup::opening::OpenRun;
-use crate::log::problem::Problem;
+use crate::log::problem::{Kind, Problem};
 use crate::storage::files;
 use crate::storage::files::real;
 use crate::threads::side_by_side::Crew;
@@ -53,6 +53,13 @@ impl Plan {
         let partitions = sources::partitions(&tree);
         top.extend(topic_ids::check(source, &partitions));
         top.extend(partitions.iter().flat_map(|partition| partition.noted_gaps()).map(|gap| gap.problem));
+        for abandoned in source.abandoned() {
+            top.push(Problem::of_file(
+                abandoned.copies[0].origin.path(),
+                Kind::Leftover,
+                abandoned.to_string(),
+            ));
+        }
         top.dedup();
         let mut jobs = Vec::new();
         for partition in partitions {

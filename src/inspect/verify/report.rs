@@ -60,7 +60,7 @@ pub struct Report {
 }
 
 impl Report {
-    pub(super) fn of(problems: impl IntoIterator<Item = Problem>) -> Self {
+    pub(crate) fn of(problems: impl IntoIterator<Item = Problem>) -> Self {
         let (mut found, mut counts) = (ProblemList::default(), Counts::default());
         found.extend(problems);
         Self { problems: found.finish(&mut counts), counts }

@@ -10,13 +10,15 @@ use std::sync::Arc;
 use crate::catalog::{Catalog, SourceOptions, Tree, parts_in};
 use crate::client::Settings;
 use crate::inspect::verify::file_kind::is_single_file;
+use crate::inspect::verify::start::Config;
 use crate::log::LogError;
 use crate::log::archive::{Access, Archives};
 use crate::log::partition::Partition;
 use crate::log::segment::beside::base_of_name;
 use crate::log::source::Origin;
+use crate::log::source::local::roots::Root;
 use crate::log::source::spec::split_spec;
-use crate::storage::files::{directory_of, real};
+use crate::storage::files::{directory_of, read_dir, real};
 
 /// The things that the arguments name.
 #[derive(Debug, Default)]
@@ -25,6 +27,8 @@ pub(crate) struct Sources {
     pub(crate) catalogs: Vec<Catalog>,
     /// Indexes, snapshots and checkpoints that lie in none of the directories.
     pub(crate) files: Vec<PathBuf>,
+    /// The nodes whose `server.properties` were named.
+    pub(crate) nodes: Vec<Config>,
     /// Keeps these files readable.
     archives: Archives,
 }
@@ -53,6 +57,13 @@ impl Sources {
                 }
                 if is_single_file(Path::new(&part)) {
                     sources.files.push(part.into());
+                } else if let Some(config) = Config::read(&part) {
+                    let directories =
+                        config.directories().into_iter().filter(|path| has_content(path, options));
+                    parts.extend(directories.map(|path| path.display().to_string()));
+                    if sources.nodes.iter().all(|other| real(&other.path) != real(&config.path)) {
+                        sources.nodes.push(config);
+                    }
                 } else {
                     parts.extend(parts_in(part, &sources.archives)?);
                 }
@@ -71,6 +82,14 @@ impl Sources {
             |file: PathBuf, covered: &mut HashSet<PathBuf>| !is_in(&file, covered) && covered.insert(file);
         sources.files.retain(|file| is_new(real(file), &mut covered));
         Ok(sources)
+    }
+}
+
+/// A node's directory that is missing or empty is a finding about its start. One that we can't list is an error.
+fn has_content(directory: &Path, options: SourceOptions) -> bool {
+    match read_dir(directory) {
+        Ok(_) => Root::open(directory.to_owned(), false, options).is_ok(),
+        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) fn split_spec(spec: &str) -> Vec<String> {
 }
 
 /// Reads `part` if it is a broker's configuration. One in an archive is none, since its `log.dirs` would lead outside.
-pub(in crate::log) fn properties_of(part: &str) -> Option<Result<Properties, LogError>> {
+pub(crate) fn properties_of(part: &str) -> Option<Result<Properties, LogError>> {
     let path = Path::new(part);
     if !(path.extension().is_some_and(|extension| extension == "properties") && path.is_file()) {
         return None;
@@ -49,7 +49,7 @@ pub(in crate::log) fn properties_of(part: &str) -> Option<Result<Properties, Log
 }
 
 /// The `log.dirs` of a broker's configuration.
-pub(in crate::log) fn data_directories_of(properties: &Properties) -> impl Iterator<Item = PathBuf> {
+pub(crate) fn data_directories_of(properties: &Properties) -> impl Iterator<Item = PathBuf> {
     let dirs = properties.get("log.dirs").or_else(|| properties.get("log.dir")).unwrap_or_default();
     dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }

@@ -1,0 +1,159 @@
+//! The result of a prediction: causes, their effects on the start, and their remedies.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::inspect::verify::start::node::{Disk, Log, Node};
+use crate::log::problem::Problem;
+use crate::units::TopicPartition;
+
+/// What a finding does to the start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Refusal,
+    /// The data directory with this path goes offline.
+    Offline(PathBuf),
+    /// The broker doesn't serve so many bytes of each partition. The size of a missing partition is unknown.
+    Loss(Vec<(TopicPartition, Option<u64>)>),
+    /// The broker starts, but may fail later.
+    Risk,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Starts,
+    Drops,
+    Refuses,
+    /// Nothing was found, but files that matter could not be read.
+    Unknown,
+}
+
+#[derive(Debug)]
+pub(crate) struct Finding {
+    pub(crate) file: PathBuf,
+    pub(crate) effect: Effect,
+    pub(crate) cause: String,
+    /// Sentences with the next steps, the least destructive one first.
+    pub(crate) remedy: String,
+    /// Shell commands for the last of these steps. `SAFE` is a directory outside of the data directories.
+    pub(crate) commands: Vec<String>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Prediction {
+    pub(crate) findings: Vec<Finding>,
+    /// Sentences about what the files can't show.
+    pub(crate) unknown: Vec<String>,
+    /// The first file that matters, but was not read.
+    pub(super) unread: Option<Problem>,
+    /// The partitions of each data directory, with their sizes.
+    held: BTreeMap<PathBuf, Vec<(TopicPartition, Option<u64>)>>,
+}
+
+impl Effect {
+    pub(super) fn offline(disk: &Disk) -> Self {
+        Self::Offline(disk.path.clone())
+    }
+
+    pub(super) fn loss_of<'a>(logs: impl IntoIterator<Item = &'a Log>) -> Self {
+        Self::Loss(logs.into_iter().map(Log::name_and_size).collect())
+    }
+}
+
+impl Finding {
+    pub(super) fn advise(&mut self, remedy: impl Into<String>) -> &mut Self {
+        self.remedy = remedy.into();
+        self
+    }
+
+    pub(super) fn run(&mut self, command: String) -> &mut Self {
+        self.commands.push(command);
+        self
+    }
+
+    pub(super) fn move_away(&mut self) -> &mut Self {
+        self.run(format!("mv -i {} SAFE/", quoted(&self.file)))
+    }
+
+    /// Adds the command that replaces a file with `lines`.
+    pub(super) fn write(&mut self, file: &Path, lines: &[String]) -> &mut Self {
+        let words: Vec<_> = lines.iter().map(quoted).collect();
+        self.run(format!("printf '%s\\n' {} > {}", words.join(" "), quoted(file)))
+    }
+}
+
+impl Prediction {
+    pub(crate) fn verdict(&self) -> Verdict {
+        let mut effects = self.findings.iter().map(|finding| &finding.effect);
+        if effects.clone().any(|effect| *effect == Effect::Refusal) {
+            Verdict::Refuses
+        } else if effects.any(|effect| *effect != Effect::Risk) {
+            Verdict::Drops
+        } else if self.unread.is_some() {
+            Verdict::Unknown
+        } else {
+            Verdict::Starts
+        }
+    }
+
+    /// The bytes of each partition that the broker won't serve once it starts.
+    pub(crate) fn dropped(&self) -> BTreeMap<&TopicPartition, Option<u64>> {
+        let losses = self.findings.iter().filter_map(|finding| match &finding.effect {
+            Effect::Offline(path) => self.held.get(path),
+            Effect::Loss(losses) => Some(losses),
+            Effect::Refusal | Effect::Risk => None,
+        });
+        let mut dropped = BTreeMap::new();
+        for (name, bytes) in losses.flatten() {
+            let most = dropped.entry(name).or_insert(None);
+            *most = (*bytes).max(*most);
+        }
+        dropped
+    }
+
+    pub(super) fn add(&mut self, file: &Path, effect: Effect, cause: impl Into<String>) -> &mut Finding {
+        let index = self.findings.len();
+        let file = file.to_owned();
+        self.findings.push(Finding {
+            file,
+            effect,
+            cause: cause.into(),
+            remedy: String::new(),
+            commands: Vec::new(),
+        });
+        &mut self.findings[index]
+    }
+
+    pub(super) fn unknown(&mut self, sentence: impl Into<String>) {
+        self.unknown.push(sentence.into());
+    }
+
+    /// Notes that a file which matters was not read. Only the first one is named.
+    pub(super) fn unread(&mut self, file: &Path, cause: &str) {
+        if self.unread.is_none() {
+            self.unread = Some(Problem::unreadable(file, &cause));
+            self.unknown(format!("{} was not checked: {cause}.", file.display()));
+        }
+    }
+
+    /// A broker survives the failure of a directory, unless it has the metadata log or is the last one.
+    pub(super) fn conclude(mut self, node: &Node<'_>) -> Self {
+        let fails = |disk: &Disk| self.findings.iter().any(|finding| finding.effect == Effect::offline(disk));
+        let all_fail = node.config.is_broker && node.data_disks().all(fails);
+        for finding in &mut self.findings {
+            if let Effect::Offline(path) = &finding.effect
+                && (all_fail || node.config.metadata_directory.as_ref() == Some(path))
+            {
+                finding.effect = Effect::Refusal;
+            }
+        }
+        self.findings.sort_by_key(|finding| finding.effect != Effect::Refusal);
+        let held = |disk: &Disk| (disk.path.clone(), disk.current_logs().map(Log::name_and_size).collect());
+        Self { held: node.data_disks().map(held).collect(), ..self }
+    }
+}
+
+/// Quotes a word for the shell.
+pub(super) fn quoted(word: impl AsRef<Path>) -> String {
+    shlex::try_quote(&word.as_ref().to_string_lossy()).unwrap_or_default().into_owned()
+}

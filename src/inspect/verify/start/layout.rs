@@ -1,0 +1,65 @@
+//! Checks which directories a node has, and the names of the directories in them.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::format::names::{self, Kind};
+use crate::inspect::verify::start::finding::{Effect, Prediction, quoted};
+use crate::inspect::verify::start::node::{Log, Node};
+use crate::storage::files::{directory_of, name_of, real};
+
+pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
+    let mut seen = HashMap::new();
+    for path in &node.config.data_directories {
+        let Some(first) = seen.insert(real(path), path) else { continue };
+        // It depends on the release whether an entry may be repeated literally.
+        let effect = if first == path { Effect::Risk } else { Effect::Refusal };
+        let cause = format!("log.dirs has this directory already, as {}", first.display());
+        prediction.add(path, effect, cause).advise("Remove the second entry from log.dirs.");
+    }
+    if let Some(log) = node.misplaced_metadata_log() {
+        let cause = "the metadata log belongs in metadata.log.dir, or else in the first of log.dirs";
+        prediction.add(&log.path, Effect::Refusal, cause).advise(match node.metadata_log() {
+            None => format!("Set metadata.log.dir={}.", directory_of(&log.path).display()),
+            Some(other) => format!(
+                "{} is a second one. Move the one without your topics out of the data directories, and set \
+                 metadata.log.dir to the directory of the other.",
+                other.path.display()
+            ),
+        });
+    }
+    for path in node.data_disks().flat_map(|disk| &disk.foreign) {
+        let finding =
+            prediction.add(path, Effect::Refusal, "the name of this directory is not TOPIC-PARTITION");
+        if name_of(path) == names::UNFINISHED {
+            finding.advise(
+                "A salvage into this data directory has not finished. Salvage again, into a new one.",
+            );
+        } else {
+            finding.advise("Move it out of the data directory.").move_away();
+        }
+    }
+    duplicates(node, prediction);
+}
+
+/// Finds partitions that are on two disks. A move between disks has one current and one future directory.
+pub(super) fn duplicates(node: &Node<'_>, prediction: &mut Prediction) {
+    let mut copies: BTreeMap<_, Vec<&Log>> = BTreeMap::new();
+    for log in node.data_disks().flat_map(|disk| &disk.logs) {
+        if log.is_in_use() {
+            // KRaft sets a copy with another topic id aside first.
+            let id = log.topic_id.filter(|_| node.config.is_kraft());
+            copies.entry((&log.name, log.kind == Kind::Current, id)).or_default().push(log);
+        }
+    }
+    for mut logs in copies.into_values() {
+        logs.sort_by_key(|log| std::cmp::Reverse((log.segments.last_key_value(), log.bytes())));
+        for log in &logs[1..] {
+            let kept = &logs[0].path;
+            prediction
+                .add(&log.path, Effect::Refusal, format!("the partition is also in {}", kept.display()))
+                .advise("Compare the copies, and move the one that lacks records away.")
+                .run(format!("topicfs diff {} {}", quoted(kept), quoted(&log.path)))
+                .move_away();
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Predicts what a broker does at its next start, from its `server.properties` and its directories.
+//!
+//! | module | content | Kafka's counterpart |
+//! |---|---|---|
+//! | `node` | the configuration and the listed directories | |
+//! | `finding` | a cause with its effect and its remedy | |
+//! | `identity` | the ids in each `meta.properties` | `MetaPropertiesEnsemble` |
+//! | `layout` | the names at the top of the directories | `LogManager` |
+//! | `logs` | the files of partitions, and checkpoints | `LogLoader` |
+//! | `quorum` | the metadata that survives the start | the log of KRaft |
+//! | `replicas` | the partitions on the disks against that metadata | the search for stray replicas |
+//! | `system` | permissions, free space and memory maps | |
+//!
+//! The rules are those of Kafka 3.9 and 4.4. `tests/data/mishaps` has what these brokers did.
+
+mod finding;
+mod identity;
+mod layout;
+mod logs;
+mod node;
+mod quorum;
+mod replicas;
+mod system;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::format::batch::Limits;
+use crate::log::problem::{Kind, Problem};
+use finding::Finding;
+pub(crate) use finding::{Effect, Prediction, Verdict};
+pub(crate) use logs::Evidence;
+pub(crate) use node::Config;
+use node::{Disk, Node};
+use quorum::Quorum;
+
+/// The time that a running broker gets to bring its directories in line with its metadata.
+const SETTLING: Duration = Duration::from_secs(2);
+
+/// Predicts the start of a node whose files have been checked.
+pub(crate) fn predict(config: &Config, evidence: &Evidence, limits: Limits) -> Prediction {
+    let node = Node::list(config);
+    let first = examine(&node, evidence, limits);
+    if !node.is_running || first.findings.is_empty() {
+        return first;
+    }
+    std::thread::sleep(SETTLING);
+    let mut second = examine(&Node::list(config), evidence, limits);
+    second.findings.retain(|finding| first.findings.iter().any(|earlier| earlier.file == finding.file));
+    second
+}
+
+fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
+    let mut prediction = Prediction::default();
+    let quorum = Quorum::read(node, limits, &mut prediction);
+    identity::check(node, quorum.as_ref(), &mut prediction);
+    layout::check(node, &mut prediction);
+    // With wrong ids or a misplaced metadata log, every partition would look stray.
+    if let Some(quorum) = quorum.as_ref().filter(|_| identity::is_settled(node)) {
+        replicas::check(node, quorum, &mut prediction);
+    }
+    logs::check(node, quorum.as_ref(), evidence, &mut prediction);
+    system::check(node, &mut prediction);
+    if node.is_running {
+        prediction.unknown(
+            "A process has locked the directories. The verdict is for a start after its clean shutdown.",
+        );
+    }
+    if !node.config.is_kraft() {
+        prediction.unknown("ZooKeeper has the cluster's id and the assignment of partitions.");
+    } else if !quorum.is_some_and(|quorum| quorum.is_alone) {
+        prediction
+            .unknown("The controllers may have another cluster id, or newer metadata that drops partitions.");
+    }
+    prediction
+        .unknown("Other settings, overrides on the command line, ports, memory and the limit of open files.");
+    prediction.conclude(node)
+}
+
+/// Returns a line of the report for each finding whose file has none yet.
+pub(crate) fn problems(prediction: &Prediction, evidence: &Evidence) -> Vec<Problem> {
+    let kind = |finding: &Finding| if finding.effect == Effect::Risk { Kind::Remark } else { Kind::Metadata };
+    let lines = prediction
+        .findings
+        .iter()
+        .map(|finding| Problem::of_file(&finding.file, kind(finding), &finding.cause));
+    lines.chain(prediction.unread.clone()).filter(|line| evidence.of(&line.file).is_empty()).collect()
+}
+
+/// Compares data directories without a configuration. They may be partial copies, so the findings are only notes.
+pub(crate) fn notes<'a>(directories: impl Iterator<Item = &'a Path>, limits: Limits) -> Vec<Problem> {
+    let mut nodes: BTreeMap<_, Vec<PathBuf>> = BTreeMap::new();
+    for directory in directories.filter(|directory| directory.is_dir()) {
+        if let Ok(Some(meta)) = Disk::read_meta(directory) {
+            nodes.entry((meta.cluster_id, meta.node_id)).or_default().push(directory.to_owned());
+        }
+    }
+    let mut prediction = Prediction::default();
+    for ((_, id), directories) in nodes {
+        let config = Config::guessed(id, directories);
+        let node = Node::list(&config);
+        if node.is_running || node.current_logs().next().is_none() {
+            continue;
+        }
+        layout::duplicates(&node, &mut prediction);
+        if let Some(quorum) = Quorum::read(&node, limits, &mut Prediction::default()) {
+            replicas::unknown_topics(&node, &Quorum { is_alone: true, ..quorum }, &mut prediction);
+        }
+    }
+    let note = |finding: Finding| {
+        let cause = format!("{}. Verify the broker's server.properties before you start it", finding.cause);
+        Problem::of_file(&finding.file, Kind::Remark, cause)
+    };
+    prediction.findings.into_iter().map(note).collect()
+}

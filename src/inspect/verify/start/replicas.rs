@@ -1,0 +1,135 @@
+//! Compares the partitions on a broker's disks with those that the metadata assigns to it.
+
+use std::collections::{BTreeMap, HashSet};
+
+use crate::format::names::{HIGH_WATERMARKS, PARTITION_METADATA};
+use crate::inspect::verify::start::finding::{Effect, Finding, Prediction, quoted};
+use crate::inspect::verify::start::identity::own_id;
+use crate::inspect::verify::start::node::{Log, Node, metadata_log_in};
+use crate::inspect::verify::start::quorum::Quorum;
+use crate::storage::files;
+use crate::units::printable::counted;
+use crate::units::{Offset, TopicPartition};
+
+pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) {
+    let Some(own) = own_id(node).filter(|_| node.config.is_broker) else { return };
+    unknown_topics(node, quorum, prediction);
+    for log in node.current_logs().filter(|log| log.bytes() > 0) {
+        let id_file = log.path.join(PARTITION_METADATA);
+        let cause = match (quorum.assignment(log), log.topic_id) {
+            (Some(assignment), _) if assignment.brokers.contains(&own) => continue,
+            // A running broker is about to delete a partition that was moved away.
+            (Some(_), _) if node.is_running => continue,
+            (Some(assignment), _) => {
+                let cause = format!(
+                    "the partition belongs to the brokers {:?}, so this one sets it aside as -stray",
+                    assignment.brokers
+                );
+                prediction
+                    .add(&log.path, Effect::loss_of([log]), cause)
+                    .advise("That is normal after a reassignment. Otherwise take the directory to one of those brokers.");
+                continue;
+            }
+            (None, None) if files::exists(&id_file) => continue,
+            (None, _) if !is_known_by_name(log, quorum) && (quorum.is_alone || log.topic_id.is_some()) => {
+                continue;
+            }
+            (None, None) => "the partition has no topic id".to_owned(),
+            (None, Some(id)) => format!("the metadata has another id than {id} for this topic"),
+        };
+        let cause = format!("{cause}, so the broker sets it aside as -stray");
+        advise_topic_id(log, Some(quorum), prediction.add(&id_file, Effect::loss_of([log]), cause));
+    }
+    missing(node, quorum, own, prediction);
+}
+
+fn is_known_by_name(log: &Log, quorum: &Quorum) -> bool {
+    quorum
+        .topic_id(&log.name.topic)
+        .is_some_and(|id| quorum.assignments.contains_key(&(id, log.name.partition)))
+}
+
+/// Reports the partitions that the metadata knows neither by id nor by name. They usually have one common cause.
+pub(super) fn unknown_topics(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) {
+    let is_unknown =
+        |log: &&Log| log.bytes() > 0 && quorum.assignment(log).is_none() && !is_known_by_name(log, quorum);
+    let logs: Vec<_> = node.current_logs().filter(is_unknown).collect();
+    let Some((first, disk)) = logs.first().zip(node.metadata_disk()) else { return };
+    let lacks = format!("lacks {} with records, such as {}", counted(logs.len(), "partition"), first.name);
+    if !quorum.is_alone {
+        prediction.unknown(format!(
+            "This node's metadata {lacks}. The broker sets aside those that the controllers lack too."
+        ));
+        return;
+    }
+    let cause = format!("the metadata {lacks}. The broker sets such partitions aside as -stray");
+    prediction
+        .add(&metadata_log_in(&disk.path), Effect::loss_of(logs), cause)
+        .advise(
+            "Unless you have deleted these topics, don't start the broker. Check metadata.log.dir, or restore the \
+             metadata log and meta.properties from a backup. The disk of a ZooKeeper broker needs a migration. If the \
+             metadata is gone, save the records, and send them to the new cluster with `topicfs copy --create`.",
+        )
+        .run(format!("topicfs salvage -o SAFE/records {}", quoted(&node.config.path)));
+}
+
+pub(super) fn advise_topic_id(log: &Log, quorum: Option<&Quorum>, finding: &mut Finding) {
+    let Some(id) = quorum.and_then(|quorum| quorum.topic_id(&log.name.topic)) else {
+        finding.advise("Copy partition.metadata from another partition or replica of the topic.");
+        return;
+    };
+    finding
+        .advise(
+            "If the records are those of a deleted topic or of another cluster, move the partition out of the data \
+             directory. If they belong to today's topic, save them and write its id.",
+        )
+        .run(format!("cp -ai {} SAFE/", quoted(&log.path)))
+        .write(&log.path.join(PARTITION_METADATA), &["version: 0".to_owned(), format!("topic_id: {id}")]);
+}
+
+/// Reports the partitions that are on no disk, and that no other broker has.
+fn missing(node: &Node<'_>, quorum: &Quorum, own: i32, prediction: &mut Prediction) {
+    // A broker completes a move between disks that has left only the future directory.
+    let logs = node.data_disks().flat_map(|disk| &disk.logs);
+    let held: HashSet<_> = logs.filter(|log| log.is_in_use()).map(|log| &log.name).collect();
+    let disks: Vec<_> = node.data_disks().map(|disk| (disk, disk.offsets(HIGH_WATERMARKS))).collect();
+    let mut lost: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut replicated = 0_usize;
+    for ((id, partition), assignment) in
+        quorum.assignments.iter().filter(|(_, one)| one.brokers.contains(&own))
+    {
+        let Some(topic) = quorum.topics.get(id) else { continue };
+        let name = TopicPartition { topic: topic.clone(), partition: *partition };
+        let directory = assignment.directory_on(own);
+        // The broker may not have created a new partition yet.
+        let mut places = disks.iter().filter(|(disk, _)| directory.is_none() || disk.id() == directory);
+        let place = places.clone().next().map(|(disk, _)| &disk.path);
+        let was_empty = place.is_some()
+            && places.all(|(_, ends)| ends.as_ref().is_some_and(|ends| ends.get(&name) <= Some(&Offset(0))));
+        if held.contains(&name) || was_empty {
+            continue;
+        }
+        if assignment.brokers.len() > 1 {
+            replicated += 1;
+            continue;
+        }
+        lost.entry(place.unwrap_or(&node.config.path)).or_default().push((name, None));
+    }
+    for (place, names) in lost {
+        let cause = format!(
+            "the only replica is missing for {}, such as {}",
+            counted(names.len(), "partition"),
+            names[0].0
+        );
+        prediction.add(place, Effect::Loss(names), cause).advise(
+            "Check that log.dirs lists all disks, and that they are mounted. Otherwise restore the directories \
+             before the start, or the partitions begin again at offset 0.",
+        );
+    }
+    if replicated > 0 {
+        let count = counted(replicated, "missing partition");
+        prediction.unknown(format!(
+            "The broker has to fetch {count} from other replicas, which may lack records too."
+        ));
+    }
+}

@@ -1,0 +1,176 @@
+//! Compares the verdicts of `verify server.properties` with what real brokers did. See `tests/data/mishaps`.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::common::fixtures;
+use crate::common::kafka::{classes, free_ports};
+use crate::common::mounted::{has, skip};
+use crate::common::process::Run;
+use crate::common::script::shell;
+use crate::common::users::own_uid;
+
+const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/mishaps");
+const NEWEST: &str = "4.4.0";
+/// `verdict` prints the exit code and the summary, as one line of JSON.
+const PRELUDE: &str = r#"set -e; . "$DATA/lib.sh"; prepare
+    verdict() { code=0; topicfs verify --json ${1:-server.properties} > lines 2> summary || code=$?; echo "[$code, $(tail -n 1 summary)]"; }"#;
+
+/// Runs a script beside a new copy of the node, and returns its lines.
+fn run(version: &str, script: &str, classes: &str) -> Vec<String> {
+    let scratch = tempfile::tempdir().unwrap();
+    let isolated = if script.contains("small_disk") { "unshare -m" } else { "" };
+    let mut command = shell("bash", scratch.path(), &format!(r#"{isolated} bash -c "$SCRIPT""#));
+    command.env("SCRIPT", format!("{PRELUDE}\n{script}"));
+    command.envs([("DATA", DATA), ("VERSION", version), ("CLASSPATH", classes)]);
+    let ports = if classes.is_empty() { [1, 2] } else { free_ports() };
+    command.envs(["BROKER", "CONTROLLER"].into_iter().zip(ports.map(|port| format!("127.0.0.1:{port}"))));
+    command.succeed().lines().map(str::to_owned).collect()
+}
+
+fn summary(script: &str) -> (Value, Value) {
+    serde_json::from_str(&run(NEWEST, script, "")[0]).unwrap()
+}
+
+/// Turns a line of `verdict` into the words of `outcome`.
+fn predicted(line: &str) -> String {
+    let (code, summary): (i32, Value) = serde_json::from_str(line).expect(line);
+    let start = &summary["start"][0];
+    let mut words = vec![start["verdict"].as_str().expect(line).to_owned()];
+    assert!(code == 1 || words == ["starts"], "{line}");
+    assert!(start["findings"].as_array().unwrap().iter().all(|finding| finding["remedy"] != ""), "{line}");
+    if words == ["drops"] {
+        let dropped = start["dropped"].as_array().unwrap().iter().filter(|one| one["topic"] == "orders");
+        words.extend(dropped.map(|one| format!("orders-{}", one["partition"])));
+    }
+    words.join(" ")
+}
+
+fn compare_with_recording(version: &str) {
+    let recorded = fs::read_to_string(format!("{DATA}/outcomes-{version}.txt")).unwrap();
+    let mishaps = fs::read_to_string(format!("{DATA}/mishaps.txt")).unwrap();
+    let may_mount = own_uid() == 0
+        && Command::new("unshare").args(["-m", "true"]).status().is_ok_and(|end| end.success());
+    let mut wrong = Vec::new();
+    for line in mishaps.lines().filter(|line| !line.starts_with('#')) {
+        let [name, mishap, remedy] = line.split(" :: ").collect::<Vec<_>>()[..] else { panic!("{line}") };
+        if name.starts_with("root-") && !may_mount {
+            skip("needs root");
+            continue;
+        }
+        let lines = run(version, &format!("{mishap}; verdict; {remedy}; verdict"), "");
+        assert!(recorded.contains(&format!("{name} after: starts\n")), "the remedy for {name} has failed");
+        for (moment, line) in [("before", &lines[0]), ("after", &lines[1])] {
+            let claim = format!("{name} {moment}: {}", predicted(line));
+            if !recorded.lines().any(|outcome| outcome == claim) {
+                wrong.push(claim);
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "Kafka {version} did something else: {wrong:#?}");
+}
+
+#[test]
+#[ignore = "starts many programs"]
+fn kafka_4_4_did_what_each_verdict_says() {
+    compare_with_recording(NEWEST);
+}
+
+#[test]
+#[ignore = "starts many programs"]
+fn kafka_3_9_did_what_each_verdict_says() {
+    compare_with_recording("3.9.1");
+}
+
+#[test]
+#[ignore = "needs a JVM"]
+fn a_broker_refuses_and_drops_as_predicted_and_serves_all_after_the_remedies() {
+    let Some(classes) = (has("javac") && has("mvn") && has("kcat")).then(classes).flatten() else { return };
+    for (mishap, expected) in [
+        ("rm b/meta.properties", "refuses"),
+        ("rm $B/partition.metadata", "drops orders-1"),
+        ("rm b/meta.properties $B/partition.metadata; follow", "starts"),
+    ] {
+        let lines = run(NEWEST, &format!("{mishap}; verdict; outcome"), &classes);
+        assert_eq!([&predicted(&lines[0]), &lines[1]], [expected; 2], "{mishap}");
+    }
+}
+
+#[test]
+fn the_verdict_has_the_sizes_of_dropped_partitions_and_comes_last() {
+    let script = "rm $B/partition.metadata; cat $B/*.log | wc -c; verdict; topicfs verify server.properties 2>&1 | tail -n 2";
+    let lines = run(NEWEST, script, "");
+    let bytes: u64 = lines[0].parse().unwrap();
+    let summary: Value = serde_json::from_str(&lines[1]).unwrap();
+    assert_eq!(
+        summary[1]["start"][0]["dropped"],
+        json!([{"topic": "orders", "partition": 1, "bytes": bytes}])
+    );
+    assert_eq!(lines[2], format!("would be dropped: orders-1, {bytes} bytes"));
+    assert_eq!(
+        lines[3],
+        "Verdict for server.properties: the broker will start, and drop records of 1 partition."
+    );
+}
+
+#[test]
+fn bare_directories_get_only_notes() {
+    for mishap in
+        ["rm b/meta.properties", "mkdir b/reports", "cp -a $A b", "rm -r $M; cp -a spare/formatted/. ."]
+    {
+        let (code, summary) = summary(&format!("{mishap}; verdict a,b"));
+        assert!(code == 0 && summary["notes"] != 0 && summary.get("start").is_none(), "{mishap}: {summary}");
+    }
+}
+
+#[test]
+fn healthy_nodes_get_no_alarm() {
+    let broker = "configure process.roles=broker controller.quorum.voters=100@$CONTROLLER";
+    let fixture = |case: &str| format!("cp -r {}/data* .", fixtures::dir().join(case).display());
+    let zookeeper = format!(
+        "{}; printf 'zookeeper.connect=zk\\nlog.dirs=data,new' > server.properties",
+        fixture("kafka-3.9.1/zookeeper")
+    );
+    for state in [
+        ":",
+        "crash",
+        "rm -r a b; cp -a spare/formatted/. .",
+        "cp -a $A b/orders-0.$ID-future",
+        "mv $A b/orders-0.$ID-future",
+        "mkdir m; mv $M m; grep -v ^directory a/meta.properties > m/meta.properties; configure metadata.log.dir=m",
+        "rm -r $A b a/*-checkpoint; configure process.roles=controller log.dirs=a; mkdir a/lost+found",
+        "rm -r $M; configure controller.quorum.voters=1@x:1,2@y:1,3@z:1",
+        broker,
+        &format!("{broker}; rm -r $M"),
+        &format!("{broker} log.dirs=data-a,data-b; {}", fixture("kafka-4.4.0/jbod")),
+        &zookeeper,
+    ] {
+        let (code, summary) = summary(&format!("{state}; verdict"));
+        let start = &summary["start"][0];
+        assert!(
+            code == 0 && start["verdict"] == "starts" && start["findings"] == json!([]),
+            "{state}: {summary}"
+        );
+    }
+    let (_, summary) = summary(&format!("{zookeeper}; configure '' broker.id=77; verdict"));
+    assert_eq!(summary["start"][0]["verdict"], "refuses");
+}
+
+#[test]
+fn files_that_were_not_read_leave_the_verdict_open() {
+    let (code, summary) = summary("verdict '-o max_batch_bytes=1024 server.properties'");
+    assert!(code == 1 && summary["start"][0]["verdict"] == "unknown", "{summary}");
+}
+
+#[test]
+fn stray_and_deleted_partitions_come_with_the_line_that_rescues_them() {
+    for suffix in ["stray", "delete"] {
+        let script = format!(
+            "mv $B $B.$ID-{suffix}; topicfs verify server.properties | grep leftover | cut -d '`' -f 2 | sh >&2
+            topicfs cat rescued-orders orders/1/log | wc -l"
+        );
+        assert_eq!(run(NEWEST, &script, ""), ["300"]);
+    }
+}
