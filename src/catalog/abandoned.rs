@@ -15,7 +15,7 @@ use crate::log::partition::Partition;
 use crate::log::pattern::Pattern;
 use crate::storage::files::name_of;
 use crate::units::PartitionId;
-use crate::units::printable::counted;
+use crate::units::printable::{counted, quoted};
 
 /// Partitions of one topic that a broker has abandoned for the same reason. Its text is a sentence that ends with `rescue`.
 #[derive(Debug, Serialize)]
@@ -117,11 +117,7 @@ impl Catalog {
         if words.iter().any(|word| word.starts_with('-')) {
             words.insert(1, "--".to_owned());
         }
-        // Quoting fails only for a NUL, which no path can contain.
-        format!(
-            "topicfs salvage -o {}",
-            shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default()
-        )
+        format!("topicfs salvage -o {}", Vec::from_iter(words.iter().map(quoted)).join(" "))
     }
 }
 

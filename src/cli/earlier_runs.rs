@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::args::RestoreArgs;
 use super::columns;
 use super::messages::counted;
-use super::restore_steps::{option_words, quoted, source_with_view, without_as_of};
+use super::restore_steps::{option_words, source_with_view, without_as_of};
 use super::source_losses::describe;
 use crate::format::names::MAX_TOPIC_LEN;
 use crate::jobs::backup::earlier_runs::{Chosen, EarlierRun, Lack, Reason};
@@ -16,6 +16,7 @@ use crate::log::LogError;
 use crate::log::backup::names::{HISTORY, RunNumber, shown_run};
 use crate::log::backup::opening::OpenRun;
 use crate::log::backup::topics::LossKind;
+use crate::units::printable::quoted;
 use crate::write::append::now;
 
 /// Routine deletions must not hide a truncation, so this limit applies to each kind.

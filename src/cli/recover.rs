@@ -9,11 +9,11 @@ use super::messages::counted;
 use super::own;
 use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
-use super::restore_steps::quoted;
 use super::status::FOUND_WRONG;
 use crate::config::Config;
 use crate::log::source;
 use crate::units::TopicPartition;
+use crate::units::printable::quoted;
 use crate::write::append::owned::plan_recovery;
 use crate::write::append::recovery::{Plan, RecoveryError};
 

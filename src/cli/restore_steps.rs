@@ -7,6 +7,7 @@ use super::args::{OptionArgs, RestoreArgs};
 use crate::config::split_at_commas;
 use crate::jobs::restore::plan::Step;
 use crate::log::backup::opening::{OpenRun, Wanted};
+use crate::units::printable::quoted;
 
 /// The restore that the steps follow.
 pub(super) struct Steps<'a> {
@@ -44,7 +45,7 @@ impl Steps<'_> {
         words.extend(self.args.cut.then(|| "--cut".to_owned()));
         words.extend(option_words(&options));
         words.extend(operands.iter().any(|word| word.starts_with('-')).then(|| "--".to_owned()));
-        words.extend(operands.into_iter().map(|word| quoted(word)));
+        words.extend(operands.into_iter().map(quoted));
         words.join(" ")
     }
 
@@ -102,9 +103,4 @@ fn without_secret(setting: &str) -> String {
     } else {
         setting.to_owned()
     }
-}
-
-/// Quoting fails only for a NUL, which no argument can contain.
-pub(super) fn quoted(word: &str) -> String {
-    shlex::try_quote(word).unwrap_or_default().into_owned()
 }

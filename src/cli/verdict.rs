@@ -43,6 +43,7 @@ impl<'a> Start<'a> {
                 Effect::Refusal => "refusal",
                 Effect::Offline(_) => "offline",
                 Effect::Loss(_) => "loss",
+                Effect::Doubt => "doubt",
                 Effect::Risk => "risk",
             },
             cause: &finding.cause,
@@ -56,7 +57,9 @@ impl<'a> Start<'a> {
             .collect();
         let (verdict, sentence) = match prediction.verdict() {
             Verdict::Starts => ("starts", "nothing in these files stops the broker".to_owned()),
-            Verdict::Unknown => ("unknown", "unknown, since some files could not be checked".to_owned()),
+            Verdict::Unknown => {
+                ("unknown", "unknown, since some files could not be checked or judged".to_owned())
+            }
             Verdict::Refuses => (
                 "refuses",
                 format!("the broker will refuse to start: {}: {}", findings[0].file, findings[0].cause),
@@ -79,7 +82,7 @@ impl<'a> Start<'a> {
         }
     }
 
-    pub(super) fn print(&self) {
+    pub(super) fn print(&self, problems: u64) {
         eprintln!("Not known here:");
         for sentence in self.unknown {
             eprintln!("  {sentence}");
@@ -98,8 +101,14 @@ impl<'a> Start<'a> {
             );
         }
         for Dropped { topic, partition, bytes } in &self.dropped {
-            let size = bytes.map_or_else(|| "missing".to_owned(), |bytes| counted(bytes, "byte"));
+            let size =
+                bytes.map_or_else(|| "an unknown number of bytes".to_owned(), |bytes| counted(bytes, "byte"));
             eprintln!("would be dropped: {topic}-{partition}, {size}");
+        }
+        if problems > 0 && self.verdict == "starts" {
+            eprintln!(
+                "The problems in the report don't stop a start, but records may be missing or unreadable."
+            );
         }
         eprintln!("Verdict for {}: {}.", self.config, self.sentence);
     }

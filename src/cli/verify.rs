@@ -92,7 +92,7 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
             sources.nodes.iter().zip(&predictions).map(|(node, one)| Start::new(node, one)).collect();
         eprintln!("{}", summary(args.format, &total, &starts));
         if let ReportFormat::Text = args.format {
-            starts.iter().for_each(Start::print);
+            starts.iter().for_each(|start| start.print(total.problems));
         }
     }
     Ok(if total.problems > 0 { ExitCode::from(FOUND_WRONG) } else { ExitCode::SUCCESS })

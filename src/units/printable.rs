@@ -82,6 +82,11 @@ pub(crate) fn escape_controls(json: &mut Vec<u8>) {
     *json = out.into_bytes();
 }
 
+/// Quotes a word of a command that the user can paste into a shell. That fails only for a NUL, which no argument can contain.
+pub(crate) fn quoted(word: impl AsRef<std::ffi::OsStr>) -> String {
+    shlex::try_quote(&word.as_ref().to_string_lossy()).unwrap_or_default().into_owned()
+}
+
 /// Returns a number with its noun, such as `1 segment` or `2 batches`.
 pub(crate) fn counted<N: Copy + std::fmt::Display + PartialEq + From<u8>>(count: N, noun: &str) -> String {
     let plural = if noun.ends_with("ch") { "es" } else { "s" };

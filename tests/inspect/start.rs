@@ -159,9 +159,27 @@ fn healthy_nodes_get_no_alarm() {
 }
 
 #[test]
+fn a_configuration_without_roles_says_why_it_has_no_verdict() {
+    let lines =
+        run(NEWEST, "sed -i /^process.roles/d server.properties; topicfs verify server.properties 2>&1", "");
+    assert!(lines[0].contains("neither process.roles nor"), "{lines:?}");
+    let marked = r"sed -i '1s/^/\xef\xbb\xbf/' server.properties; topicfs verify server.properties 2>&1";
+    assert!(run(NEWEST, marked, "")[0].contains("byte-order mark, so a broker ignores process.roles"));
+}
+
+#[test]
 fn files_that_were_not_read_leave_the_verdict_open() {
     let (code, summary) = summary("verdict '-o max_batch_bytes=1024 server.properties'");
     assert!(code == 1 && summary["start"][0]["verdict"] == "unknown", "{summary}");
+}
+
+/// Kafka 4.4 refuses to start after both, but goes on after similar damage.
+#[test]
+fn damage_of_unknown_effect_leaves_the_verdict_open() {
+    for mishap in ["crash; cat $B/$S1.log >> $B/$S2.log", "head -c 500 /dev/zero > $B/$S1.log.swap"] {
+        let lines = run(NEWEST, &format!("{mishap}; verdict; follow; verdict"), "");
+        assert_eq!([predicted(&lines[0]), predicted(&lines[1])], ["unknown", "starts"], "{mishap}");
+    }
 }
 
 #[test]
@@ -169,8 +187,19 @@ fn stray_and_deleted_partitions_come_with_the_line_that_rescues_them() {
     for suffix in ["stray", "delete"] {
         let script = format!(
             "mv $B $B.$ID-{suffix}; topicfs verify server.properties | grep leftover | cut -d '`' -f 2 | sh >&2
-            topicfs cat rescued-orders orders/1/log | wc -l"
+            topicfs cat rescued-orders/b orders/1/log | wc -l"
         );
         assert_eq!(run(NEWEST, &script, ""), ["300"]);
+    }
+}
+
+#[test]
+fn a_new_directory_id_is_a_risk_that_the_remedy_avoids() {
+    for (mishap, effect) in [
+        ("sed -i /^directory/d b/meta.properties", json!("risk")),
+        ("rm b/meta.properties $B/partition.metadata; follow", Value::Null),
+    ] {
+        let (_, summary) = summary(&format!("{mishap}; verdict"));
+        assert_eq!(summary["start"][0]["findings"][0]["effect"], effect, "{summary}");
     }
 }

@@ -262,6 +262,7 @@ leftovers of a running or killed broker are not reported, or are reported as not
 
 Examples:
   topicfs verify /var/lib/kafka/data
+  topicfs verify /etc/kafka/server.properties    # will the broker start?
   topicfs verify --json data-a data-b | jq -r 'select(.severity == \"problem\") | .kind'
   topicfs verify -q orders-0 payments-0/00000000000000000647.log
   topicfs verify payments-0/00000000000000000647.index

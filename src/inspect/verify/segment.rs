@@ -318,7 +318,8 @@ impl SegmentCheck<'_> {
             // In a preallocated segment, half a batch looks like a corrupt one.
             Tail::Bad(damage) if is_active && may_be_written(&self.segment.path) => {
                 let mut note = Problem::of_damage(&self.segment.path, damage, Kind::Remark);
-                note.cause.push_str("; the broker may still be writing this batch, so verify again in a minute");
+                note.cause
+                    .push_str("; the broker may still be writing this batch, so verify again in a minute");
                 return self.report.found.add(note);
             }
             // The broker is still writing the last batch.

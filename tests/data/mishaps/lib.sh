@@ -1,9 +1,10 @@
 # Functions for mishaps.txt. They work in the current directory, and need $VERSION.
 # A broker also needs kcat, its jars in $CLASSPATH, and two free addresses in $BROKER and $CONTROLLER.
+# shellcheck shell=bash disable=SC2034 # mishaps.txt uses the variables.
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 M=a/__cluster_metadata-0 ID=0123456789abcdef0123456789abcdef
 S0=00000000000000000000 S1=00000000000000000100 S2=00000000000000000200
-JAVA="java -Xmx400m -Xms200m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData ${JVM_OPTIONS:-}"
+JAVA=(java -Xmx400m -Xms200m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData)
 
 configure() { printf '%s\n' "$@" >> server.properties; }
 settings() {
@@ -16,7 +17,7 @@ settings() {
 original() { rm -rf "$@"; tar -xzf "$HERE/node-$VERSION.tar.gz" --no-same-owner "$@"; }
 prepare() { original a b spare; mkdir SAFE; settings; A=$(echo a/orders-?) B=$(echo b/orders-?); }
 overwrite() { printf XXXX | dd of="$1" bs=1 seek="$2" conv=notrunc status=none; }
-crash() { rm ?/.kafka_cleanshutdown ?/recovery-point-offset-checkpoint; }
+crash() { rm -- ?/.kafka_cleanshutdown ?/recovery-point-offset-checkpoint; }
 small_disk() { mv "$1" moved; mkdir "$1"; mount -t tmpfs -o size=40m tmpfs "$1"; cp -a moved/. "$1"; rm -r moved; }
 
 # Status 1 of a topicfs command only says that it has met the damage.
@@ -25,18 +26,19 @@ follow() {
     while read -r command; do eval "$command" < /dev/null >&2 || [[ $? = 1 && $command = topicfs* ]]; done < commands
 }
 
-is_alive() { kill -0 $pid 2> /dev/null; }
-listed() { kcat -b "$BROKER" -L -m 2 2> /dev/null; }
+is_alive() { kill -0 "$pid" 2> /dev/null; }
+listed() { kcat -b "$BROKER" -L -m "${1:-20}" 2> /dev/null; }
 # Starts the broker as the owner of a, and waits until it serves or has ended.
 start() {
-    local owner=$(stat -c %u a) as=
+    local owner as=
+    owner=$(stat -c %u a)
     [ "$owner" = "$(id -u)" ] || as="setpriv --reuid $owner --regid $owner --clear-groups"
-    $as timeout -s KILL 150 $JAVA kafka.Kafka server.properties > broker.log 2>&1 < /dev/null & pid=$!
-    while is_alive && ! listed | grep -q 'broker [0-9]* at'; do sleep .2; done
+    $as timeout -s KILL 150 "${JAVA[@]}" kafka.Kafka server.properties > broker.log 2>&1 < /dev/null & pid=$!
+    while is_alive && ! listed 2 | grep -q 'broker [0-9]* at'; do sleep .2; done
 }
 # Prints "refuses", "starts", or "drops" with the partitions that the broker doesn't serve from offset 0 to 299.
 outcome() {
-    local dropped= number
+    local dropped='' number
     start
     # A broker can start on a full disk, with the block that its clean shutdown file has freed.
     [ -z "${WRITES:-}" ] || seq 9999 | timeout 10 kcat -P -b "$BROKER" -t orders -p 1 2> /dev/null || true

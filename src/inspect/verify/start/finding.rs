@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::inspect::verify::start::node::{Disk, Log, Node};
 use crate::log::problem::Problem;
 use crate::units::TopicPartition;
+use crate::units::printable::quoted;
 
 /// What a finding does to the start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,8 +14,10 @@ pub(crate) enum Effect {
     Refusal,
     /// The data directory with this path goes offline.
     Offline(PathBuf),
-    /// The broker doesn't serve so many bytes of each partition. The size of a missing partition is unknown.
+    /// The broker doesn't serve so many bytes of each partition. The size of missing files is unknown.
     Loss(Vec<(TopicPartition, Option<u64>)>),
+    /// The loader meets damage at which it may fail, cut the log, or go on.
+    Doubt,
     /// The broker starts, but may fail later.
     Risk,
 }
@@ -24,7 +27,7 @@ pub(crate) enum Verdict {
     Starts,
     Drops,
     Refuses,
-    /// Nothing was found, but files that matter could not be read.
+    /// Files that matter could not be read, or have damage whose effect is not known.
     Unknown,
 }
 
@@ -87,9 +90,9 @@ impl Prediction {
         let mut effects = self.findings.iter().map(|finding| &finding.effect);
         if effects.clone().any(|effect| *effect == Effect::Refusal) {
             Verdict::Refuses
-        } else if effects.any(|effect| *effect != Effect::Risk) {
+        } else if effects.clone().any(|effect| matches!(effect, Effect::Offline(_) | Effect::Loss(_))) {
             Verdict::Drops
-        } else if self.unread.is_some() {
+        } else if self.unread.is_some() || effects.any(|effect| *effect == Effect::Doubt) {
             Verdict::Unknown
         } else {
             Verdict::Starts
@@ -101,7 +104,7 @@ impl Prediction {
         let losses = self.findings.iter().filter_map(|finding| match &finding.effect {
             Effect::Offline(path) => self.held.get(path),
             Effect::Loss(losses) => Some(losses),
-            Effect::Refusal | Effect::Risk => None,
+            Effect::Refusal | Effect::Doubt | Effect::Risk => None,
         });
         let mut dropped = BTreeMap::new();
         for (name, bytes) in losses.flatten() {
@@ -151,9 +154,4 @@ impl Prediction {
         let held = |disk: &Disk| (disk.path.clone(), disk.current_logs().map(Log::name_and_size).collect());
         Self { held: node.data_disks().map(held).collect(), ..self }
     }
-}
-
-/// Quotes a word for the shell.
-pub(super) fn quoted(word: impl AsRef<Path>) -> String {
-    shlex::try_quote(&word.as_ref().to_string_lossy()).unwrap_or_default().into_owned()
 }

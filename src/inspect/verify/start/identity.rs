@@ -2,18 +2,15 @@
 
 use crate::format::names::META_PROPERTIES;
 use crate::format::uuid::Uuid;
-use crate::inspect::verify::start::finding::{Effect, Finding, Prediction, quoted};
+use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
 use crate::inspect::verify::start::node::{Disk, Node, metadata_log_in};
-use crate::inspect::verify::start::quorum::Quorum;
+use crate::inspect::verify::start::quorum::{Quorum, is_reserved};
 use crate::log::problem::Kind;
 use crate::storage::files;
+use crate::units::printable::quoted;
 
 pub(super) fn check(node: &Node<'_>, quorum: Option<&Quorum>, prediction: &mut Prediction) {
     let config = node.config;
-    if config.is_kraft() && config.id_text().is_none() {
-        let remedy = own_id(node).map_or_else(|| "Set it.".to_owned(), |id| format!("Set node.id={id}."));
-        prediction.add(&config.path, Effect::Refusal, "node.id is not set").advise(remedy);
-    }
     for (index, disk) in node.disks.iter().enumerate() {
         let path = disk.path.join(META_PROPERTIES);
         let (effect, cause) = match &disk.meta {
@@ -23,6 +20,9 @@ pub(super) fn check(node: &Node<'_>, quorum: Option<&Quorum>, prediction: &mut P
             }
             Err(problem) if files::stat(&path).is_ok_and(|stat| stat.len() > 0) => {
                 (Effect::offline(disk), problem.cause.clone())
+            }
+            _ if disk.id().is_some_and(is_reserved) => {
+                (Effect::Refusal, "directory.id is one that Kafka reserves".to_owned())
             }
             Ok(Some(meta)) if !config.is_kraft() || meta.node_id.is_some() && meta.cluster_id.is_some() => {
                 compare(node, disk, prediction);
@@ -139,7 +139,7 @@ fn advise_new_file(node: &Node<'_>, disk: &Disk, quorum: Option<&Quorum>, findin
 fn former_id(node: &Node<'_>, disk: &Disk, quorum: &Quorum) -> Option<Uuid> {
     let own = own_id(node)?;
     let as_voter = quorum.voters.iter().filter(|(id, _)| *id == own && disk.metadata_log.is_some());
-    let assigned = disk.current_logs().filter_map(|log| quorum.assignment(log)?.directory_on(own));
+    let assigned = disk.current_logs().filter_map(|log| quorum.assignment_by_name(log)?.directory_on(own));
     let is_free = |id: &Uuid| node.disks.iter().all(|other| other.id() != Some(*id));
     as_voter.map(|(_, id)| *id).chain(assigned).find(is_free)
 }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::format::names::{self, Kind};
-use crate::inspect::verify::start::finding::{Effect, Prediction, quoted};
-use crate::inspect::verify::start::node::{Log, Node};
+use crate::inspect::verify::start::finding::{Effect, Prediction};
+use crate::inspect::verify::start::node::{Disk, Log, Node};
 use crate::storage::files::{directory_of, name_of, real};
+use crate::units::printable::quoted;
 
 pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
     let mut seen = HashMap::new();
@@ -39,6 +40,19 @@ pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
         }
     }
     duplicates(node, prediction);
+    node.data_disks().for_each(|disk| moves_within(disk, prediction));
+}
+
+/// A future directory takes the name of the current one, so the two must be on different disks.
+fn moves_within(disk: &Disk, prediction: &mut Prediction) {
+    for log in disk.logs.iter().filter(|log| matches!(log.kind, Kind::Future { .. })) {
+        if disk.current_logs().any(|current| current.name == log.name) {
+            prediction
+                .add(&log.path, Effect::Refusal, "this unfinished copy is on the same disk as its partition")
+                .advise("Move it out of the data directory.")
+                .move_away();
+        }
+    }
 }
 
 /// Finds partitions that are on two disks. A move between disks has one current and one future directory.

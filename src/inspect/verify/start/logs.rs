@@ -1,43 +1,27 @@
-//! Finds the checkpoints and the files of partitions at which a broker's log loader fails, or cuts a log.
+//! Finds the checkpoints and the small files of partitions at which a broker's log loader fails.
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::collections::HashSet;
+use std::path::Path;
 
 use crate::format::checkpoint;
-use crate::format::index::{OFFSET_ENTRY_LEN, OffsetIndex, TxnIndex};
-use crate::format::names::{self, FileType, Kind as DirKind, SegmentFile};
+use crate::format::index::TxnIndex;
+use crate::format::names::{self, FileType, Kind as DirKind, KraftSnapshot, SegmentFile};
+use crate::format::uuid::Uuid;
 use crate::inspect::verify::small;
-use crate::inspect::verify::start::finding::{Effect, Finding, Prediction, quoted};
+use crate::inspect::verify::start::evidence::{Evidence, is_unread, read};
+use crate::inspect::verify::start::finding::{Effect, Prediction};
 use crate::inspect::verify::start::node::{Disk, Log, Node};
 use crate::inspect::verify::start::quorum::Quorum;
 use crate::inspect::verify::start::replicas::advise_topic_id;
-use crate::log::problem::{Kind, Problem, Severity};
-use crate::storage::files::text::place_of_partition;
-use crate::storage::files::{self, directory_of, name_of, read_full, real};
+use crate::inspect::verify::start::segments::{
+    self, active_segment, advise_leftover, advise_reindex, lost_end,
+};
+use crate::log::problem::Problem;
+use crate::storage::files::{self, name_of};
 use crate::units::Offset;
+use crate::units::printable::quoted;
 
-/// The size of the smallest message of any format, without its offset and length.
-const MIN_BATCH_BYTES: i32 = 14;
-
-/// The problems that the check of all files has found, by the real path of their file.
-#[derive(Debug, Default)]
-pub(crate) struct Evidence(HashMap<PathBuf, Vec<Problem>>);
-
-impl Evidence {
-    /// Keeps the first problem of each kind in a file, but all of a checkpoint, which has a line for each partition.
-    pub(crate) fn add(&mut self, problems: &[Problem]) {
-        for problem in problems.iter().filter(|problem| problem.kind.severity() == Severity::Problem) {
-            let kept = self.0.entry(real(&problem.file)).or_default();
-            if problem.kind == Kind::Checkpoint || kept.iter().all(|other| other.kind != problem.kind) {
-                kept.push(problem.clone());
-            }
-        }
-    }
-
-    pub(crate) fn of(&self, file: &Path) -> &[Problem] {
-        if self.0.is_empty() { &[] } else { self.0.get(&real(file)).map_or(&[], Vec::as_slice) }
-    }
-}
+const METADATA_TOPIC_ID: Uuid = Uuid(1_u128.to_be_bytes());
 
 pub(super) fn check(
     node: &Node<'_>,
@@ -48,21 +32,29 @@ pub(super) fn check(
     if let Some((disk, log)) = node.metadata_disk().zip(node.metadata_log()) {
         small_files(disk, log, quorum, prediction);
     }
+    let bootstrap = node.metadata_disk().map(|disk| disk.path.join(names::BOOTSTRAP_CHECKPOINT));
+    match bootstrap.and_then(|path| evidence.of(&path).first()) {
+        Some(problem) if is_unread(problem) => prediction.unread(&problem.file, &problem.cause),
+        Some(problem) => {
+            let finding = prediction.add(&problem.file, Effect::Refusal, &problem.cause);
+            finding
+                .advise("Only a new cluster needs this file. If the cluster has run before, move it away.")
+                .move_away();
+        }
+        None => {}
+    }
     for disk in node.data_disks() {
         checkpoints(disk, evidence, prediction);
         let is_clean = node.is_running || files::exists(&disk.path.join(names::CLEAN_SHUTDOWN));
         let points = disk.offsets(names::RECOVERY_POINTS).unwrap_or_default();
         for log in &disk.logs {
             small_files(disk, log, quorum, prediction);
-            let mut problems = log.files.iter().chain([&log.path]).flat_map(|path| evidence.of(path));
-            if let Some(problem) =
-                problems.find(|problem| matches!(problem.kind, Kind::Unreadable | Kind::TooLarge))
-            {
+            if let Some(problem) = evidence.unread_in(log) {
                 prediction.unread(&problem.file, &problem.cause);
             }
             if log.kind == DirKind::Current {
                 let point = (!is_clean).then(|| points.get(&log.name).copied().unwrap_or(Offset(0)));
-                recovery(log, point, evidence, prediction);
+                segments::check(log, point, evidence, prediction);
             }
             if is_clean && !node.is_running && !matches!(log.kind, DirKind::Delete { .. }) {
                 active_segment(log, evidence, prediction);
@@ -78,6 +70,7 @@ pub(super) fn check(
 }
 
 fn checkpoints(disk: &Disk, evidence: &Evidence, prediction: &mut Prediction) {
+    let mut shortened = HashSet::new();
     for name in names::OFFSET_CHECKPOINTS {
         let path = disk.path.join(name);
         let Some(bytes) = read(&path, prediction) else { continue };
@@ -91,30 +84,40 @@ fn checkpoints(disk: &Disk, evidence: &Evidence, prediction: &mut Prediction) {
             };
             let finding = prediction.add(&path, Effect::offline(disk), error.to_string());
             finding.advise(format!("Move the file away. {consequence}")).move_away();
-        } else if name == names::LOG_STARTS && !evidence.of(&path).is_empty() {
-            for log in disk.current_logs().filter(|log| log.bytes() > 0) {
-                let place = place_of_partition(&bytes, &log.name);
-                if evidence.of(&path).iter().any(|problem| (problem.position, problem.len) == place) {
-                    let line = format!("{} {}", log.name.topic, log.name.partition);
-                    let script = format!("s/^{} .*/{line} 0/", line.replace('.', "[.]"));
-                    let cause = format!(
-                        "{} ends below its log start offset, so the broker deletes its segments",
-                        log.name
-                    );
-                    prediction
-                        .add(&path, Effect::loss_of([log]), cause)
-                        .advise(
-                            "Look for the later segments. To keep these ones, reset the log start offset.",
-                        )
-                        .run(format!("sed -i {} {}", quoted(script), quoted(&path)));
+            continue;
+        }
+        for log in overrun_logs(disk, &bytes, evidence.of(&path)) {
+            match name {
+                _ if evidence.unread_in(log).is_some() => {}
+                names::LOG_STARTS if log.bytes() > 0 => start_beyond_end(&path, log, prediction),
+                names::RECOVERY_POINTS | names::HIGH_WATERMARKS if shortened.insert(&log.name) => {
+                    lost_end(name, log, prediction);
                 }
+                _ => {}
             }
         }
     }
 }
 
-fn read(path: &Path, prediction: &mut Prediction) -> Option<Vec<u8>> {
-    small::read(path).inspect_err(|problem| prediction.unread(path, &problem.cause)).ok()?
+/// Returns the logs whose offset in a checkpoint lies beyond their end. Each of `problems` points at such a line.
+fn overrun_logs<'a>(disk: &'a Disk, checkpoint: &[u8], problems: &[Problem]) -> Vec<&'a Log> {
+    let name_at = |problem: &Problem| {
+        let line = checkpoint.get(problem.position.0 as usize..)?.get(..problem.len as usize)?;
+        let mut words = str::from_utf8(line).ok()?.split_whitespace();
+        Some((words.next()?, words.next()?.parse().ok()?))
+    };
+    let names: HashSet<_> = problems.iter().filter_map(name_at).collect();
+    disk.current_logs().filter(|log| names.contains(&(log.name.topic.as_str(), log.name.partition))).collect()
+}
+
+fn start_beyond_end(checkpoint: &Path, log: &Log, prediction: &mut Prediction) {
+    let line = format!("{} {}", log.name.topic, log.name.partition);
+    let script = format!("s/^{} .*/{line} 0/", line.replace('.', "[.]"));
+    let cause = format!("{} ends below its log start offset, so the broker deletes its segments", log.name);
+    prediction
+        .add(checkpoint, Effect::loss_of([log]), cause)
+        .advise("Look for the later segments. To keep these ones, reset the log start offset.")
+        .run(format!("sed -i {} {}", quoted(script), quoted(checkpoint)));
 }
 
 fn small_files(disk: &Disk, log: &Log, quorum: Option<&Quorum>, prediction: &mut Prediction) {
@@ -127,16 +130,16 @@ fn small_files(disk: &Disk, log: &Log, quorum: Option<&Quorum>, prediction: &mut
                 finding.advise("Move the file away. The node forgets its vote, so let any other controllers elect a leader first.").move_away();
             }
             _ if log.name.topic == names::METADATA_TOPIC => {
-                _ = finding.advise("Move the file away.").move_away()
+                finding.advise("Move the file away.").move_away();
             }
             names::PARTITION_METADATA => advise_topic_id(log, quorum, finding),
             name if name == names::LEADER_EPOCHS || SegmentFile::parse(name).is_some() => {
-                advise_reindex(log, finding)
+                advise_reindex(log, finding);
             }
             _ => {
-                _ = finding
+                finding
                     .advise("If it belongs to a segment, restore its name. Otherwise move it away.")
-                    .move_away()
+                    .move_away();
             }
         }
     }
@@ -147,6 +150,12 @@ fn fault_of(path: &Path, disk: &Disk, log: &Log, prediction: &mut Prediction) ->
     let name = name_of(path);
     let cause = match name {
         names::LEADER_EPOCHS => checkpoint::parse_epochs(&read(path, prediction)?).err()?.to_string(),
+        names::PARTITION_METADATA
+            if log.name.topic == names::METADATA_TOPIC
+                && log.topic_id.is_some_and(|id| id != METADATA_TOPIC_ID) =>
+        {
+            return Some((Effect::Refusal, "this is not the topic id of the metadata log".to_owned()));
+        }
         names::PARTITION_METADATA => {
             let bytes = read(path, prediction)?;
             let cause = small::partition_metadata(path, &bytes)?.cause;
@@ -156,7 +165,19 @@ fn fault_of(path: &Path, disk: &Disk, log: &Log, prediction: &mut Prediction) ->
             }
             cause
         }
-        names::QUORUM_STATE => small::quorum_state(path, &read(path, prediction)?)?.cause,
+        names::QUORUM_STATE => {
+            let bytes = read(path, prediction)?;
+            match small::quorum_state(path, &bytes) {
+                Some(problem) => problem.cause,
+                None => format!("the field {} is missing", missing_quorum_field(&bytes)?),
+            }
+        }
+        _ if log.name.topic == names::METADATA_TOPIC
+            && name.ends_with(".checkpoint")
+            && KraftSnapshot::parse(name).is_none() =>
+        {
+            return Some((Effect::Refusal, "this is not the name of a metadata snapshot".to_owned()));
+        }
         _ => {
             let file_type = FileType::ALL.into_iter().find(|file_type| name.ends_with(file_type.suffix()))?;
             let Ok(base) = name.split('.').next()?.parse().map(Offset) else {
@@ -180,109 +201,13 @@ fn fault_of(path: &Path, disk: &Disk, log: &Log, prediction: &mut Prediction) ->
     Some((Effect::offline(disk), cause))
 }
 
-/// Finds the valid batches that log recovery deletes. `point` is the recovery point after an unclean shutdown.
-fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &mut Prediction) {
-    let first = point.map(|point| log.segments.range(..=point).next_back().map_or(point, |(base, _)| *base));
-    for (base, len) in &log.segments {
-        let path = log.file(*base, FileType::Log);
-        let is_cut = |problem: &&Problem| {
-            matches!(problem.kind, Kind::Damaged | Kind::Misplaced | Kind::TornTail | Kind::Zeros)
-        };
-        let Some(cut) = evidence.of(&path).iter().find(is_cut) else { continue };
-        // A segment without an index is recovered by itself, before the others.
-        let later: u64 = match files::exists(&log.file(*base, FileType::OffsetIndex)) {
-            false => 0,
-            true if first.is_some_and(|first| first <= *base) => {
-                log.segments.range(base..).skip(1).map(|(_, len)| len).sum()
-            }
-            true => continue,
-        };
-        let lost = later + len.saturating_sub(cut.position.0 + cut.len);
-        if lost > 0 {
-            let cause = format!(
-                "log recovery cuts at position {}, and deletes the valid batches after it",
-                cut.position
-            );
-            advise_salvage(
-                log,
-                prediction.add(&path, Effect::Loss(vec![(log.name.clone(), Some(lost))]), cause),
-            );
-            return;
-        }
-    }
-}
-
-/// After a clean shutdown, a broker finds the log's end by following the lengths of batches from the last index entry.
-fn active_segment(log: &Log, evidence: &Evidence, prediction: &mut Prediction) -> Option<()> {
-    let (&base, &len) = log.segments.last_key_value().filter(|(_, len)| **len > 0)?;
-    let (path, index) = (log.file(base, FileType::Log), log.file(base, FileType::OffsetIndex));
-    // Zeros at the end of a directory that is not in use are only a note, so the evidence lacks them.
-    if log.kind == DirKind::Current && evidence.of(&path).is_empty() && evidence.of(&index).is_empty() {
-        return None;
-    }
-    let entries = read(&index, prediction)?;
-    let last = entries.chunks_exact(OFFSET_ENTRY_LEN).next_back().unwrap_or_default();
-    let start = OffsetIndex::new(base, last).last().map_or(0, |entry| entry.position.0);
-    let (file, _) = files::open_with_stat(&path).ok()?;
-    let (mut position, mut head) = (start, [0; 18]);
-    let mut is_too_short = false;
-    while read_full(&file, &mut head, position).ok()? == head.len() {
-        let size = i32::from_be_bytes([head[8], head[9], head[10], head[11]]);
-        let end = position + 12 + u64::from(size.unsigned_abs());
-        is_too_short = size < MIN_BATCH_BYTES;
-        if is_too_short || end > len {
-            break;
-        }
-        position = end;
-    }
-    let (effect, cause) = if is_too_short {
-        (Effect::Refusal, format!("no batch begins at position {position}, although the shutdown was clean"))
-    } else if log.kind != DirKind::Current {
-        return None;
-    } else if position == start {
-        let cause = "the last index entry leads to no batch, so the broker takes the segment for empty";
-        (Effect::Loss(vec![(log.name.clone(), Some(len))]), cause.to_owned())
-    } else if position < len {
-        (Effect::Risk, "the broker appends after an incomplete batch, where consumers can't read".to_owned())
+/// A node also insists on the fields of `quorum-state` that only one version has.
+fn missing_quorum_field(bytes: &[u8]) -> Option<&'static str> {
+    let state: serde_json::Value = serde_json::from_slice(bytes).ok()?;
+    let needed: &[_] = if state["data_version"] == 0 {
+        &["clusterId", "appliedOffset", "currentVoters"]
     } else {
-        return None;
+        &["votedDirectoryId"]
     };
-    let finding = prediction.add(&path, effect, cause);
-    match evidence.of(&path) {
-        _ if log.kind != DirKind::Current => advise_leftover(log, finding),
-        [] | [Problem { kind: Kind::LostEnd, .. }] => advise_reindex(log, finding),
-        [Problem { kind: Kind::Zeros | Kind::TornTail, .. }] => {
-            let command = format!(
-                "topicfs recover --quarantine SAFE/cut-{} {}",
-                quoted(name_of(&log.path)),
-                quoted(directory_of(&log.path))
-            );
-            finding.advise("Cut off the invalid end.").run(command);
-        }
-        _ => advise_salvage(log, finding),
-    }
-    Some(())
-}
-
-fn advise_leftover(log: &Log, finding: &mut Finding) {
-    finding
-        .advise("The broker loads this directory, but doesn't serve it. Move it away.")
-        .run(format!("mv -i {} SAFE/", quoted(&log.path)));
-}
-
-fn advise_reindex(log: &Log, finding: &mut Finding) {
-    let partition = quoted(format!("{}/{}", log.name.topic, log.name.partition));
-    let command = format!("topicfs reindex {} {partition}", quoted(directory_of(&log.path)));
-    finding.advise("Rebuild the partition's indexes and leader epochs from its segments.").run(command);
-}
-
-fn advise_salvage(log: &Log, finding: &mut Finding) {
-    let (old, name) = (quoted(&log.path), quoted(name_of(&log.path)));
-    finding
-        .advise(
-            "If another replica is in sync, move the partition away, and the broker fetches it again. Otherwise \
-             replace it with a copy of its valid batches.",
-        )
-        .run(format!("topicfs salvage -o SAFE/new-{name} {old}"))
-        .run(format!("mv -i {old} SAFE/ && mv SAFE/new-{name}/{name} {old}"));
+    needed.iter().copied().find(|name| state.get(name).is_none())
 }

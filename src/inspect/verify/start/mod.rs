@@ -3,16 +3,19 @@
 //! | module | content | Kafka's counterpart |
 //! |---|---|---|
 //! | `node` | the configuration and the listed directories | |
+//! | `evidence` | the problems that the check of all files has found | |
 //! | `finding` | a cause with its effect and its remedy | |
+//! | `settings` | the id, the roles and the quorum in the configuration | `KafkaConfig` |
 //! | `identity` | the ids in each `meta.properties` | `MetaPropertiesEnsemble` |
 //! | `layout` | the names at the top of the directories | `LogManager` |
-//! | `logs` | the files of partitions, and checkpoints | `LogLoader` |
+//! | `logs`, `segments` | checkpoints and the small files of partitions; their segments | `LogLoader` |
 //! | `quorum` | the metadata that survives the start | the log of KRaft |
 //! | `replicas` | the partitions on the disks against that metadata | the search for stray replicas |
 //! | `system` | permissions, free space and memory maps | |
 //!
 //! The rules are those of Kafka 3.9 and 4.4. `tests/data/mishaps` has what these brokers did.
 
+mod evidence;
 mod finding;
 mod identity;
 mod layout;
@@ -20,17 +23,19 @@ mod logs;
 mod node;
 mod quorum;
 mod replicas;
+mod segments;
+mod settings;
 mod system;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::format::batch::Limits;
 use crate::log::problem::{Kind, Problem};
+pub(crate) use evidence::Evidence;
 use finding::Finding;
 pub(crate) use finding::{Effect, Prediction, Verdict};
-pub(crate) use logs::Evidence;
 pub(crate) use node::Config;
 use node::{Disk, Node};
 use quorum::Quorum;
@@ -54,6 +59,7 @@ pub(crate) fn predict(config: &Config, evidence: &Evidence, limits: Limits) -> P
 fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
     let mut prediction = Prediction::default();
     let quorum = Quorum::read(node, limits, &mut prediction);
+    settings::check(node, &mut prediction);
     identity::check(node, quorum.as_ref(), &mut prediction);
     layout::check(node, &mut prediction);
     // With wrong ids or a misplaced metadata log, every partition would look stray.
@@ -69,9 +75,10 @@ fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
     }
     if !node.config.is_kraft() {
         prediction.unknown("ZooKeeper has the cluster's id and the assignment of partitions.");
+        prediction.unknown("The broker's version. Kafka 4 doesn't start with ZooKeeper.");
     } else if !quorum.is_some_and(|quorum| quorum.is_alone) {
         prediction
-            .unknown("The controllers may have another cluster id, or newer metadata that drops partitions.");
+            .unknown("Whether a majority of the controllers runs. They may also have another cluster id, or newer metadata that drops partitions.");
     }
     prediction
         .unknown("Other settings, overrides on the command line, ports, memory and the limit of open files.");
@@ -91,8 +98,12 @@ pub(crate) fn problems(prediction: &Prediction, evidence: &Evidence) -> Vec<Prob
 /// Compares data directories without a configuration. They may be partial copies, so the findings are only notes.
 pub(crate) fn notes<'a>(directories: impl Iterator<Item = &'a Path>, limits: Limits) -> Vec<Problem> {
     let mut nodes: BTreeMap<_, Vec<PathBuf>> = BTreeMap::new();
+    let mut seen = HashSet::new();
     for directory in directories.filter(|directory| directory.is_dir()) {
-        if let Ok(Some(meta)) = Disk::read_meta(directory) {
+        // Two copies of one directory are not two disks.
+        if let Ok(Some(meta)) = Disk::read_meta(directory)
+            && seen.insert((meta.node_id, meta.directory_id))
+        {
             nodes.entry((meta.cluster_id, meta.node_id)).or_default().push(directory.to_owned());
         }
     }

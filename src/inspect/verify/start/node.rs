@@ -57,12 +57,27 @@ impl Config {
     /// Returns `None` unless `part` configures a node, of which at least one directory exists here.
     pub(crate) fn read(part: &str) -> Option<Self> {
         let properties = properties_of(part)?.ok()?;
+        // Java reads the three bytes as Latin-1.
+        let marked = properties.iter().find_map(|(key, _)| key.strip_prefix("\u{ef}\u{bb}\u{bf}"));
+        let is_of_node = data_directories_of(&properties).next().is_some();
+        if let Some(key) = marked.filter(|key| is_of_node && key.starts_with(char::is_alphabetic)) {
+            tracing::warn!(
+                "{part} begins with a byte-order mark, so a broker ignores {key}. Save it without the mark"
+            );
+        }
         let data_directories = data_directories_of(&properties).collect();
         let mut config = Self { path: part.into(), data_directories, properties, ..Self::default() };
         config.id = config.id_text().and_then(|id| id.parse().ok()).filter(|id| *id >= 0);
         let roles = config.list("process.roles");
         if roles.is_empty() {
-            config.get("zookeeper.connect")?;
+            if config.get("zookeeper.connect").is_none() {
+                if is_of_node {
+                    tracing::warn!(
+                        "{part} gets no verdict: it sets neither process.roles nor zookeeper.connect, and a broker needs one of them to start"
+                    );
+                }
+                return None;
+            }
             config.is_broker = true;
         } else {
             (config.is_broker, config.is_controller) =
@@ -148,7 +163,7 @@ impl Disk {
         for entry in entries(path, files::is_dir) {
             match parse_as_broker(name_of(&entry)) {
                 Some(dir) if entry == metadata_log_in(path) => {
-                    disk.metadata_log = Some(Log::list(entry, dir))
+                    disk.metadata_log = Some(Log::list(entry, dir));
                 }
                 Some(dir) if dir.partition.topic == names::METADATA_TOPIC => {}
                 Some(dir) => disk.logs.push(Log::list(entry, dir)),

@@ -52,8 +52,7 @@ pub(super) struct Assignment {
 impl Assignment {
     pub(super) fn directory_on(&self, broker: i32) -> Option<Uuid> {
         let index = self.brokers.iter().position(|id| *id == broker)?;
-        // The lowest 100 ids have meanings such as "unassigned".
-        self.directories.get(index).copied().filter(|id| u128::from_be_bytes(id.0) >= 100)
+        self.directories.get(index).copied().filter(|id| !is_reserved(*id))
     }
 }
 
@@ -83,6 +82,10 @@ impl Quorum {
 
     pub(super) fn assignment(&self, log: &Log) -> Option<&Assignment> {
         self.assignments.get(&(log.topic_id?, log.name.partition))
+    }
+
+    pub(super) fn assignment_by_name(&self, log: &Log) -> Option<&Assignment> {
+        self.assignments.get(&(self.topic_id(&log.name.topic)?, log.name.partition))
     }
 
     fn has_only(&self, config: &Config) -> bool {
@@ -154,7 +157,10 @@ impl Quorum {
             let cause = format!(
                 "the only controller cuts its metadata log at position {position}, and forgets all later changes"
             );
-            let remedy = format!("{RESTORE} Without one, copy all data directories before the start.");
+            let remedy = format!(
+                "{RESTORE} Without one, start the node on a copy from `topicfs salvage`, which keeps what a controller \
+                 can use, and names the lost topics."
+            );
             prediction.add(&path, Effect::Loss(vec![(log.name.clone(), Some(lost))]), cause).advise(remedy);
         }
         Ok(lost == 0 || self.is_alone)
@@ -204,6 +210,11 @@ impl Quorum {
         }
         Some(())
     }
+}
+
+/// The lowest 100 ids of directories have meanings such as "unassigned".
+pub(super) const fn is_reserved(id: Uuid) -> bool {
+    u128::from_be_bytes(id.0) < 100
 }
 
 /// Passes on each valid batch, and whether invalid bytes lie before it. Returns the position of the first such bytes.

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::format::names::{HIGH_WATERMARKS, PARTITION_METADATA};
-use crate::inspect::verify::start::finding::{Effect, Finding, Prediction, quoted};
+use crate::format::names::{HIGH_WATERMARKS, Kind, PARTITION_METADATA};
+use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
 use crate::inspect::verify::start::identity::own_id;
 use crate::inspect::verify::start::node::{Log, Node, metadata_log_in};
 use crate::inspect::verify::start::quorum::Quorum;
 use crate::storage::files;
-use crate::units::printable::counted;
+use crate::units::printable::{counted, quoted};
 use crate::units::{Offset, TopicPartition};
 
 pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) {
@@ -31,7 +31,10 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
                 continue;
             }
             (None, None) if files::exists(&id_file) => continue,
-            (None, _) if !is_known_by_name(log, quorum) && (quorum.is_alone || log.topic_id.is_some()) => {
+            (None, _)
+                if quorum.assignment_by_name(log).is_none()
+                    && (quorum.is_alone || log.topic_id.is_some()) =>
+            {
                 continue;
             }
             (None, None) => "the partition has no topic id".to_owned(),
@@ -41,18 +44,53 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
         advise_topic_id(log, Some(quorum), prediction.add(&id_file, Effect::loss_of([log]), cause));
     }
     missing(node, quorum, own, prediction);
+    if !node.is_running {
+        short_futures(node, quorum, own, prediction);
+    }
+    changed_directory_ids(node, quorum, own, prediction);
 }
 
-fn is_known_by_name(log: &Log, quorum: &Quorum) -> bool {
-    quorum
-        .topic_id(&log.name.topic)
-        .is_some_and(|id| quorum.assignments.contains_key(&(id, log.name.partition)))
+/// A broker completes a move between disks at its start if the metadata has the new directory, however far the copy has come.
+fn short_futures(node: &Node<'_>, quorum: &Quorum, own: i32, prediction: &mut Prediction) {
+    for disk in node.data_disks().filter(|disk| disk.id().is_some()) {
+        let is_promoted = |log: &&Log| {
+            matches!(log.kind, Kind::Future { .. })
+                && quorum.assignment(log).and_then(|one| one.directory_on(own)) == disk.id()
+        };
+        for future in disk.logs.iter().filter(is_promoted) {
+            let current =
+                node.current_logs().find(|log| log.name == future.name && log.bytes() > future.bytes());
+            let Some(current) = current else { continue };
+            let effect = Effect::Loss(vec![(future.name.clone(), Some(current.bytes() - future.bytes()))]);
+            prediction
+                .add(&future.path, effect, format!("this smaller copy replaces {}", current.path.display()))
+                .advise("Move the copy out of the data directory.")
+                .move_away();
+        }
+    }
+}
+
+/// A controller takes a directory id that the broker no longer has for a failed disk. The broker corrects the
+/// assignment, but possibly only after the election.
+fn changed_directory_ids(node: &Node<'_>, quorum: &Quorum, own: i32, prediction: &mut Prediction) {
+    for disk in node.data_disks().filter(|disk| disk.meta().is_some()) {
+        let mut assigned = disk.current_logs().filter_map(|log| quorum.assignment(log)?.directory_on(own));
+        if let Some(id) = assigned.find(|id| node.disks.iter().all(|other| other.id() != Some(*id))) {
+            let cause = format!(
+                "partitions here are assigned to the former directory.id {id}, and may get no leader"
+            );
+            prediction
+                .add(&disk.path, Effect::Risk, cause)
+                .advise("If they get none, restart the broker once more.");
+        }
+    }
 }
 
 /// Reports the partitions that the metadata knows neither by id nor by name. They usually have one common cause.
 pub(super) fn unknown_topics(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) {
-    let is_unknown =
-        |log: &&Log| log.bytes() > 0 && quorum.assignment(log).is_none() && !is_known_by_name(log, quorum);
+    let is_unknown = |log: &&Log| {
+        log.bytes() > 0 && quorum.assignment(log).is_none() && quorum.assignment_by_name(log).is_none()
+    };
     let logs: Vec<_> = node.current_logs().filter(is_unknown).collect();
     let Some((first, disk)) = logs.first().zip(node.metadata_disk()) else { return };
     let lacks = format!("lacks {} with records, such as {}", counted(logs.len(), "partition"), first.name);

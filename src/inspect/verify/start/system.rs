@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 
 use crate::format::names::{self, FileType, SegmentFile};
-use crate::inspect::verify::start::finding::{Effect, Prediction, quoted};
+use crate::inspect::verify::start::finding::{Effect, Prediction};
 use crate::inspect::verify::start::node::{Disk, Log, Node};
 use crate::storage::files::name_of;
+use crate::units::printable::quoted;
 
 const ROOT: u32 = 0;
+const SEARCH: u32 = 1;
 const READ: u32 = 4;
 const READ_WRITE: u32 = 6;
 const ALL: u32 = 7;
@@ -22,7 +24,7 @@ const MAX_MAP_COUNT: &str = "/proc/sys/vm/max_map_count";
 
 pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
     let user = user_of(node);
-    prediction.unknown(format!("The broker's user and groups. The owners of the files suggest user {user}."));
+    prediction.unknown(format!("The broker's user and groups. The owners of the files suggest user {user}, who is taken to be in all their groups."));
     for disk in node.disks.iter().take(if node.config.is_broker { usize::MAX } else { 1 }) {
         if user != ROOT {
             permissions(disk, user, prediction);
@@ -48,6 +50,16 @@ fn user_of(node: &Node<'_>) -> u32 {
 }
 
 fn permissions(disk: &Disk, user: u32, prediction: &mut Prediction) {
+    if let Some(parent) = disk.path.ancestors().skip(1).find(|parent| is_denied(parent, user, SEARCH)) {
+        prediction
+            .add(
+                parent,
+                Effect::offline(disk),
+                format!("user {user} may not pass through this to {}", disk.path.display()),
+            )
+            .advise("If the broker runs as this user, let it pass.")
+            .run(format!("chmod a+x {}", quoted(parent)));
+    }
     let top = [(names::LOCK, READ_WRITE), (names::META_PROPERTIES, READ)].into_iter();
     let top = top.chain(names::OFFSET_CHECKPOINTS.map(|name| (name, READ)));
     let top = top.map(|(name, needed)| (disk.path.join(name), needed));

@@ -1,0 +1,189 @@
+//! Finds the segments at which a broker's log loader fails, and the records that it cuts off or ignores.
+
+use crate::format::index::{OFFSET_ENTRY_LEN, OffsetIndex};
+use crate::format::names::{self, FileType, Kind as DirKind, PackedSegment, Packing};
+use crate::inspect::verify::start::evidence::{Evidence, read};
+use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
+use crate::inspect::verify::start::node::Log;
+use crate::log::problem::{Kind, Problem};
+use crate::storage::files::{self, directory_of, name_of, read_full};
+use crate::units::Offset;
+use crate::units::printable::quoted;
+
+/// The size of the smallest message of any format, without its offset and length.
+const MIN_BATCH_BYTES: i32 = 14;
+
+/// `point` is the recovery point after an unclean shutdown.
+pub(super) fn check(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &mut Prediction) {
+    packed_segments(log, prediction);
+    let swaps = log.files.iter().filter(|path| name_of(path).ends_with(".log.swap"));
+    for problem in swaps.filter_map(|path| evidence.of(path).first()) {
+        doubt(log, problem, prediction);
+    }
+    recovery(log, point, evidence, prediction);
+    // After a clean shutdown, the checkpoints tell of a lost end.
+    let last = log.segments.keys().next_back().map(|base| log.file(*base, FileType::Log));
+    let mut problems = last.iter().chain([&log.path]).flat_map(|path| evidence.of(path));
+    if point.is_some() && problems.any(|problem| problem.kind == Kind::LostEnd) {
+        lost_end("an index or a checkpoint", log, prediction);
+    }
+}
+
+pub(super) fn lost_end(witness: &str, log: &Log, prediction: &mut Prediction) {
+    let cause =
+        format!("the log ends earlier than {witness} says, so new records may get the offsets of lost ones");
+    prediction.add(&log.path, Effect::Loss(vec![(log.name.clone(), None)]), cause).advise(
+        "If another replica is in sync, the broker fetches the rest. Otherwise put the last segments back before the start.",
+    );
+}
+
+/// topicfs reads segments that somebody has compressed to free space, but a broker ignores them.
+fn packed_segments(log: &Log, prediction: &mut Prediction) {
+    let packed = log.files.iter().filter_map(|path| Some((path, PackedSegment::parse(name_of(path))?)));
+    let packed = Vec::from_iter(packed.filter(|(_, name)| !log.segments.contains_key(&name.base)));
+    if packed.is_empty() {
+        return;
+    }
+    let bytes = packed.iter().map(|(path, _)| Some(files::stat(path).ok()?.len())).sum();
+    let effect = Effect::Loss(vec![(log.name.clone(), bytes)]);
+    let finding = prediction
+        .add(&log.path, effect, "the broker ignores the compressed segments")
+        .advise("Decompress them.");
+    for (path, name) in packed {
+        let program = if name.packing == Packing::Gzip { "gunzip" } else { "unzstd" };
+        finding.run(format!("{program} {}", quoted(path)));
+    }
+}
+
+/// Finds the valid batches that log recovery deletes.
+fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &mut Prediction) {
+    let first = point.map(|point| log.segments.range(..=point).next_back().map_or(point, |(base, _)| *base));
+    for (base, len) in &log.segments {
+        let path = log.file(*base, FileType::Log);
+        let has_index = files::exists(&log.file(*base, FileType::OffsetIndex));
+        if has_index && first.is_none_or(|first| *base < first) {
+            continue;
+        }
+        let misnamed = evidence.of(&path).iter().find(|problem| problem.kind == Kind::Name);
+        if let Some(offset) = misnamed.and_then(|problem| problem.offset).filter(|offset| offset < base) {
+            prediction
+                .add(
+                    &path,
+                    Effect::Refusal,
+                    format!("the segment begins at offset {offset}, before the one in its name"),
+                )
+                .advise("Give it the name of that offset.")
+                .run(format!("mv -i {} {}", quoted(&path), quoted(log.file(offset, FileType::Log))));
+        }
+        // These batches have a valid checksum, so the broker doesn't simply cut at them.
+        let is_odd =
+            |problem: &&Problem| matches!(problem.kind, Kind::Misplaced | Kind::Overlap | Kind::BadRecords);
+        if let Some(problem) = evidence.of(&path).iter().find(is_odd) {
+            return doubt(log, problem, prediction);
+        }
+        let is_cut = |problem: &&Problem| {
+            matches!(problem.kind, Kind::Damaged | Kind::UnknownFormat | Kind::TornTail | Kind::Zeros)
+        };
+        let Some(cut) = evidence.of(&path).iter().find(is_cut) else { continue };
+        // A segment without an index is recovered by itself, before the others.
+        let later: u64 =
+            if has_index { log.segments.range(base..).skip(1).map(|(_, len)| len).sum() } else { 0 };
+        let lost = later + len.saturating_sub(cut.position.0 + cut.len);
+        if lost > 0 {
+            let cause = format!(
+                "log recovery cuts at position {}, and deletes the valid batches after it",
+                cut.position
+            );
+            advise_salvage(
+                log,
+                prediction.add(&path, Effect::Loss(vec![(log.name.clone(), Some(lost))]), cause),
+            );
+            return;
+        }
+        // A crash tears only batches that were not flushed yet.
+        if cut.offset.zip(point).is_some_and(|(offset, point)| offset < point) && has_index {
+            return lost_end(names::RECOVERY_POINTS, log, prediction);
+        }
+    }
+}
+
+fn doubt(log: &Log, problem: &Problem, prediction: &mut Prediction) {
+    let cause =
+        format!("the broker reads this at its start, and may fail or lose records: {}", problem.cause);
+    advise_salvage(log, prediction.add(&problem.file, Effect::Doubt, cause));
+}
+
+/// After a clean shutdown, a broker finds the log's end by following the lengths of batches from the last index entry.
+pub(super) fn active_segment(log: &Log, evidence: &Evidence, prediction: &mut Prediction) -> Option<()> {
+    let (&base, &len) = log.segments.last_key_value().filter(|(_, len)| **len > 0)?;
+    let (path, index) = (log.file(base, FileType::Log), log.file(base, FileType::OffsetIndex));
+    // Zeros at the end of a directory that is not in use are only a note, so the evidence lacks them.
+    if log.kind == DirKind::Current && evidence.of(&path).is_empty() && evidence.of(&index).is_empty() {
+        return None;
+    }
+    let entries = read(&index, prediction)?;
+    let last = entries.chunks_exact(OFFSET_ENTRY_LEN).next_back().unwrap_or_default();
+    let start = OffsetIndex::new(base, last).last().map_or(0, |entry| entry.position.0);
+    let (file, _) = files::open_with_stat(&path).ok()?;
+    let (mut position, mut head) = (start, [0; 18]);
+    let mut is_too_short = false;
+    while read_full(&file, &mut head, position).ok()? == head.len() {
+        let size = i32::from_be_bytes([head[8], head[9], head[10], head[11]]);
+        let end = position + 12 + u64::from(size.unsigned_abs());
+        is_too_short = size < MIN_BATCH_BYTES;
+        if is_too_short || end > len {
+            break;
+        }
+        position = end;
+    }
+    let (effect, cause) = if is_too_short {
+        (Effect::Refusal, format!("no batch begins at position {position}, although the shutdown was clean"))
+    } else if log.kind != DirKind::Current {
+        return None;
+    } else if position == start {
+        let cause = "the last index entry leads to no batch, so the broker takes the segment for empty";
+        (Effect::Loss(vec![(log.name.clone(), Some(len))]), cause.to_owned())
+    } else if position < len {
+        (Effect::Risk, "the broker appends after an incomplete batch, where consumers can't read".to_owned())
+    } else {
+        return None;
+    };
+    let finding = prediction.add(&path, effect, cause);
+    match evidence.of(&path) {
+        _ if log.kind != DirKind::Current => advise_leftover(log, finding),
+        [] | [Problem { kind: Kind::LostEnd, .. }] => advise_reindex(log, finding),
+        [Problem { kind: Kind::Zeros | Kind::TornTail, .. }] => {
+            let command = format!(
+                "topicfs recover --quarantine SAFE/cut-{} {}",
+                quoted(name_of(&log.path)),
+                quoted(directory_of(&log.path))
+            );
+            finding.advise("Cut off the invalid end.").run(command);
+        }
+        _ => advise_salvage(log, finding),
+    }
+    Some(())
+}
+
+pub(super) fn advise_leftover(log: &Log, finding: &mut Finding) {
+    finding
+        .advise("The broker loads this directory, but doesn't serve it. Move it away.")
+        .run(format!("mv -i {} SAFE/", quoted(&log.path)));
+}
+
+pub(super) fn advise_reindex(log: &Log, finding: &mut Finding) {
+    let partition = quoted(format!("{}/{}", log.name.topic, log.name.partition));
+    let command = format!("topicfs reindex {} {partition}", quoted(directory_of(&log.path)));
+    finding.advise("Rebuild the partition's indexes and leader epochs from its segments.").run(command);
+}
+
+fn advise_salvage(log: &Log, finding: &mut Finding) {
+    let (old, name) = (quoted(&log.path), quoted(name_of(&log.path)));
+    finding
+        .advise(
+            "If another replica is in sync, move the partition away, and the broker fetches it again. Otherwise \
+             replace it with a copy of its valid batches.",
+        )
+        .run(format!("topicfs salvage -o SAFE/new-{name} {old}"))
+        .run(format!("mv -i {old} SAFE/ && mv SAFE/new-{name}/{name} {old}"));
+}
