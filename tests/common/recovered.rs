@@ -92,7 +92,8 @@ pub fn check(case: &Case, story: &Story, shape: &Shape) -> bool {
     assert!(Tree::read(&story::data(root)) == closed, "opening and closing changes nothing");
     if case.count.is_multiple_of(VERIFIED) {
         let mut problems = story::verify(&story::data(root));
-        problems.retain(|line| !line.contains("meta.properties") && !line.contains("-delete/"));
+        let is_of_deleted_topic = |line: &str| line.contains("-delete/") || line.contains("-delete\t");
+        problems.retain(|line| !line.contains("meta.properties") && !is_of_deleted_topic(line));
         assert_eq!(problems, [""; 0]);
     }
     cut > 0
