@@ -173,11 +173,17 @@ fn files_that_were_not_read_leave_the_verdict_open() {
     assert!(code == 1 && summary["start"][0]["verdict"] == "unknown", "{summary}");
 }
 
-/// Kafka 4.4 refuses to start after both, but goes on after similar damage.
+/// Kafka 4.4 refuses to start after each, but goes on after similar damage.
 #[test]
 fn damage_of_unknown_effect_leaves_the_verdict_open() {
-    for mishap in ["crash; cat $B/$S1.log >> $B/$S2.log", "head -c 500 /dev/zero > $B/$S1.log.swap"] {
-        let lines = run(NEWEST, &format!("{mishap}; verdict; follow; verdict"), "");
+    for (mishap, remedy) in [
+        ("crash; cat $B/$S1.log >> $B/$S2.log", "follow"),
+        ("head -c 500 /dev/zero > $B/$S1.log.swap", "follow"),
+        ("stray=$B.$ID-stray; cp -a $B $stray; mv $stray/$S2.log $stray/${S2%00}50.log", "follow"),
+        ("cp spare/*.checkpoint $M; mv $M/$S0.log $M/${S0%0}5.log", "original $M"),
+        ("configure log.dirs=a,b,", "settings"),
+    ] {
+        let lines = run(NEWEST, &format!("{mishap}; verdict; {remedy}; verdict"), "");
         assert_eq!([predicted(&lines[0]), predicted(&lines[1])], ["unknown", "starts"], "{mishap}");
     }
 }

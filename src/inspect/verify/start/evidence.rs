@@ -35,7 +35,7 @@ impl Evidence {
 }
 
 pub(super) const fn is_unread(problem: &Problem) -> bool {
-    matches!(problem.kind, Kind::Unreadable | Kind::TooLarge)
+    matches!(problem.kind, Kind::Unreadable | Kind::TooLarge | Kind::More)
 }
 
 /// Reads a small file. A failure leaves the verdict open.

@@ -16,7 +16,7 @@ pub(crate) enum Effect {
     Offline(PathBuf),
     /// The broker doesn't serve so many bytes of each partition. The size of missing files is unknown.
     Loss(Vec<(TopicPartition, Option<u64>)>),
-    /// The loader meets damage at which it may fail, cut the log, or go on.
+    /// The broker may fail, cut a log, or go on.
     Doubt,
     /// The broker starts, but may fail later.
     Risk,
@@ -90,9 +90,11 @@ impl Prediction {
         let mut effects = self.findings.iter().map(|finding| &finding.effect);
         if effects.clone().any(|effect| *effect == Effect::Refusal) {
             Verdict::Refuses
-        } else if effects.clone().any(|effect| matches!(effect, Effect::Offline(_) | Effect::Loss(_))) {
+        } else if effects.clone().any(|effect| *effect == Effect::Doubt) {
+            Verdict::Unknown
+        } else if effects.any(|effect| matches!(effect, Effect::Offline(_) | Effect::Loss(_))) {
             Verdict::Drops
-        } else if self.unread.is_some() || effects.any(|effect| *effect == Effect::Doubt) {
+        } else if self.unread.is_some() {
             Verdict::Unknown
         } else {
             Verdict::Starts

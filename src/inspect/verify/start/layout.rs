@@ -17,6 +17,11 @@ pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
         let cause = format!("log.dirs has this directory already, as {}", first.display());
         prediction.add(path, effect, cause).advise("Remove the second entry from log.dirs.");
     }
+    if node.config.list("log.dirs").contains(&"") {
+        let effect = if node.is_running { Effect::Risk } else { Effect::Doubt };
+        let cause = "log.dirs has an empty entry, which Kafka 4.4 refuses";
+        prediction.add(&node.config.path, effect, cause).advise("Remove the extra comma.");
+    }
     if let Some(log) = node.misplaced_metadata_log() {
         let cause = "the metadata log belongs in metadata.log.dir, or else in the first of log.dirs";
         prediction.add(&log.path, Effect::Refusal, cause).advise(match node.metadata_log() {

@@ -31,6 +31,7 @@ pub(super) fn check(
 ) {
     if let Some((disk, log)) = node.metadata_disk().zip(node.metadata_log()) {
         small_files(disk, log, quorum, prediction);
+        segments::check_metadata(log, evidence, prediction);
     }
     let bootstrap = node.metadata_disk().map(|disk| disk.path.join(names::BOOTSTRAP_CHECKPOINT));
     match bootstrap.and_then(|path| evidence.of(&path).first()) {
@@ -55,6 +56,8 @@ pub(super) fn check(
             if log.kind == DirKind::Current {
                 let point = (!is_clean).then(|| points.get(&log.name).copied().unwrap_or(Offset(0)));
                 segments::check(log, point, evidence, prediction);
+            } else if !matches!(log.kind, DirKind::Delete { .. }) {
+                segments::check_leftover(log, evidence, prediction);
             }
             if is_clean && !node.is_running && !matches!(log.kind, DirKind::Delete { .. }) {
                 active_segment(log, evidence, prediction);

@@ -28,7 +28,7 @@ const PARTITION_CHANGE: u8 = 5;
 const REMOVE_TOPIC: u8 = 9;
 
 const RESTORE: &str = "Restore the metadata log from a backup of this node.";
-const FETCH_AGAIN: &str = "If a majority of the controllers is healthy without this node, move the whole metadata \
+pub(super) const FETCH_AGAIN: &str = "If a majority of the controllers is healthy without this node, move the whole metadata \
     log out of the data directory, and the node fetches it again. Otherwise restore it from a backup of this node.";
 
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@ use crate::format::names::{self, FileType, Kind as DirKind, PackedSegment, Packi
 use crate::inspect::verify::start::evidence::{Evidence, read};
 use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
 use crate::inspect::verify::start::node::Log;
+use crate::inspect::verify::start::quorum::FETCH_AGAIN;
 use crate::log::problem::{Kind, Problem};
 use crate::storage::files::{self, directory_of, name_of, read_full};
 use crate::units::Offset;
@@ -12,13 +13,15 @@ use crate::units::printable::quoted;
 
 /// The size of the smallest message of any format, without its offset and length.
 const MIN_BATCH_BYTES: i32 = 14;
+/// Such batches have a valid checksum, so the broker doesn't simply cut at them.
+const ODD: [Kind; 3] = [Kind::Misplaced, Kind::Overlap, Kind::BadRecords];
 
 /// `point` is the recovery point after an unclean shutdown.
 pub(super) fn check(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &mut Prediction) {
     packed_segments(log, prediction);
     let swaps = log.files.iter().filter(|path| name_of(path).ends_with(".log.swap"));
     for problem in swaps.filter_map(|path| evidence.of(path).first()) {
-        doubt(log, problem, prediction);
+        advise_salvage(log, doubt(problem, prediction));
     }
     recovery(log, point, evidence, prediction);
     // After a clean shutdown, the checkpoints tell of a lost end.
@@ -27,6 +30,25 @@ pub(super) fn check(log: &Log, point: Option<Offset>, evidence: &Evidence, predi
     if point.is_some() && problems.any(|problem| problem.kind == Kind::LostEnd) {
         lost_end("an index or a checkpoint", log, prediction);
     }
+}
+
+/// A node replays its metadata log, and so may also fail at a hole.
+pub(super) fn check_metadata(log: &Log, evidence: &Evidence, prediction: &mut Prediction) {
+    if let Some(problem) = first_oddity(log, evidence, &[Kind::Name, Kind::Hole]) {
+        doubt(problem, prediction).advise(FETCH_AGAIN);
+    }
+}
+
+/// A broker also loads stray and future directories.
+pub(super) fn check_leftover(log: &Log, evidence: &Evidence, prediction: &mut Prediction) {
+    if let Some(problem) = first_oddity(log, evidence, &[Kind::Name]) {
+        advise_leftover(log, doubt(problem, prediction));
+    }
+}
+
+fn first_oddity<'a>(log: &Log, evidence: &'a Evidence, more: &[Kind]) -> Option<&'a Problem> {
+    let mut problems = log.segments.keys().flat_map(|base| evidence.of(&log.file(*base, FileType::Log)));
+    problems.find(|problem| ODD.contains(&problem.kind) || more.contains(&problem.kind))
 }
 
 pub(super) fn lost_end(witness: &str, log: &Log, prediction: &mut Prediction) {
@@ -75,11 +97,8 @@ fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &
                 .advise("Give it the name of that offset.")
                 .run(format!("mv -i {} {}", quoted(&path), quoted(log.file(offset, FileType::Log))));
         }
-        // These batches have a valid checksum, so the broker doesn't simply cut at them.
-        let is_odd =
-            |problem: &&Problem| matches!(problem.kind, Kind::Misplaced | Kind::Overlap | Kind::BadRecords);
-        if let Some(problem) = evidence.of(&path).iter().find(is_odd) {
-            return doubt(log, problem, prediction);
+        if let Some(problem) = evidence.of(&path).iter().find(|problem| ODD.contains(&problem.kind)) {
+            return advise_salvage(log, doubt(problem, prediction));
         }
         let is_cut = |problem: &&Problem| {
             matches!(problem.kind, Kind::Damaged | Kind::UnknownFormat | Kind::TornTail | Kind::Zeros)
@@ -107,10 +126,10 @@ fn recovery(log: &Log, point: Option<Offset>, evidence: &Evidence, prediction: &
     }
 }
 
-fn doubt(log: &Log, problem: &Problem, prediction: &mut Prediction) {
+fn doubt<'a>(problem: &Problem, prediction: &'a mut Prediction) -> &'a mut Finding {
     let cause =
         format!("the broker reads this at its start, and may fail or lose records: {}", problem.cause);
-    advise_salvage(log, prediction.add(&problem.file, Effect::Doubt, cause));
+    prediction.add(&problem.file, Effect::Doubt, cause)
 }
 
 /// After a clean shutdown, a broker finds the log's end by following the lengths of batches from the last index entry.
