@@ -50,6 +50,8 @@ old_backup() { DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 faketime -m -f -3h topicfs b
 const YAML: &str =
     "echo '{tail_records: 5, topics: {order*: {timezone: UTC}}}' | tee topicfs.yaml > /etc/topicfs.yaml";
 const MOUNTED: &str = "grep -q order-4711 /mnt/k/orders/*/log";
+const SINGLE_NODE: &str = "printf '%s\\n' process.roles=broker,controller node.id=1 controller.quorum.voters=1@localhost:9093 \
+    controller.listener.names=CONTROLLER log.dirs=$PWD/data > /etc/kafka/server.properties";
 const NO_OUT: &str = "rm -rf out";
 const DIVERGED: &str = "cp -r data data-1; cp -r data data-2; echo a | topicfs append data-1 orders/0; echo b | topicfs append data-2 orders/0";
 
@@ -150,6 +152,8 @@ pub const OUTCOMES: &[Outcome] = &[
     example("verify --json", "printed '^damaged$'").after("two_disks; corrupt data-a").ends(End::Status(1)),
     example("verify -q", "printed '^orders-0/'")
         .after("cp -r data/orders-0 data/payments-0 .; corrupt .").ends(End::Status(1)),
+    // The sample data has no metadata log.
+    example("verify /etc/kafka", "said 'will start, and drop records of 13 partitions'").after(SINGLE_NODE).ends(End::Status(1)),
     example("topicfs verify", "said ' 0 problems'"),
     example("dump --print-data-log", "printed 'payload: {.order'").after("cp -r data/orders-0 data/meta.properties ."),
     example("dump --verify-index-only", "printed 'Dumping orders-0/.*timeindex'"),
