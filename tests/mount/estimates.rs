@@ -121,6 +121,24 @@ fn a_tail_goes_by_the_last_records_however_large_their_batches_are() {
 }
 
 #[test]
+fn a_range_is_believable_wherever_it_lies_in_large_batches() {
+    let batch = |offsets: std::ops::Range<i64>| {
+        let record = |offset| ShownRecord::new(offset, FIRST_TIME, vec![b'a'; 500]);
+        batches::encode(&Plan::of(offsets.map(record).collect(), Compression::None))
+    };
+    let entries = [0..300, 300..600, 600..2600, 2600..4600, 4600..6600].into_iter().flat_map(batch).collect();
+    let directory =
+        Directory::of(&Model { segments: vec![Segment { base: 0, entries }], ..Model::default() });
+    let scratch = made_by(&format!("topicfs salvage -o d {}", directory.spec()));
+    let Some(mounted) = Mounted::new(scratch.path().join("d")) else { return };
+    assert_believable(
+        &mounted,
+        &["0/by-offset/700..4500.csv", "0/by-offset/3000..6000.csv"],
+        "large batches",
+    );
+}
+
+#[test]
 fn a_wide_terabyte_takes_a_few_samples_and_a_listing_none() {
     let cluster = SimulatedCluster::computed(1000, TERABYTE / 1000);
     let Some(mounted) = Mounted::new(cluster.spec()) else { return };

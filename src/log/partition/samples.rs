@@ -24,6 +24,8 @@ const SAMPLE_BYTES: u64 = 32 << 10;
 const LARGE_BATCH_BYTES: u64 = 1088 << 10;
 /// A search for batches gives up after so many bytes.
 const SEARCH_BYTES: u64 = 4 << 20;
+/// If more batches lie between two index entries, they are too small to matter.
+const MAX_HEADERS: usize = 8;
 /// The last offset alone may be a transaction marker.
 const LAST_OFFSETS: u64 = 32;
 /// An estimate can do without samples, so it doesn't wait for the whole of an outage.
@@ -98,7 +100,7 @@ impl<'a> Places<'a> {
         } else if let Some(position) =
             segment.is_on_disk().then(|| segment.indexed_position(offset)).flatten()
         {
-            position.0
+            within_batch(segment, position, offset).unwrap_or(position.0)
         } else if next < Offset(i64::MAX) {
             (len as f64 * distance as f64 / next.0.abs_diff(segment.base.0) as f64) as u64
         } else {
@@ -170,6 +172,24 @@ impl Sample {
     pub(crate) const fn stored_len(&self) -> usize {
         self.bytes.len()
     }
+}
+
+/// Follows the headers from an index entry to the batch with `offset`. With large batches, the entry lies megabytes before it.
+fn within_batch(segment: &Segment, mut position: Position, offset: Offset) -> Option<u64> {
+    let (file, _) = segment.open().ok()?;
+    let mut bytes = [0; 64];
+    for _ in 0..MAX_HEADERS {
+        let read = files::read_full(&file, &mut bytes, position.0).ok()?;
+        let header = Header::peek(&bytes[..read]).ok()?;
+        let len = Prefix::read(&bytes)?.entry_len()? as u64;
+        if offset <= header.last_offset {
+            let first = header.first_known().min(offset).0;
+            let share = offset.0.abs_diff(first) as f64 / header.last_offset.next().0.abs_diff(first) as f64;
+            return Some(position.0 + (len as f64 * share) as u64);
+        }
+        position = position.plus(len);
+    }
+    None
 }
 
 /// Returns where the batches of the active segment end, if that needs no download.
