@@ -1,6 +1,6 @@
 //! Finds the offset at which consumers of a live cluster can go on behind a corrupt batch.
 //!
-//! That is not always the next sound batch. A broker walks from an index entry to the requested offset, so a corrupt header also
+//! The next valid batch may be out of reach. A broker walks from an index entry to the requested offset, so a corrupt header also
 //! hides the batches up to the next entry. Only the broker's answers tell.
 
 use std::ops::Range;

@@ -70,7 +70,7 @@ impl SegmentMap {
         }
     }
 
-    /// Saves the map in the cache if it is complete. That of a small segment is saved only by background work such as
+    /// Saves the map in the cache if it is complete. A small segment's map is saved only by background work such as
     /// `topicfs index`, because `info` reads too little to count many small segments itself.
     pub(in crate::view) fn save(&self, snapshot: &Snapshot) {
         let Some(sidecars) = snapshot.shared.sidecars.as_ref().filter(|_| self.is_whole()) else { return };

@@ -8,7 +8,7 @@ use crate::log::problem::Problem;
 use crate::units::TopicPartition;
 use crate::units::printable::quoted;
 
-/// What a finding does to the start.
+/// The effect of a finding on the broker's start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
     Refusal,

@@ -59,7 +59,7 @@ pub(super) fn lost_end(witness: &str, log: &Log, prediction: &mut Prediction) {
     );
 }
 
-/// topicfs reads segments that somebody has compressed to free space, but a broker ignores them.
+/// Reports `.log.gz` and `.log.zst` files, which a broker ignores.
 fn packed_segments(log: &Log, prediction: &mut Prediction) {
     let packed = log.files.iter().filter_map(|path| Some((path, PackedSegment::parse(name_of(path))?)));
     let packed = Vec::from_iter(packed.filter(|(_, name)| !log.segments.contains_key(&name.base)));

@@ -38,7 +38,7 @@ pub(super) fn check(node: &Node<'_>, prediction: &mut Prediction) {
     }
 }
 
-/// Guesses the broker's user from files that it writes. Those of root may stem from a single start with sudo.
+/// Guesses the broker's user from files that it writes. A single start with sudo may have left files that root owns.
 fn user_of(node: &Node<'_>) -> u32 {
     let at_top = |name| node.disks.iter().map(move |disk| disk.path.join(name));
     let votes = node.metadata_log().map(|log| log.path.join(names::QUORUM_STATE));
