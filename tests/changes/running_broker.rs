@@ -482,7 +482,7 @@ fn a_cache_that_is_deleted_under_a_mount_is_made_again() {
     // This reads the partition, to index its keys.
     let look = || fs::metadata(mounted.path("t/0/by-key/no such key")).expect_err("no such key").kind();
     assert_eq!(look(), std::io::ErrorKind::NotFound);
-    fs::remove_dir_all(mounted.point().with_file_name("cache")).expect("the cache can be deleted");
+    mounted::delete_cache(&mounted.point().with_file_name("cache"));
     for count in [400, 1] {
         growing.roll();
         growing.append(count);

@@ -13,7 +13,7 @@ use crate::common::batches::{self, Plan};
 use crate::common::clock::outlast;
 use crate::common::fake_cluster::{FakeCluster, PARTITIONS, SILENT_BROKER, TOPIC_ID};
 use crate::common::model::{Model, Segment};
-use crate::common::mounted::{Mounted, Volume, has, is_root, run, topicfs, wait_until};
+use crate::common::mounted::{Mounted, Volume, delete_cache, has, is_root, run, topicfs, wait_until};
 use crate::common::process::Run;
 use crate::common::script::sh;
 use crate::common::shown::{self, ShownRecord, text};
@@ -350,8 +350,7 @@ fn processes_that_begin_at_different_offsets_share_their_runs() {
     let (cluster, cache) = (FakeCluster::start(&log(0..100)), tempfile::tempdir().unwrap());
     let running = open(&cluster, Some(cache.path()));
     assert_eq!(text(&running, "t/0/by-offset/53..70.txt"), lines(53..70));
-    // The last run is written after its reader has got it.
-    wait_until("the cache is deleted", || std::fs::remove_dir_all(cache.path().join("clusters")).is_ok());
+    delete_cache(&cache.path().join("clusters"));
     for first in [50, 3, 97, 0, 21] {
         let other = open(&cluster, Some(cache.path()));
         assert_eq!(text(&other, "t/0/by-offset/60.txt"), lines([60]));

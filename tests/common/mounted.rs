@@ -118,6 +118,13 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
+/// Deletes a directory of a cache that is in use. topicfs saves the last batches after their reader has got them, so one try may
+/// meet a new file.
+#[track_caller]
+pub fn delete_cache(directory: &Path) {
+    wait_until("the cache is deleted", || fs::remove_dir_all(directory).is_ok());
+}
+
 /// A mount in the background, with its own cache and log file.
 #[derive(Debug)]
 pub struct Mounted {

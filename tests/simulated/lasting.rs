@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use kafka_protocol::messages::ApiKey;
 
 use crate::common::model::Numbers;
-use crate::common::mounted::{Mounted, wait_until};
+use crate::common::mounted::{Mounted, delete_cache, wait_until};
 use crate::common::reader::Reader;
 use crate::common::script::bash;
 use crate::common::simulated::computed::{BATCH_RECORDS, LINE_BYTES};
@@ -81,7 +81,7 @@ fn a_passed_place_is_stale_once_its_records_are_gone() {
         let path = mounted.path("t/0/log.tsv");
         let file = File::open(&path).unwrap();
         assert_eq!(file.metadata().unwrap().len(), lines.len() as u64);
-        fs::remove_dir_all(mounted.point().with_file_name("cache/clusters")).unwrap();
+        delete_cache(&mounted.point().with_file_name("cache/clusters"));
         let now: String = cluster.with(|state| {
             let log = &mut state.logs[0];
             match change {

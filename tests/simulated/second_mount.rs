@@ -9,6 +9,7 @@ use kafka_protocol::records::Compression;
 use super::{open, text};
 use crate::common::batches::Plan;
 use crate::common::exposition::Metrics;
+use crate::common::mounted::delete_cache;
 use crate::common::shown::{ShownRecord, names};
 use crate::common::simulated::{SimulatedCluster, line, record};
 
@@ -83,7 +84,7 @@ fn measurements_are_not_used_for_other_bytes() {
         let (read, measured) = mount_and_read(&cluster, cache.path(), &["t/0/log.tsv"]);
         assert!(read == expected && measured > 0.0, "{change}: {measured} bytes were measured");
         // The next mount fetches the batches anew, as it does a minute after a compaction.
-        std::fs::remove_dir_all(cache.path().join("clusters")).unwrap();
+        delete_cache(&cache.path().join("clusters"));
     };
     let mut lines: Vec<_> = (0..99).map(|offset| cluster.fill(0, offset..offset + 1, 200)).collect();
     check("new", &lines.concat());
