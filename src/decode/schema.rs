@@ -22,11 +22,16 @@ use crate::decode::protobuf::{self, Messages};
 use crate::decode::shapes::{ROOT, Shape, Shapes};
 use crate::decode::style::{Context, Style, Writing, Written};
 use crate::decode::varint;
+use crate::storage::files::sys::return_free_memory;
 
 /// The most memory for the compiled forms of a process, as [`Definition::weight`] estimates it.
 const MAX_COMPILED_BYTES: usize = 32 << 20;
+/// The memory of dropped forms goes back to the system in steps of this size. Otherwise each thread that has compiled schemas
+/// would keep up to [`MAX_COMPILED_BYTES`].
+const RETURNED_BYTES: usize = MAX_COMPILED_BYTES / 8;
 
-static COMPILED: Mutex<CompiledSchemas> = Mutex::new(CompiledSchemas { queue: VecDeque::new(), total: 0 });
+static COMPILED: Mutex<CompiledSchemas> =
+    Mutex::new(CompiledSchemas { queue: VecDeque::new(), total: 0, dropped: 0 });
 
 /// The schemas that have a compiled form.
 struct CompiledSchemas {
@@ -34,6 +39,8 @@ struct CompiledSchemas {
     queue: VecDeque<(Weak<Schema>, usize)>,
     /// The sum of the weights.
     total: usize,
+    /// The weight that was dropped since memory last went back to the system.
+    dropped: usize,
 }
 
 /// The languages of schemas, by the names that registries have for them.
@@ -324,13 +331,19 @@ impl Schema {
     }
 
     fn keep(self: &Arc<Self>, compiled: Compiled, weight: usize) -> Arc<Compiled> {
-        let (compiled, CompiledSchemas { queue, total }) = (Arc::new(compiled), &mut *COMPILED.lock());
+        let (compiled, CompiledSchemas { queue, total, dropped }) =
+            (Arc::new(compiled), &mut *COMPILED.lock());
         *total += weight;
         while *total > MAX_COMPILED_BYTES
             && let Some((oldest, weight)) = queue.pop_front()
         {
             *total -= weight;
+            *dropped += weight;
             oldest.upgrade().inspect(|oldest| *oldest.compiled.write() = None);
+        }
+        if *dropped >= RETURNED_BYTES {
+            *dropped = 0;
+            return_free_memory();
         }
         queue.push_back((Arc::downgrade(self), weight));
         self.compiled.write().insert(compiled).clone()

@@ -27,6 +27,15 @@ pub fn next_data(file: &File, position: u64) -> io::Result<Option<u64>> {
     if error.raw_os_error() == Some(libc::ENXIO) { Ok(None) } else { Err(error) }
 }
 
+/// Returns the heap's free pages to the system. Otherwise glibc keeps them for the thread that has allocated them.
+pub(crate) fn return_free_memory() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: malloc_trim takes a number, locks each arena, and touches only free memory.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// Whether any page of a byte range is in the page cache. The range must start at a multiple of
 /// [`page_size`]. If the caller neither owns the file nor may write to it, the result may always be true.
 ///
