@@ -1,7 +1,7 @@
 //! `topicfs clean`: applies the retention and compaction policies of topics.
 
 use std::cell::LazyCell;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -15,19 +15,16 @@ use super::status::FOUND_WRONG;
 use super::{own, progress};
 use crate::config::Config;
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
-use crate::log::LogError;
+use crate::jobs::clean::{Selected, full_disk};
 use crate::log::pattern::has_wildcards;
 use crate::units::TopicPartition;
 use crate::write::append::owned::{OwnedDirectory, recovery_input};
-use crate::write::append::recovery::RecoveryInput;
 use crate::write::append::written_down::{self, Checkpoints};
 use crate::write::upkeep::removal;
-use crate::write::upkeep::survey::{Bounds, Survey};
 use crate::write::upkeep::work::{Job, RetentionResult, UpkeepError};
 
 mod dry_run;
 mod explained;
-mod full_disk;
 
 /// Runs `topicfs clean`.
 ///
@@ -46,26 +43,6 @@ pub fn run(args: &CleanArgs) -> anyhow::Result<ExitCode> {
     let args = &CleanArgs { source, ..args.clone() };
     let all_done = if args.dry_run { dry_run::run(args, &config)? } else { clean(args, &config)? };
     Ok(if all_done { ExitCode::SUCCESS } else { ExitCode::from(FOUND_WRONG) })
-}
-
-/// A partition that the arguments select.
-struct Selected {
-    name: TopicPartition,
-    directory: PathBuf,
-    bounds: Bounds,
-    due: Due,
-    /// The input for the repair that precedes any change.
-    recovery: RecoveryInput,
-}
-
-impl Selected {
-    fn survey(&self) -> Result<Survey, LogError> {
-        Survey::new(&self.directory, &self.name, &self.bounds, self.recovery.limits)
-    }
-
-    const fn has_policy(&self) -> bool {
-        self.due.policy.delete || self.due.policy.compact
-    }
 }
 
 /// Returns the selected partitions of a data directory, each with the policy that is certain enough to be carried out.
@@ -108,8 +85,15 @@ fn clean(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
     }
     let names = selected.iter().map(|(_, one)| &one.name);
     let checked = named.check(names, |name| named::rescue_advice(&args.source, name));
-    let mut all_done = checked.is_ok() && full_disk::make_room(&owned, &selected, args.report);
+    let mut all_done = checked.is_ok();
     if checked.is_ok() {
+        full_disk::make_room(&owned, &selected, |name, result| match result {
+            Ok(retained) => print_retained(args.report, name, &retained),
+            Err(error) => {
+                print_failure(args.report, name, &error.to_string());
+                all_done = false;
+            }
+        });
         own::recover_tails(&args.source, config, &owned)?;
     }
     let all: Vec<_> = selected
@@ -145,7 +129,7 @@ fn clean_all(all: &[DuePartition<'_>], map_bytes: usize, report: ReportArgs) -> 
             }
         };
         if let Some(failure) = failure {
-            print_step(report, name, &failure, json!({"error": failure}));
+            print_failure(report, name, &failure);
             all_done = false;
         }
     }
@@ -185,6 +169,10 @@ fn print_step(report: ReportArgs, name: &TopicPartition, text: &str, object: Val
     } else {
         println!("{name}: {text}");
     }
+}
+
+fn print_failure(report: ReportArgs, name: &TopicPartition, failure: &str) {
+    print_step(report, name, failure, json!({"error": failure}));
 }
 
 fn print_retained(report: ReportArgs, name: &TopicPartition, retained: &RetentionResult) {

@@ -7,6 +7,7 @@
 //! | `cut` | finds the transactions to leave out, so that the rest is consistent |
 //! | `flatten` | `salvage --flatten`: the records of a restore as files, at their old offsets |
 //! | `copy` | transfers the records of one topic, also for a restore |
+//! | `clean` | deletes expired segments on a full disk |
 //! | `compare` | compares the committed records of two sources |
 //! | `alignment` | pairs the equal records of two logs with different offsets |
 //! | `cleanup`, `removals` | what Kafka may remove from a topic; tells that from a difference |
@@ -24,6 +25,7 @@
 mod alignment;
 pub(crate) mod backup;
 pub(crate) mod bookmark;
+pub(crate) mod clean;
 mod cleanup;
 mod commits;
 pub(crate) mod compare;

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::{Selected, explained, select_in};
+use super::{explained, select_in};
 use crate::catalog::Catalog;
 use crate::cli::args::upkeep::CleanArgs;
 use crate::cli::named::{self, Named};
@@ -14,6 +14,7 @@ use crate::cli::progress;
 use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
+use crate::jobs::clean::Selected;
 use crate::threads::side_by_side::Crew;
 use crate::units::printable::Printable;
 use crate::write::append::lock::DirectoryLock;

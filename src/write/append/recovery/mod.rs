@@ -191,7 +191,8 @@ impl Plan {
 
     /// Returns the length that a segment will have, if it gets new indexes.
     pub(in crate::write) fn rebuilt_len(&self, base: Offset) -> Option<u64> {
-        self.rebuilt.iter().find(|segment| segment.base == base).map(|segment| segment.len)
+        let index = self.rebuilt.binary_search_by_key(&base, |segment| segment.base).ok()?;
+        Some(self.rebuilt[index].len)
     }
 
     /// Returns the producers at the end of the log, if they get a new snapshot.

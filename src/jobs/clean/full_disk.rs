@@ -4,17 +4,16 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use serde_json::json;
-
-use super::{Selected, print_retained, print_step};
-use crate::cli::report::ReportArgs;
+use super::Selected;
 use crate::fs::appending::due::refused_topics;
+use crate::log::LogError;
 use crate::storage::files::disk::{self, SystemDisk};
+use crate::units::TopicPartition;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::{now, written_down};
 use crate::write::upkeep::compaction::Settings;
 use crate::write::upkeep::full_disk::{Expired, remove_left_over};
-use crate::write::upkeep::work::UpkeepError;
+use crate::write::upkeep::work::{RetentionResult, UpkeepError};
 
 /// Room for the checkpoints, and for new indexes of the largest segment.
 const SHARED_BYTES: u64 = 32 << 20;
@@ -23,26 +22,25 @@ const PARTITION_BYTES: u64 = 64 << 10;
 const PARTITION_INODES: u64 = 16;
 
 /// Removes one index of an expired segment, so that its directory can be locked. Returns false if there is none.
-pub(super) fn free_one_file(selected: &[Selected]) -> anyhow::Result<bool> {
+pub(crate) fn free_one_file(selected: &[Selected]) -> anyhow::Result<bool> {
     let Some(path) = selected.iter().find_map(|one| expired(one)?.spare_file()) else { return Ok(false) };
     disk::remove_if_there(&SystemDisk, &path)?;
     Ok(true)
 }
 
-/// Deletes the expired segments of the directories that are short of space. Returns false if that failed in a partition.
-pub(super) fn make_room(
+/// Deletes the expired segments of the directories that are short of space. `report` gets the result of each partition.
+pub(crate) fn make_room(
     owned: &[OwnedDirectory],
     all: &[(&OwnedDirectory, Selected)],
-    report: ReportArgs,
-) -> bool {
+    mut report: impl FnMut(&TopicPartition, Result<RetentionResult, LogError>),
+) {
     let short: HashSet<_> =
         owned.iter().map(OwnedDirectory::path).filter(|path| is_short_of_space(path)).collect();
     if short.is_empty() {
-        return true;
+        return;
     }
     let refused = refused_topics(all, |(_, one)| (&one.name, &one.due), |(_, one)| check_keys(one));
     let mut removed = Vec::new();
-    let mut failures = Vec::new();
     for (data, one) in all {
         if !short.contains(data.path()) || !one.has_policy() || refused.contains_key(&*one.name.topic) {
             continue;
@@ -50,21 +48,17 @@ pub(super) fn make_room(
         // The usual retention tries this again, and reports a failure.
         let _ = one.survey().and_then(|survey| remove_left_over(data, &survey));
         let Some(expired) = expired(one) else { continue };
-        match expired.remove(data) {
-            Ok(retained) => {
-                print_retained(report, &one.name, &retained);
-                removed.push((data, one, expired));
-            }
-            Err(error) => failures.push((one, error.to_string())),
+        let result = expired.remove(data);
+        if result.is_ok() {
+            removed.push((data, one, expired));
         }
+        report(&one.name, result);
     }
     for (data, one, expired) in removed {
-        failures.extend(expired.finish(data).err().map(|error| (one, error.to_string())));
+        if let Err(error) = expired.finish(data) {
+            report(&one.name, Err(error));
+        }
     }
-    for (one, failure) in &failures {
-        print_step(report, &one.name, failure, json!({"error": failure}));
-    }
-    failures.is_empty()
 }
 
 fn is_short_of_space(data: &Path) -> bool {
