@@ -24,7 +24,7 @@ pub(crate) struct Abandoned {
     pub(crate) topic: String,
     pub(crate) reason: Reason,
     pub(crate) partitions: Vec<PartitionId>,
-    /// The size of the logs; `None` if one can't be listed.
+    /// The size of the logs; `None` if one can't be listed, or lies on a file system that may hang.
     pub(crate) bytes: Option<u64>,
     /// The command that copies them to a new data directory, quoted for a shell.
     pub(crate) rescue: String,
@@ -52,22 +52,27 @@ impl Catalog {
     /// Returns the abandoned partitions of a topic, unless they are empty. Reads no file if there are none.
     pub(crate) fn abandoned_of(&self, tree: &Tree, topic: &str) -> Vec<Abandoned> {
         let all = tree.topics.get(topic).map_or(&[][..], Vec::as_slice);
+        // A topic must stay readable while one of its file systems hangs. So copies on such a one are known only by their names.
+        let device = |copy: &Partition| tree.remote_device(copy.origin.path());
+        let is_spread = all.windows(2).any(|pair| device(&pair[0]) != device(&pair[1]));
+        let may_read = |copy: &Partition| !is_spread || device(copy).is_none();
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let mut counts: HashMap<_, usize> = HashMap::new();
         for copy in all {
             let Some(reason) = Reason::of(copy) else { continue };
-            if reason == Reason::Deleted && has_moved(tree, copy) {
+            if reason == Reason::Deleted && has_moved(tree, copy, may_read) {
                 continue;
             }
             // One rescue must not mix two topics of one name, and can't take a partition twice from one directory.
-            let id = copy.topic_id();
+            let id = if may_read(copy) { copy.topic_id() } else { None };
             let count = counts.entry((reason, id, copy.source_name(), copy.name.partition)).or_default();
             *count += 1;
             groups.entry((reason, id, *count)).or_default().push(copy.clone());
         }
         let mut found = Vec::new();
         for ((reason, ..), copies) in groups {
-            let bytes: Option<u64> = copies.iter().map(|copy| bytes_of(copy)).sum();
+            let bytes: Option<u64> =
+                copies.iter().map(|copy| if may_read(copy) { bytes_of(copy) } else { None }).sum();
             if bytes == Some(0) {
                 continue;
             }
@@ -159,9 +164,11 @@ impl Reason {
 }
 
 /// Whether the partition in use continues this copy, as after a move between disks.
-fn has_moved(tree: &Tree, copy: &Partition) -> bool {
+fn has_moved(tree: &Tree, copy: &Partition, may_read: impl Fn(&Partition) -> bool) -> bool {
     tree.partition(&copy.name.topic, &copy.name.partition.to_string()).is_some_and(|current| {
-        copy.topic_id().is_some_and(|id| current.topic_id() == Some(id))
+        may_read(copy)
+            && may_read(current)
+            && copy.topic_id().is_some_and(|id| current.topic_id() == Some(id))
             && matches!((copy.log_end(), current.log_end()), (Ok(old), Ok(new)) if old <= new)
     })
 }

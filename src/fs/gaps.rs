@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
 
 use crate::catalog::abandoned::Abandoned;
 use crate::catalog::coordinators::spread::Spread;
@@ -17,7 +16,7 @@ use crate::log::LogError;
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::Cluster;
-use crate::log::partition::{ALL_OFFSETS, Partition};
+use crate::log::partition::ALL_OFFSETS;
 use crate::units::{Offset, PartitionId, Period, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 
@@ -169,15 +168,7 @@ pub(crate) fn beside_partition(call: &Call<'_>, topic: &str, label: &str) -> Vec
 
 /// Names the stray and deleted partitions of a topic, which may have been created again.
 fn abandoned(call: &Call<'_>, topic: &str) -> Vec<Gap> {
-    let tree = call.tree();
-    let device = |partition: &Arc<Partition>| tree.remote_device(partition.origin.path());
-    // A topic must stay readable while another data directory hangs.
-    let own = tree.numbered(topic).next().map(device);
-    let mut remote = tree.topics.get(topic).into_iter().flatten().filter_map(device);
-    if own.is_some_and(|own| remote.any(|other| Some(other) != own)) {
-        return Vec::new();
-    }
-    call.source.abandoned_of(&tree, topic).iter().map(Abandoned::gap).collect()
+    call.source.abandoned_of(&call.tree(), topic).iter().map(Abandoned::gap).collect()
 }
 
 /// Returns the gaps that make the start and end offsets of a topic wrong. The overview itself names unreadable partitions.

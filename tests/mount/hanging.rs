@@ -145,6 +145,22 @@ fn a_dead_partition_only_delays_its_own_readers() {
     });
 }
 
+#[test]
+fn a_stray_copy_on_a_dead_file_system_is_named_and_delays_nobody() {
+    let (alive, dead) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    partition(alive.path(), "topic-0");
+    partition(dead.path(), &format!("topic-0.{:032}-stray", 0));
+    let Some(mut source) = StoppableSource::new(dead.path()) else { return };
+    let spec = format!("{},{}", alive.path().display(), source.path().display());
+    let said = printed(&mut start(&format!("{} cat {spec} topic", env!("CARGO_BIN_EXE_topicfs"))));
+    assert!(said.contains("1 stray partition on disk") && said.contains("topicfs salvage"), "{said}");
+    let Some(mount) = Mounted::new(spec) else { return };
+    let point = mount.point().display();
+    at_once(&format!("ls {point}/topic"));
+    let _stopped = source.stop();
+    assert_eq!(at_once(&format!("cat {point}/topic/0/log {point}/topic/all/log")), "topic-0\ntopic-0\n");
+}
+
 /// Several programs that read from a dead directory.
 struct Readers(Vec<Process>);
 
