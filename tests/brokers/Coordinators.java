@@ -17,16 +17,15 @@ import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.common.utils.internals.Exit;
 import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.kstream.*;
-import org.apache.kafka.tools.TransactionsCommand;
 
 class Coordinators {
-    /** Runs kafka-transactions.sh. */
-    static String transactions(String[] words) throws Exception {
+    /** Runs one of Kafka's tools that would end the JVM. */
+    static String withoutExit(Driver.Command tool) throws Exception {
         Exit.setExitProcedure((status, message) -> {
             if (status != 0) throw new IllegalStateException("exit status " + status + ": " + message);
         });
         try {
-            return Driver.printed(() -> TransactionsCommand.main(words));
+            return Driver.printed(tool);
         } finally {
             Exit.resetExitProcedure();
         }

@@ -160,7 +160,8 @@ public class Driver {
             case "join" -> Member.join(w[1], w[2], w[3], w[4], Integer.parseInt(w[5]));
             case "leave" -> Member.leave();
             case "describe" -> describe(w[1], w[2], w[3], Arrays.copyOfRange(w, 4, w.length));
-            case "transactions" -> Coordinators.transactions(Arrays.copyOfRange(w, 1, w.length));
+            case "transactions" -> Coordinators.withoutExit(() -> org.apache.kafka.tools.TransactionsCommand.main(Arrays.copyOfRange(w, 1, w.length)));
+            case "election-tool" -> Coordinators.withoutExit(() -> org.apache.kafka.tools.LeaderElectionCommand.main(Arrays.copyOfRange(w, 1, w.length)));
             case "groups-tool" -> printed(() -> org.apache.kafka.tools.consumer.group.ConsumerGroupCommand.main(Arrays.copyOfRange(w, 1, w.length)));
             case "spread-groups" -> Coordinators.spreadGroups(w[1], w[2], Integer.parseInt(w[3]));
             case "commit-in-transaction" -> Coordinators.commitInTransaction(w[1], w[2], w[3], Long.parseLong(w[4]));

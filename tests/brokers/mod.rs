@@ -14,6 +14,7 @@ mod formatters;
 mod groups;
 mod hanging_transactions;
 mod live;
+mod lost_replicas;
 mod oldest;
 mod produce;
 mod recover;

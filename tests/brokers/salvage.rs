@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::common::batches::{Plan, encode};
 use crate::common::fixtures;
 use crate::common::kafka::{Kafka, dump, free_ports, reported_damage};
-use crate::common::mounted::wait_until;
+use crate::common::mounted::{has, wait_until};
 use crate::common::salvaged::{files, salvage, scratch, with_interval};
 use crate::common::script::bash;
 use crate::common::shown::ShownRecord;
@@ -28,7 +28,7 @@ use topicfs::units::{LeaderEpoch, Offset, Timestamp};
 #[test]
 #[ignore = "needs a JVM"]
 fn kafka_loads_salvaged_directories() {
-    let Some(mut kafka) = Kafka::start() else { return };
+    let Some(mut kafka) = Kafka::start().filter(|_| has("kcat")) else { return };
     check_fault_detection(&mut kafka);
     check_decompression(&mut kafka);
     check_loader(&mut kafka);
@@ -455,22 +455,33 @@ fn check_salvaged_controller(kafka: &mut Kafka, cluster: &Cluster) {
     }
     kafka.run(&["configure", &cluster.boot, "younger", "retention.bytes=9000000"]);
     kafka.run(&["partitions", &cluster.boot, "younger", "2"]);
+    let produce = format!("echo added | kcat -P -b {} -t younger -p 1", cluster.boot);
+    wait_until("the partition takes a record", || bash(cluster.scratch.path(), &produce).0 == 0);
     cluster.stop(kafka);
 }
 
 /// Both topics are younger than the newest snapshot. The log is damaged before that, and where it creates the second topic.
 fn check_damaged_metadata(kafka: &mut Kafka, cluster: &Cluster) {
-    let script = "mv 1 rotten; log=rotten/__cluster_metadata-0/00000000000000000000.log
+    let script = "log=1/__cluster_metadata-0/00000000000000000000.log
         for at in 200 $(grep -abo youngest $log | cut -d : -f 1); do printf XXXX | dd of=$log bs=1 seek=$at conv=notrunc; done
-        topicfs salvage -o 1 rotten";
+        topicfs verify 1.properties 2>&1 | grep 'start the node on a copy from `topicfs salvage`' &&
+        mv 1 rotten && topicfs salvage -o 1 rotten";
     let (code, report, said) = bash(cluster.scratch.path(), script);
     assert!(code == 1 && report.contains("lacks partitions of younger/1, youngest."), "{report}{said}");
     assert!(report.contains("the newest settings of younger."), "{report}");
     kafka.run(&["start", "1", cluster.properties("1").to_str().unwrap()]);
     let (_, rescue) = report.lines().find_map(|line| line.split_once("load each of these: ")).unwrap();
-    let rescue = rescue.replace("SOURCE TOPIC", "rotten youngest").replace("HOST:PORT", &cluster.boot);
-    let (code, _, said) = bash(cluster.scratch.path(), &rescue);
-    assert_eq!(code, 0, "{said}");
+    let kcat = |words| bash(cluster.scratch.path(), &format!("kcat -b {} {words}", cluster.boot)).1;
+    // The salvaged log ends while the second broker is alive, so it could get new partitions.
+    wait_until("the second broker is fenced", || kcat("-L").contains(" 1 brokers:"));
+    kafka.run(&["partitions", &cluster.boot, "younger", "2"]);
+    wait_until("the partition is there", || kcat("-L -t younger").contains("partition 1, leader 1"));
+    for lost in ["rotten youngest", "rotten,2 younger/1"] {
+        let rescue = rescue.replace("SOURCE TOPIC", lost).replace("HOST:PORT", &cluster.boot);
+        let (code, _, said) = bash(cluster.scratch.path(), &rescue);
+        assert_eq!(code, 0, "{said}");
+    }
+    assert_eq!(kcat("-C -t younger -p 1 -e -q"), "added\n");
     for topic in ["younger", "youngest"] {
         let answer = kafka.run(&["records", &cluster.boot, topic, "read_uncommitted"]);
         assert_eq!(answer["records"].as_array().unwrap().len(), 3, "{topic}");

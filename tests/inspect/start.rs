@@ -99,6 +99,20 @@ fn a_broker_refuses_and_drops_as_predicted_and_serves_all_after_the_remedies() {
 }
 
 #[test]
+#[ignore = "needs a JVM"]
+fn the_advice_brings_the_records_back_after_the_metadata_is_gone() {
+    let Some(classes) = (has("javac") && has("mvn") && has("kcat")).then(classes).flatten() else { return };
+    let script = r#"rm -r $M; cp -a spare/formatted/. .; follow
+        load=$(topicfs verify server.properties 2>&1 | grep -o 'topicfs copy[^`]*' |
+            sed "s|DIR,DIR TOPIC|SAFE/records/a,SAFE/records/b orders|; s|HOST:PORT|$BROKER|")
+        start; trap 'kill -9 -- -$pid' EXIT; $load >&2
+        for number in 0 1; do kcat -C -b $BROKER -t orders -p $number -e -q | cksum; done
+        for _ in $S0 $S1 $S2; do seq -f %0100g 100; done | cksum"#;
+    let lines = run(NEWEST, script, &classes);
+    assert_eq!([&lines[0], &lines[1]], [&lines[2]; 2]);
+}
+
+#[test]
 fn the_verdict_has_the_sizes_of_dropped_partitions_and_comes_last() {
     let script = "rm $B/partition.metadata; cat $B/*.log | wc -c; verdict; topicfs verify server.properties 2>&1 | tail -n 2";
     let lines = run(NEWEST, script, "");
@@ -117,11 +131,23 @@ fn the_verdict_has_the_sizes_of_dropped_partitions_and_comes_last() {
 
 #[test]
 fn bare_directories_get_only_notes() {
-    for mishap in
-        ["rm b/meta.properties", "mkdir b/reports", "cp -a $A b", "rm -r $M; cp -a spare/formatted/. ."]
-    {
+    for mishap in [
+        "rm b/meta.properties",
+        "mkdir b/reports",
+        "cp -a $A b",
+        "cp -a $A b; sed -i /^directory/d ?/meta.properties",
+        "rm -r $M; cp -a spare/formatted/. .",
+    ] {
         let (code, summary) = summary(&format!("{mishap}; verdict a,b"));
         assert!(code == 0 && summary["notes"] != 0 && summary.get("start").is_none(), "{mishap}: {summary}");
+    }
+}
+
+#[test]
+fn two_copies_of_one_directory_are_not_two_disks() {
+    for age in [":", "sed -i /^directory/d b/meta.properties"] {
+        let (code, summary) = summary(&format!("{age}; cp -a b c; verdict b,c"));
+        assert!(code == 0 && summary["notes"] == 0, "{age}: {summary}");
     }
 }
 
@@ -138,7 +164,6 @@ fn healthy_nodes_get_no_alarm() {
         "crash",
         "rm -r a b; cp -a spare/formatted/. .",
         "cp -a $A b/orders-0.$ID-future",
-        "mv $A b/orders-0.$ID-future",
         "mkdir m; mv $M m; grep -v ^directory a/meta.properties > m/meta.properties; configure metadata.log.dir=m",
         "rm -r $A b a/*-checkpoint; configure process.roles=controller log.dirs=a; mkdir a/lost+found",
         "rm -r $M; configure controller.quorum.voters=1@x:1,2@y:1,3@z:1",
@@ -156,6 +181,53 @@ fn healthy_nodes_get_no_alarm() {
     }
     let (_, summary) = summary(&format!("{zookeeper}; configure '' broker.id=77; verdict"));
     assert_eq!(summary["start"][0]["verdict"], "refuses");
+}
+
+/// Kafka 4.4 serves fewer records after each, but the same files can be those of a partition that never had more.
+#[test]
+fn a_missing_partition_without_a_witness_leaves_the_verdict_open() {
+    for mishap in [
+        r"rm -r $B; printf '0\n0\n' | tee b/re*-checkpoint >&2",
+        r"rm -r $B; printf '0\n1\norders 1 0\n' | tee b/re*-checkpoint >&2",
+        "mv $B $B.$ID-future; rm $B.$ID-future/$S2.*",
+    ] {
+        assert_eq!(predicted(&run(NEWEST, &format!("{mishap}; verdict"), "")[0]), "unknown", "{mishap}");
+    }
+}
+
+#[test]
+fn a_clean_shutdown_shows_a_missing_partition_without_metadata() {
+    let broker = "configure process.roles=broker controller.quorum.voters=100@$CONTROLLER; rm -r $M";
+    let zookeeper = r"rm -r $M; sed -i 's/^version=1/version=0/; s/^node.id/broker.id/' ?/meta.properties
+        printf 'zookeeper.connect=zk\nlog.dirs=a,b' > server.properties";
+    for node in [broker, zookeeper] {
+        let lines = run(NEWEST, &format!("{node}; verdict; rm -r $A $B; verdict"), "");
+        assert_eq!([predicted(&lines[0]), predicted(&lines[1])], ["starts", "drops orders-0 orders-1"]);
+    }
+}
+
+#[test]
+fn a_log_without_its_first_segment_gets_a_caveat() {
+    for (mishap, has_caveat) in [(":", false), ("rm $B/$S0.*", true)] {
+        let (_, summary) = summary(&format!("{mishap}; verdict"));
+        assert_eq!(
+            summary["start"][0]["unknown"].to_string().contains("first segments"),
+            has_caveat,
+            "{summary}"
+        );
+    }
+}
+
+#[test]
+fn a_corrupt_snapshot_goes_only_if_the_log_has_its_records() {
+    let corrupt = "cp spare/*.checkpoint $M; overwrite $M/$(basename spare/*.checkpoint) 200";
+    for (damage, commands) in
+        [(":", 1), (": > $M/$S0.log", 0), ("truncate -s 1000 $M/$S0.log", 0), ("overwrite $M/$S0.log 70", 0)]
+    {
+        let (_, summary) = summary(&format!("{corrupt}; {damage}; verdict"));
+        let finding = &summary["start"][0]["findings"][0];
+        assert_eq!(finding["commands"].as_array().unwrap().len(), commands, "{damage}: {finding}");
+    }
 }
 
 #[test]

@@ -130,6 +130,17 @@ pub(super) fn quorum_state(path: &Path, bytes: &[u8]) -> Option<Problem> {
     Some(whole(path, Kind::Metadata, bytes, cause))
 }
 
+/// A node also insists on the fields of `quorum-state` that only one version has.
+pub(super) fn missing_quorum_field(bytes: &[u8]) -> Option<&'static str> {
+    let state: serde_json::Value = serde_json::from_slice(bytes).ok()?;
+    let needed: &[_] = if state["data_version"] == 0 {
+        &["clusterId", "appliedOffset", "currentVoters"]
+    } else {
+        &["votedDirectoryId"]
+    };
+    needed.iter().copied().find(|name| state.get(name).is_none())
+}
+
 /// Checks a producer snapshot. All of its offsets must be below the one in its name.
 pub(super) fn producer_snapshot(path: &Path, bytes: &[u8]) -> Vec<Problem> {
     let entries = match snapshot::parse(bytes) {

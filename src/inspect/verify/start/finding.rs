@@ -1,6 +1,6 @@
 //! The result of a prediction: causes, their effects on the start, and their remedies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use crate::inspect::verify::start::node::{Disk, Log, Node};
@@ -64,6 +64,16 @@ impl Effect {
 }
 
 impl Finding {
+    /// On a running broker, a directory can have a finding again and again, each time for another new or deleted topic.
+    pub(super) fn repeats(&self, earlier: &Self) -> bool {
+        if self.file != earlier.file {
+            return false;
+        }
+        let (Effect::Loss(now), Effect::Loss(then)) = (&self.effect, &earlier.effect) else { return true };
+        let names: HashSet<_> = then.iter().map(|(name, _)| name).collect();
+        now.iter().any(|(name, _)| names.contains(name))
+    }
+
     pub(super) fn advise(&mut self, remedy: impl Into<String>) -> &mut Self {
         self.remedy = remedy.into();
         self
@@ -155,5 +165,24 @@ impl Prediction {
         self.findings.sort_by_key(|finding| finding.effect != Effect::Refusal);
         let held = |disk: &Disk| (disk.path.clone(), disk.current_logs().map(Log::name_and_size).collect());
         Self { held: node.data_disks().map(held).collect(), ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn loss(topics: &[&str]) -> Finding {
+        let lost =
+            topics.iter().map(|topic| (TopicPartition { topic: (*topic).to_owned(), partition: 0 }, None));
+        let mut prediction = Prediction::default();
+        prediction.add(Path::new("data"), Effect::Loss(lost.collect()), "");
+        prediction.findings.remove(0)
+    }
+
+    #[test]
+    fn a_loss_repeats_only_with_one_of_its_partitions() {
+        assert!(loss(&["lost", "new"]).repeats(&loss(&["lost", "old"])));
+        assert!(!loss(&["new"]).repeats(&loss(&["old"])));
     }
 }

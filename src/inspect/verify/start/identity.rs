@@ -139,7 +139,8 @@ fn advise_new_file(node: &Node<'_>, disk: &Disk, quorum: Option<&Quorum>, findin
 fn former_id(node: &Node<'_>, disk: &Disk, quorum: &Quorum) -> Option<Uuid> {
     let own = own_id(node)?;
     let as_voter = quorum.voters.iter().filter(|(id, _)| *id == own && disk.metadata_log.is_some());
-    let assigned = disk.current_logs().filter_map(|log| quorum.assignment_by_name(log)?.directory_on(own));
+    let assigned =
+        disk.current_logs().filter_map(|log| quorum.assignment_by_name(&log.name)?.directory_on(own));
     let is_free = |id: &Uuid| node.disks.iter().all(|other| other.id() != Some(*id));
     as_voter.map(|(_, id)| *id).chain(assigned).find(is_free)
 }

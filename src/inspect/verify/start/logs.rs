@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::format::checkpoint;
 use crate::format::index::TxnIndex;
-use crate::format::names::{self, FileType, Kind as DirKind, KraftSnapshot, SegmentFile};
+use crate::format::names::{self, FileState, FileType, Kind as DirKind, KraftSnapshot, SegmentFile};
 use crate::format::uuid::Uuid;
 use crate::inspect::verify::small;
 use crate::inspect::verify::start::evidence::{Evidence, is_unread, read};
@@ -18,8 +18,8 @@ use crate::inspect::verify::start::segments::{
 };
 use crate::log::problem::Problem;
 use crate::storage::files::{self, name_of};
-use crate::units::Offset;
 use crate::units::printable::quoted;
+use crate::units::{Offset, TopicPartition};
 
 const METADATA_TOPIC_ID: Uuid = Uuid(1_u128.to_be_bytes());
 
@@ -45,8 +45,8 @@ pub(super) fn check(
         None => {}
     }
     for disk in node.data_disks() {
-        checkpoints(disk, evidence, prediction);
-        let is_clean = node.is_running || files::exists(&disk.path.join(names::CLEAN_SHUTDOWN));
+        let shortened = checkpoints(disk, evidence, prediction);
+        let is_clean = node.is_running || disk.is_clean();
         let points = disk.offsets(names::RECOVERY_POINTS).unwrap_or_default();
         for log in &disk.logs {
             small_files(disk, log, quorum, prediction);
@@ -56,6 +56,9 @@ pub(super) fn check(
             if log.kind == DirKind::Current {
                 let point = (!is_clean).then(|| points.get(&log.name).copied().unwrap_or(Offset(0)));
                 segments::check(log, point, evidence, prediction);
+                if !shortened.contains(&log.name) && segments::has_lost_end(log, point, evidence) {
+                    lost_end("an index, a snapshot or a checkpoint", log, prediction);
+                }
             } else if !matches!(log.kind, DirKind::Delete { .. }) {
                 segments::check_leftover(log, evidence, prediction);
             }
@@ -72,7 +75,12 @@ pub(super) fn check(
     }
 }
 
-fn checkpoints(disk: &Disk, evidence: &Evidence, prediction: &mut Prediction) {
+/// Returns the partitions whose lost end it has reported.
+fn checkpoints<'a>(
+    disk: &'a Disk,
+    evidence: &Evidence,
+    prediction: &mut Prediction,
+) -> HashSet<&'a TopicPartition> {
     let mut shortened = HashSet::new();
     for name in names::OFFSET_CHECKPOINTS {
         let path = disk.path.join(name);
@@ -100,6 +108,7 @@ fn checkpoints(disk: &Disk, evidence: &Evidence, prediction: &mut Prediction) {
             }
         }
     }
+    shortened
 }
 
 /// Returns the logs whose offset in a checkpoint lies beyond their end. Each of `problems` points at such a line.
@@ -172,7 +181,7 @@ fn fault_of(path: &Path, disk: &Disk, log: &Log, prediction: &mut Prediction) ->
             let bytes = read(path, prediction)?;
             match small::quorum_state(path, &bytes) {
                 Some(problem) => problem.cause,
-                None => format!("the field {} is missing", missing_quorum_field(&bytes)?),
+                None => format!("the field {} is missing", small::missing_quorum_field(&bytes)?),
             }
         }
         _ if log.name.topic == names::METADATA_TOPIC
@@ -182,10 +191,14 @@ fn fault_of(path: &Path, disk: &Disk, log: &Log, prediction: &mut Prediction) ->
             return Some((Effect::Refusal, "this is not the name of a metadata snapshot".to_owned()));
         }
         _ => {
-            let file_type = FileType::ALL.into_iter().find(|file_type| name.ends_with(file_type.suffix()))?;
+            let file_type = FileType::ALL.into_iter().find(|file_type| name.ends_with(file_type.suffix()));
+            let is_of_cleaner =
+                [FileState::Cleaned, FileState::Swap].iter().any(|state| name.ends_with(state.suffix()));
             let Ok(base) = name.split('.').next()?.parse().map(Offset) else {
-                return Some((Effect::Refusal, "the name doesn't begin with an offset".to_owned()));
+                let cause = || (Effect::Refusal, "the name doesn't begin with an offset".to_owned());
+                return (file_type.is_some() || is_of_cleaner).then(cause);
             };
+            let file_type = file_type?;
             if file_type == FileType::TxnIndex && files::exists(&log.file(base, FileType::OffsetIndex)) {
                 let bytes = read(path, prediction)?;
                 let entry = TxnIndex::new(&bytes).entries().find(|entry| entry.version > 0)?;
@@ -202,15 +215,4 @@ fn fault_of(path: &Path, disk: &Disk, log: &Log, prediction: &mut Prediction) ->
         }
     };
     Some((Effect::offline(disk), cause))
-}
-
-/// A node also insists on the fields of `quorum-state` that only one version has.
-fn missing_quorum_field(bytes: &[u8]) -> Option<&'static str> {
-    let state: serde_json::Value = serde_json::from_slice(bytes).ok()?;
-    let needed: &[_] = if state["data_version"] == 0 {
-        &["clusterId", "appliedOffset", "currentVoters"]
-    } else {
-        &["votedDirectoryId"]
-    };
-    needed.iter().copied().find(|name| state.get(name).is_none())
 }

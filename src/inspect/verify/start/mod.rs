@@ -11,6 +11,7 @@
 //! | `logs`, `segments` | checkpoints and the small files of partitions; their segments | `LogLoader` |
 //! | `quorum` | the metadata that survives the start | the log of KRaft |
 //! | `replicas` | the partitions on the disks against that metadata | the search for stray replicas |
+//! | `missing` | the partitions that are on no disk | |
 //! | `system` | permissions, free space and memory maps | |
 //!
 //! The rules are those of Kafka 3.9 and 4.4. `tests/data/mishaps` has what these brokers did.
@@ -20,6 +21,7 @@ mod finding;
 mod identity;
 mod layout;
 mod logs;
+mod missing;
 mod node;
 mod quorum;
 mod replicas;
@@ -33,6 +35,7 @@ use std::time::Duration;
 
 use crate::format::batch::Limits;
 use crate::log::problem::{Kind, Problem};
+use crate::units::Offset;
 pub(crate) use evidence::Evidence;
 use finding::Finding;
 pub(crate) use finding::{Effect, Prediction, Verdict};
@@ -52,7 +55,7 @@ pub(crate) fn predict(config: &Config, evidence: &Evidence, limits: Limits) -> P
     }
     std::thread::sleep(SETTLING);
     let mut second = examine(&Node::list(config), evidence, limits);
-    second.findings.retain(|finding| first.findings.iter().any(|earlier| earlier.file == finding.file));
+    second.findings.retain(|finding| first.findings.iter().any(|earlier| finding.repeats(earlier)));
     second
 }
 
@@ -63,9 +66,11 @@ fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
     identity::check(node, quorum.as_ref(), &mut prediction);
     layout::check(node, &mut prediction);
     // With wrong ids or a misplaced metadata log, every partition would look stray.
-    if let Some(quorum) = quorum.as_ref().filter(|_| identity::is_settled(node)) {
+    let settled = quorum.as_ref().filter(|_| identity::is_settled(node));
+    if let Some(quorum) = settled {
         replicas::check(node, quorum, &mut prediction);
     }
+    missing::check(node, settled, &mut prediction);
     logs::check(node, quorum.as_ref(), evidence, &mut prediction);
     system::check(node, &mut prediction);
     if node.is_running {
@@ -79,6 +84,10 @@ fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
     } else if !quorum.is_some_and(|quorum| quorum.is_alone) {
         prediction
             .unknown("Whether a majority of the controllers runs. They may also have another cluster id, or newer metadata that drops partitions.");
+    }
+    if node.current_logs().any(|log| log.segments.keys().next() > Some(&Offset(0))) {
+        prediction
+            .unknown("Whether the first segments of a log were deleted by hand. That looks like retention.");
     }
     prediction
         .unknown("Other settings, overrides on the command line, ports, memory and the limit of open files.");
@@ -100,10 +109,10 @@ pub(crate) fn notes<'a>(directories: impl Iterator<Item = &'a Path>, limits: Lim
     let mut nodes: BTreeMap<_, Vec<PathBuf>> = BTreeMap::new();
     let mut seen = HashSet::new();
     for directory in directories.filter(|directory| directory.is_dir()) {
-        // Two copies of one directory are not two disks.
-        if let Ok(Some(meta)) = Disk::read_meta(directory)
-            && seen.insert((meta.node_id, meta.directory_id))
-        {
+        let Ok(Some(meta)) = Disk::read_meta(directory) else { continue };
+        // Two copies of one directory are not two disks. Before Kafka 3.7, only their partitions tell them apart.
+        let partitions = meta.directory_id.is_none().then(|| Disk::directory_names(directory));
+        if seen.insert((meta.cluster_id.clone(), meta.node_id, meta.directory_id, partitions)) {
             nodes.entry((meta.cluster_id, meta.node_id)).or_default().push(directory.to_owned());
         }
     }
@@ -115,8 +124,9 @@ pub(crate) fn notes<'a>(directories: impl Iterator<Item = &'a Path>, limits: Lim
             continue;
         }
         layout::duplicates(&node, &mut prediction);
-        if let Some(quorum) = Quorum::read(&node, limits, &mut Prediction::default()) {
-            replicas::unknown_topics(&node, &Quorum { is_alone: true, ..quorum }, &mut prediction);
+        if let Some(mut quorum) = Quorum::read(&node, limits, &mut Prediction::default()) {
+            quorum.is_alone = true;
+            replicas::unknown_topics(&node, &quorum, &mut prediction);
         }
     }
     let note = |finding: Finding| {

@@ -179,6 +179,14 @@ impl Disk {
         small::read(&real(&path))?.map(|bytes| small::meta_properties(&path, &bytes)).transpose()
     }
 
+    pub(super) fn directory_names(directory: &Path) -> Vec<String> {
+        entries(directory, files::is_dir).iter().map(|path| name_of(path).to_owned()).collect()
+    }
+
+    pub(super) fn is_clean(&self) -> bool {
+        files::exists(&self.path.join(names::CLEAN_SHUTDOWN))
+    }
+
     pub(super) fn meta(&self) -> Option<&MetaProperties> {
         self.meta.as_ref().ok()?.as_ref()
     }

@@ -3,13 +3,14 @@
 //! Other readers in topicfs use all that they can get. A node uses only its newest snapshot. It also recovers its
 //! whole metadata log at each start, which cuts it at the first invalid batch.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
 use crate::format::batch::{Batch, Decoder, Limits};
 use crate::format::control::ControlType;
 use crate::format::kraft_control::KraftVoters;
+use crate::format::metadata_record::MetadataRecord;
 use crate::format::names::{FileState, FileType, KraftSnapshot, METADATA_TOPIC_2_8};
 use crate::format::schema::{InternalTopic, Value, decode_framed};
 use crate::format::uuid::Uuid;
@@ -17,15 +18,14 @@ use crate::inspect::verify::kraft;
 use crate::inspect::verify::start::finding::{Effect, Prediction};
 use crate::inspect::verify::start::node::{Config, Log, Node};
 use crate::log::batches::scan::{Fault, Scanner, Start, Step, Tail};
+use crate::log::metadata::image::Replay;
 use crate::log::problem::Kind;
 use crate::storage::files::{self, name_of};
-use crate::units::{Offset, Position};
+use crate::units::{Offset, Position, TopicPartition};
 
 // The types of metadata records.
-const TOPIC: u8 = 2;
 const PARTITION: u8 = 3;
 const PARTITION_CHANGE: u8 = 5;
-const REMOVE_TOPIC: u8 = 9;
 
 const RESTORE: &str = "Restore the metadata log from a backup of this node.";
 pub(super) const FETCH_AGAIN: &str = "If a majority of the controllers is healthy without this node, move the whole metadata \
@@ -37,14 +37,17 @@ pub(super) struct Quorum {
     pub(super) is_alone: bool,
     /// The node ids and directory ids of a dynamic quorum (KIP-853).
     pub(super) voters: Vec<(i32, Uuid)>,
-    pub(super) topics: HashMap<Uuid, String>,
-    /// By topic id and partition number.
-    pub(super) assignments: BTreeMap<(Uuid, i32), Assignment>,
+    topics: Replay,
+    /// By topic id and partition number. Those of deleted topics stay.
+    assignments: BTreeMap<(Uuid, i32), Assignment>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Assignment {
     pub(super) brokers: Vec<i32>,
+    in_sync: Vec<i32>,
+    /// The brokers that have left the in-sync replicas, but have all committed records (KIP-966).
+    eligible: Vec<i32>,
     /// The data directory on each of the brokers (KIP-858).
     directories: Vec<Uuid>,
 }
@@ -53,6 +56,12 @@ impl Assignment {
     pub(super) fn directory_on(&self, broker: i32) -> Option<Uuid> {
         let index = self.brokers.iter().position(|id| *id == broker)?;
         self.directories.get(index).copied().filter(|id| !is_reserved(*id))
+    }
+
+    /// Whether this broker is the only one that is known to have all committed records.
+    pub(super) fn depends_on(&self, broker: i32) -> bool {
+        let complete = BTreeSet::from_iter(self.in_sync.iter().chain(&self.eligible));
+        self.brokers == [broker] || complete == BTreeSet::from([&broker])
     }
 }
 
@@ -77,15 +86,25 @@ impl Quorum {
     }
 
     pub(super) fn topic_id(&self, name: &str) -> Option<Uuid> {
-        self.topics.iter().find(|(_, known)| *known == name).map(|(id, _)| *id)
+        Some(self.topics.metadata().topic(name)?.id)
     }
 
     pub(super) fn assignment(&self, log: &Log) -> Option<&Assignment> {
-        self.assignments.get(&(log.topic_id?, log.name.partition))
+        let id = log.topic_id?;
+        self.topics.metadata().topic_name(id)?;
+        self.assignments.get(&(id, log.name.partition))
     }
 
-    pub(super) fn assignment_by_name(&self, log: &Log) -> Option<&Assignment> {
-        self.assignments.get(&(self.topic_id(&log.name.topic)?, log.name.partition))
+    pub(super) fn assignment_by_name(&self, name: &TopicPartition) -> Option<&Assignment> {
+        self.assignments.get(&(self.topic_id(&name.topic)?, name.partition))
+    }
+
+    pub(super) fn partitions_on(&self, broker: i32) -> impl Iterator<Item = (TopicPartition, &Assignment)> {
+        let assigned = self.assignments.iter().filter(move |(_, one)| one.brokers.contains(&broker));
+        assigned.filter_map(|(&(id, partition), assignment)| {
+            let topic = self.topics.metadata().topic_name(id)?.to_owned();
+            Some((TopicPartition { topic, partition }, assignment))
+        })
     }
 
     fn has_only(&self, config: &Config) -> bool {
@@ -128,7 +147,8 @@ impl Quorum {
                 }
                 let cause = format!("the newest metadata snapshot is corrupt: {}", problem.cause);
                 let finding = prediction.add(&path, Effect::Refusal, cause).advise(replace);
-                if from > start && snapshots.last().map_or(Offset(0), |older| older.end_offset) >= start {
+                let older = snapshots.last().map_or(Offset(0), |older| older.end_offset);
+                if older >= start && valid_end(log, limits)? >= from {
                     finding
                         .advise("The metadata log still has these records. Move the snapshot away.")
                         .move_away();
@@ -177,36 +197,32 @@ impl Quorum {
                     let voters = KraftVoters::parse(value).map_err(io::Error::other)?.voters;
                     self.voters = voters.iter().map(|voter| (voter.id, voter.directory_id)).collect();
                 }
-            } else if let [_, kind @ (TOPIC | PARTITION | PARTITION_CHANGE | REMOVE_TOPIC), ..] = *value {
+            } else if let [_, PARTITION | PARTITION_CHANGE, ..] = *value {
                 let decoded =
                     decode_framed(InternalTopic::ClusterMetadata, value).map_err(io::Error::other)?;
-                self.change(kind, &decoded.data);
+                self.assign(&decoded.data);
+            } else {
+                self.topics.apply(&MetadataRecord::parse(value).map_err(io::Error::other)?);
             }
         }
         Ok(())
     }
 
-    fn change(&mut self, kind: u8, record: &Value<'_>) -> Option<()> {
-        let id = record.uuid("topicId")?;
-        if kind == TOPIC {
-            self.topics.insert(id, String::from_utf8_lossy(record.text("name")?).into_owned());
-        } else if kind == REMOVE_TOPIC {
-            self.topics.remove(&id);
-            while let Some((&key, _)) = self.assignments.range((id, 0)..=(id, i32::MAX)).next() {
-                self.assignments.remove(&key);
-            }
-        } else {
-            let number = record.number("partitionId")?.try_into().ok()?;
-            let assignment = self.assignments.entry((id, number)).or_default();
-            if let Some(Value::List(ids)) = record.get("replicas") {
+    /// A change has only the lists that differ.
+    fn assign(&mut self, record: &Value<'_>) -> Option<()> {
+        let place = (record.uuid("topicId")?, record.number("partitionId")?.try_into().ok()?);
+        let Assignment { brokers, in_sync, eligible, directories } =
+            self.assignments.entry(place).or_default();
+        for (field, list) in [("replicas", brokers), ("isr", in_sync), ("eligibleLeaderReplicas", eligible)] {
+            if let Some(Value::List(ids)) = record.get(field) {
                 let broker =
                     |id: &Value<'_>| if let Value::Number(id) = id { i32::try_from(*id).ok() } else { None };
-                assignment.brokers = ids.iter().filter_map(broker).collect();
+                *list = ids.iter().filter_map(broker).collect();
             }
-            if let Some(Value::List(ids)) = record.get("directories") {
-                let directory = |id: &Value<'_>| if let Value::Uuid(id) = id { Some(*id) } else { None };
-                assignment.directories = ids.iter().filter_map(directory).collect();
-            }
+        }
+        if let Some(Value::List(ids)) = record.get("directories") {
+            let directory = |id: &Value<'_>| if let Value::Uuid(id) = id { Some(*id) } else { None };
+            *directories = ids.iter().filter_map(directory).collect();
         }
         Some(())
     }
@@ -215,6 +231,23 @@ impl Quorum {
 /// The lowest 100 ids of directories have meanings such as "unassigned".
 pub(super) const fn is_reserved(id: Uuid) -> bool {
     u128::from_be_bytes(id.0) < 100
+}
+
+/// Returns the offset of the log's first missing or invalid batch.
+fn valid_end(log: &Log, limits: Limits) -> io::Result<Offset> {
+    let mut end = log.segments.keys().next().copied().unwrap_or_default();
+    for base in log.segments.keys() {
+        let damage = scan(&log.file(*base, FileType::Log), limits, |batch, follows_damage| {
+            if !follows_damage && batch.header.first_known() == end {
+                end = batch.header.last_offset.next();
+            }
+            Ok(())
+        })?;
+        if damage.is_some() {
+            break;
+        }
+    }
+    Ok(end)
 }
 
 /// Passes on each valid batch, and whether invalid bytes lie before it. Returns the position of the first such bytes.

@@ -1,15 +1,12 @@
-//! Compares the partitions on a broker's disks with those that the metadata assigns to it.
+//! Finds the partitions on a broker's disks that don't fit the metadata.
 
-use std::collections::{BTreeMap, HashSet};
-
-use crate::format::names::{HIGH_WATERMARKS, Kind, PARTITION_METADATA};
+use crate::format::names::{Kind, PARTITION_METADATA};
 use crate::inspect::verify::start::finding::{Effect, Finding, Prediction};
 use crate::inspect::verify::start::identity::own_id;
 use crate::inspect::verify::start::node::{Log, Node, metadata_log_in};
 use crate::inspect::verify::start::quorum::Quorum;
 use crate::storage::files;
 use crate::units::printable::{counted, quoted};
-use crate::units::{Offset, TopicPartition};
 
 pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) {
     let Some(own) = own_id(node).filter(|_| node.config.is_broker) else { return };
@@ -32,7 +29,7 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
             }
             (None, None) if files::exists(&id_file) => continue,
             (None, _)
-                if quorum.assignment_by_name(log).is_none()
+                if quorum.assignment_by_name(&log.name).is_none()
                     && (quorum.is_alone || log.topic_id.is_some()) =>
             {
                 continue;
@@ -43,7 +40,6 @@ pub(super) fn check(node: &Node<'_>, quorum: &Quorum, prediction: &mut Predictio
         let cause = format!("{cause}, so the broker sets it aside as -stray");
         advise_topic_id(log, Some(quorum), prediction.add(&id_file, Effect::loss_of([log]), cause));
     }
-    missing(node, quorum, own, prediction);
     if !node.is_running {
         short_futures(node, quorum, own, prediction);
     }
@@ -89,7 +85,7 @@ fn changed_directory_ids(node: &Node<'_>, quorum: &Quorum, own: i32, prediction:
 /// Reports the partitions that the metadata knows neither by id nor by name. They usually have one common cause.
 pub(super) fn unknown_topics(node: &Node<'_>, quorum: &Quorum, prediction: &mut Prediction) {
     let is_unknown = |log: &&Log| {
-        log.bytes() > 0 && quorum.assignment(log).is_none() && quorum.assignment_by_name(log).is_none()
+        log.bytes() > 0 && quorum.assignment(log).is_none() && quorum.assignment_by_name(&log.name).is_none()
     };
     let logs: Vec<_> = node.current_logs().filter(is_unknown).collect();
     let Some((first, disk)) = logs.first().zip(node.metadata_disk()) else { return };
@@ -106,7 +102,8 @@ pub(super) fn unknown_topics(node: &Node<'_>, quorum: &Quorum, prediction: &mut 
         .advise(
             "Unless you have deleted these topics, don't start the broker. Check metadata.log.dir, or restore the \
              metadata log and meta.properties from a backup. The disk of a ZooKeeper broker needs a migration. If the \
-             metadata is gone, save the records, and send them to the new cluster with `topicfs copy --create`.",
+             metadata is gone, save the records. Then start the broker, and load each topic from the saved data directories \
+             with `topicfs copy --create -o retention.ms=-1 DIR,DIR TOPIC kafka://HOST:PORT`.",
         )
         .run(format!("topicfs salvage -o SAFE/records {}", quoted(&node.config.path)));
 }
@@ -123,51 +120,4 @@ pub(super) fn advise_topic_id(log: &Log, quorum: Option<&Quorum>, finding: &mut 
         )
         .run(format!("cp -ai {} SAFE/", quoted(&log.path)))
         .write(&log.path.join(PARTITION_METADATA), &["version: 0".to_owned(), format!("topic_id: {id}")]);
-}
-
-/// Reports the partitions that are on no disk, and that no other broker has.
-fn missing(node: &Node<'_>, quorum: &Quorum, own: i32, prediction: &mut Prediction) {
-    // A broker completes a move between disks that has left only the future directory.
-    let logs = node.data_disks().flat_map(|disk| &disk.logs);
-    let held: HashSet<_> = logs.filter(|log| log.is_in_use()).map(|log| &log.name).collect();
-    let disks: Vec<_> = node.data_disks().map(|disk| (disk, disk.offsets(HIGH_WATERMARKS))).collect();
-    let mut lost: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    let mut replicated = 0_usize;
-    for ((id, partition), assignment) in
-        quorum.assignments.iter().filter(|(_, one)| one.brokers.contains(&own))
-    {
-        let Some(topic) = quorum.topics.get(id) else { continue };
-        let name = TopicPartition { topic: topic.clone(), partition: *partition };
-        let directory = assignment.directory_on(own);
-        // The broker may not have created a new partition yet.
-        let mut places = disks.iter().filter(|(disk, _)| directory.is_none() || disk.id() == directory);
-        let place = places.clone().next().map(|(disk, _)| &disk.path);
-        let was_empty = place.is_some()
-            && places.all(|(_, ends)| ends.as_ref().is_some_and(|ends| ends.get(&name) <= Some(&Offset(0))));
-        if held.contains(&name) || was_empty {
-            continue;
-        }
-        if assignment.brokers.len() > 1 {
-            replicated += 1;
-            continue;
-        }
-        lost.entry(place.unwrap_or(&node.config.path)).or_default().push((name, None));
-    }
-    for (place, names) in lost {
-        let cause = format!(
-            "the only replica is missing for {}, such as {}",
-            counted(names.len(), "partition"),
-            names[0].0
-        );
-        prediction.add(place, Effect::Loss(names), cause).advise(
-            "Check that log.dirs lists all disks, and that they are mounted. Otherwise restore the directories \
-             before the start, or the partitions begin again at offset 0.",
-        );
-    }
-    if replicated > 0 {
-        let count = counted(replicated, "missing partition");
-        prediction.unknown(format!(
-            "The broker has to fetch {count} from other replicas, which may lack records too."
-        ));
-    }
 }

@@ -24,12 +24,15 @@ pub(super) fn check(log: &Log, point: Option<Offset>, evidence: &Evidence, predi
         advise_salvage(log, doubt(problem, prediction));
     }
     recovery(log, point, evidence, prediction);
-    // After a clean shutdown, the checkpoints tell of a lost end.
-    let last = log.segments.keys().next_back().map(|base| log.file(*base, FileType::Log));
-    let mut problems = last.iter().chain([&log.path]).flat_map(|path| evidence.of(path));
-    if point.is_some() && problems.any(|problem| problem.kind == Kind::LostEnd) {
-        lost_end("an index or a checkpoint", log, prediction);
-    }
+}
+
+/// After a clean shutdown, [`active_segment`] judges an index that reaches beyond its segment.
+pub(super) fn has_lost_end(log: &Log, point: Option<Offset>, evidence: &Evidence) -> bool {
+    let last = point.and(log.segments.keys().next_back()).map(|base| log.file(*base, FileType::Log));
+    // Without `follow_symlinks`, a linked partition is reported as missing.
+    let directory = (!log.path.is_symlink()).then_some(&log.path);
+    let mut problems = last.iter().chain(directory).flat_map(|path| evidence.of(path));
+    problems.any(|problem| problem.kind == Kind::LostEnd)
 }
 
 /// A node replays its metadata log, and so may also fail at a hole.

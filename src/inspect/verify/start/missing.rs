@@ -1,0 +1,145 @@
+//! Finds the partitions that a broker should have, and that are on none of its disks. It creates them again, without records.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::path::Path;
+
+use crate::format::names::{self, Kind};
+use crate::inspect::verify::start::finding::{Effect, Prediction};
+use crate::inspect::verify::start::identity::own_id;
+use crate::inspect::verify::start::node::{Disk, Log, Node};
+use crate::inspect::verify::start::quorum::{Assignment, Quorum};
+use crate::storage::files;
+use crate::units::printable::{counted, quoted};
+use crate::units::{Offset, TopicPartition};
+
+const LOOK_FOR_DISKS: &str = "Check that log.dirs lists all disks, and that they are mounted.";
+
+/// The reason to think that a missing partition had records.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Case {
+    /// No other broker has the partition.
+    OnlyReplica,
+    /// The other replicas are out of sync. They follow this one when it is back.
+    LastInSync,
+    /// A checkpoint lists the partition, but the metadata here doesn't.
+    UnknownReplicas,
+    /// No checkpoint lists records, but checkpoints can be old.
+    MayBeNew,
+}
+
+/// The missing partitions, by their case and by the place to report.
+type Missing<'a> = BTreeMap<(Case, &'a Path), Vec<TopicPartition>>;
+
+pub(super) fn check(node: &Node<'_>, quorum: Option<&Quorum>, prediction: &mut Prediction) {
+    // A directory that we can't list may have segments.
+    let has_segments = |log: &&Log| !log.segments.is_empty() || files::read_dir(&log.path).is_err();
+    let held: HashSet<_> = node.current_logs().filter(has_segments).map(|log| &log.name).collect();
+    let mut missing = match quorum {
+        Some(quorum) => assigned(node, quorum, &held, prediction),
+        None => Missing::new(),
+    };
+    // After an unclean shutdown, a checkpoint may still list partitions that were moved or deleted.
+    for disk in node.data_disks().filter(|disk| disk.is_clean()) {
+        for (name, end) in disk.offsets(names::RECOVERY_POINTS).unwrap_or_default() {
+            let is_in_metadata = quorum.is_some_and(|quorum| quorum.assignment_by_name(&name).is_some());
+            if end > Offset(0) && !held.contains(&name) && !is_in_metadata {
+                missing.entry((Case::UnknownReplicas, &disk.path)).or_default().push(name);
+            }
+        }
+    }
+    for ((case, place), names) in missing {
+        report(case, place, names, prediction);
+    }
+}
+
+/// Returns the partitions that the metadata assigns to the broker, and that no other broker can supply.
+fn assigned<'a>(
+    node: &'a Node<'_>,
+    quorum: &Quorum,
+    held: &HashSet<&TopicPartition>,
+    prediction: &mut Prediction,
+) -> Missing<'a> {
+    let mut missing = Missing::new();
+    let Some(own) = own_id(node).filter(|_| node.config.is_broker) else { return missing };
+    let disks: Vec<_> = node.data_disks().map(|disk| (disk, disk.offsets(names::HIGH_WATERMARKS))).collect();
+    let futures = futures(node);
+    let mut replicated = 0_usize;
+    for (name, assignment) in quorum.partitions_on(own).filter(|(name, _)| !held.contains(name)) {
+        if !assignment.depends_on(own) {
+            replicated += 1;
+            continue;
+        }
+        if let Some((disk, future)) = futures.get(&name) {
+            lone_future(disk, future, assignment, own, prediction);
+            continue;
+        }
+        let directory = assignment.directory_on(own);
+        let place = disks.iter().find(|(disk, _)| directory.is_none() || disk.id() == directory);
+        let mut ends = disks.iter().filter_map(|(_, ends)| ends.as_ref()?.get(&name));
+        let may_be_new = place.is_some_and(|(_, ends)| ends.is_some()) && ends.all(|end| *end <= Offset(0));
+        let case = match (may_be_new, assignment.brokers.len()) {
+            // A running broker is about to create it. It writes its checkpoints every five seconds.
+            (true, _) if node.is_running => continue,
+            (true, _) => Case::MayBeNew,
+            (false, 1) => Case::OnlyReplica,
+            (false, _) => Case::LastInSync,
+        };
+        let path = place.map_or(&node.config.path, |(disk, _)| &disk.path);
+        missing.entry((case, path)).or_default().push(name);
+    }
+    if replicated > 0 {
+        let count = counted(replicated, "missing partition");
+        prediction.unknown(format!(
+            "The broker has to fetch {count} from other replicas, which may lack records too."
+        ));
+    }
+    missing
+}
+
+fn futures<'a>(node: &'a Node<'_>) -> HashMap<&'a TopicPartition, (&'a Disk, &'a Log)> {
+    let logs = node.data_disks().flat_map(|disk| disk.logs.iter().map(move |log| (disk, log)));
+    let futures = logs.filter(|(_, log)| matches!(log.kind, Kind::Future { .. }) && log.bytes() > 0);
+    futures.map(|(disk, log)| (&log.name, (disk, log))).collect()
+}
+
+/// A broker serves the copy of a move between disks only if the metadata has its directory. Otherwise it creates an empty
+/// partition, and cuts the copy to match.
+fn lone_future(disk: &Disk, future: &Log, assignment: &Assignment, own: i32, prediction: &mut Prediction) {
+    let (effect, fate) = if disk.id().is_some() && disk.id() == assignment.directory_on(own) {
+        (Effect::Doubt, "serves this copy, which may lack the newest records")
+    } else {
+        (Effect::loss_of([future]), "empties this copy too")
+    };
+    let current = disk.path.join(future.name.to_string());
+    prediction
+        .add(&future.path, effect, format!("{} is missing, and the broker {fate}", future.name))
+        .advise(format!("{LOOK_FOR_DISKS} If the partition is gone, give its name to the copy."))
+        .run(format!("mv -iT {} {}", quoted(&future.path), quoted(current)));
+}
+
+fn report(case: Case, place: &Path, names: Vec<TopicPartition>, prediction: &mut Prediction) {
+    let (replica, step) = match case {
+        Case::OnlyReplica => ("the only replica", ""),
+        Case::LastInSync => (
+            "the last in-sync replica",
+            " The other replicas then delete their records too, unless one of them is elected first, with \
+             `kafka-leader-election.sh --election-type unclean`.",
+        ),
+        Case::UnknownReplicas => {
+            ("this broker's replica", " If another replica is in sync, the broker fetches them.")
+        }
+        Case::MayBeNew => (
+            "the last in-sync replica",
+            " No checkpoint shows that they had records. If they were created just before the broker stopped, nothing is lost.",
+        ),
+    };
+    let cause =
+        format!("{replica} is missing for {}, such as {}", counted(names.len(), "partition"), names[0]);
+    let effect = match case {
+        Case::MayBeNew => Effect::Doubt,
+        _ => Effect::Loss(names.into_iter().map(|name| (name, None)).collect()),
+    };
+    prediction.add(place, effect, cause).advise(format!(
+        "{LOOK_FOR_DISKS} Otherwise restore the directories before the start, or the partitions begin again at offset 0.{step}"
+    ));
+}
