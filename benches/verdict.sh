@@ -1,10 +1,10 @@
 #!/bin/bash
 # verdict.sh DIR PARTITIONS: times the verdict on a stopped node, beside the check of its bare directories and the broker's own start.
 # DIR must be new. A real broker writes the node there, with ten records for each partition on average.
-# Kafka creates no topic with 10,000 partitions or more.
+# Kafka 4.4 creates no topic with 10,000 partitions or more.
 # It needs Kafka's jars in $CLASSPATH, kcat and GNU time. $TOPICFS names the binary.
 # shellcheck source-path=SCRIPTDIR
-set -eu
+set -euo pipefail
 topicfs=$(realpath "$(command -v "${TOPICFS:-topicfs}")")
 BROKER=127.0.0.1:19292 CONTROLLER=127.0.0.1:19293
 . "$(dirname "$0")/../tests/data/mishaps/lib.sh"
@@ -36,7 +36,8 @@ seq -f %g:value $((10 * partitions)) | kcat -P -b "$BROKER" -t wide -K :
 stop
 for _ in 1 2 3; do
     for source in server.properties a,b; do
-        /usr/bin/time -f "verify $source: %e s, %M KiB" "$topicfs" verify -q "$source"
+        /usr/bin/time -o time.txt -f "verify $source: %e s, %M KiB" "$topicfs" verify "$source" 2>&1 | cat > report.txt
+        cat time.txt
     done
     TIMEFORMAT='the broker, until all partitions have a leader: %1R s'
     time serve
