@@ -52,7 +52,7 @@ impl Catalog {
     /// Returns the abandoned partitions of a topic, unless they are empty. Reads no file if there are none.
     pub(crate) fn abandoned_of(&self, tree: &Tree, topic: &str) -> Vec<Abandoned> {
         let all = tree.topics.get(topic).map_or(&[][..], Vec::as_slice);
-        // A topic must stay readable while one of its file systems hangs. So copies on such a one are known only by their names.
+        // A topic must stay readable while one of its file systems hangs. So if it has several, copies on remote ones are not opened.
         let device = |copy: &Partition| tree.remote_device(copy.origin.path());
         let is_spread = all.windows(2).any(|pair| device(&pair[0]) != device(&pair[1]));
         let may_read = |copy: &Partition| !is_spread || device(copy).is_none();

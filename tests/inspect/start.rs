@@ -207,6 +207,19 @@ fn a_clean_shutdown_shows_a_missing_partition_without_metadata() {
 }
 
 #[test]
+fn a_missing_partition_that_is_no_finding_is_named() {
+    let crashed = "configure process.roles=broker controller.quorum.voters=100@$CONTROLLER; rm -r $M; crash";
+    let running = r#"printf '0\n0\n' | tee b/re*-checkpoint >&2; rm ?/.kafka_cleanshutdown
+        coproc python3 -uc "import fcntl; f = open('a/.lock', 'w'); fcntl.lockf(f, fcntl.LOCK_EX); print(); open(0).read()"
+        read -r <&"${COPROC[0]}""#;
+    for state in [crashed, running] {
+        let lines = run(NEWEST, &format!("{state}; verdict; rm -r $B; verdict"), "");
+        assert_eq!([predicted(&lines[0]), predicted(&lines[1])], ["starts"; 2], "{state}");
+        assert!(!lines[0].contains("orders-1") && lines[1].contains("such as orders-1"), "{lines:?}");
+    }
+}
+
+#[test]
 fn a_log_without_its_first_segment_gets_a_caveat() {
     for (mishap, has_caveat) in [(":", false), ("rm $B/$S0.*", true)] {
         let (_, summary) = summary(&format!("{mishap}; verdict"));
@@ -228,6 +241,9 @@ fn a_corrupt_snapshot_goes_only_if_the_log_has_its_records() {
         let finding = &summary["start"][0]["findings"][0];
         assert_eq!(finding["commands"].as_array().unwrap().len(), commands, "{damage}: {finding}");
     }
+    let (_, summary) = summary("overwrite $M/$S0-*.checkpoint 200; verdict");
+    let finding = &summary["start"][0]["findings"][0];
+    assert!(finding["effect"] == "refusal" && finding["commands"] == json!([]), "{finding}");
 }
 
 #[test]

@@ -64,7 +64,8 @@ impl Effect {
 }
 
 impl Finding {
-    /// On a running broker, a directory can have a finding again and again, each time for another new or deleted topic.
+    /// Whether an earlier look at a running broker had this finding. The file alone doesn't tell, since each look may catch
+    /// another topic while it is created or deleted.
     pub(super) fn repeats(&self, earlier: &Self) -> bool {
         if self.file != earlier.file {
             return false;

@@ -1,4 +1,4 @@
-//! Finds the partitions that a broker should have, and that are on none of its disks. It creates them again, without records.
+//! Finds the partitions that a broker should have, and that are on none of its disks. The broker creates them again, empty.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
@@ -14,12 +14,12 @@ use crate::units::{Offset, TopicPartition};
 
 const LOOK_FOR_DISKS: &str = "Check that log.dirs lists all disks, and that they are mounted.";
 
-/// The reason to think that a missing partition had records.
+/// What the files show of a missing partition. Each case has its own message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Case {
     /// No other broker has the partition.
     OnlyReplica,
-    /// The other replicas are out of sync. They follow this one when it is back.
+    /// The other replicas are out of sync. They truncate their logs when this broker becomes the leader.
     LastInSync,
     /// A checkpoint lists the partition, but the metadata here doesn't.
     UnknownReplicas,
@@ -38,17 +38,33 @@ pub(super) fn check(node: &Node<'_>, quorum: Option<&Quorum>, prediction: &mut P
         Some(quorum) => assigned(node, quorum, &held, prediction),
         None => Missing::new(),
     };
-    // After an unclean shutdown, a checkpoint may still list partitions that were moved or deleted.
-    for disk in node.data_disks().filter(|disk| disk.is_clean()) {
-        for (name, end) in disk.offsets(names::RECOVERY_POINTS).unwrap_or_default() {
+    let mut unconfirmed = Vec::new();
+    for disk in node.data_disks() {
+        let is_clean = disk.is_clean();
+        // After a crash, the recovery point of a log with one segment is still 0.
+        let checkpoint = if is_clean { names::RECOVERY_POINTS } else { names::HIGH_WATERMARKS };
+        for (name, end) in disk.offsets(checkpoint).unwrap_or_default() {
             let is_in_metadata = quorum.is_some_and(|quorum| quorum.assignment_by_name(&name).is_some());
-            if end > Offset(0) && !held.contains(&name) && !is_in_metadata {
+            if end <= Offset(0) || held.contains(&name) || is_in_metadata {
+                continue;
+            }
+            if is_clean {
                 missing.entry((Case::UnknownReplicas, &disk.path)).or_default().push(name);
+            } else {
+                unconfirmed.push(name);
             }
         }
     }
+    // Until a clean shutdown, a checkpoint may still list partitions that were moved or deleted.
+    if let Some(first) = unconfirmed.first() {
+        let count = counted(unconfirmed.len(), "partition");
+        prediction.unknown(format!(
+            "A checkpoint lists {count} with records that no disk has, such as {first}. Such a partition is lost, unless it \
+             was moved or deleted."
+        ));
+    }
     for ((case, place), names) in missing {
-        report(case, place, names, prediction);
+        report(node, case, place, names, prediction);
     }
 }
 
@@ -78,8 +94,6 @@ fn assigned<'a>(
         let mut ends = disks.iter().filter_map(|(_, ends)| ends.as_ref()?.get(&name));
         let may_be_new = place.is_some_and(|(_, ends)| ends.is_some()) && ends.all(|end| *end <= Offset(0));
         let case = match (may_be_new, assignment.brokers.len()) {
-            // A running broker is about to create it. It writes its checkpoints every five seconds.
-            (true, _) if node.is_running => continue,
             (true, _) => Case::MayBeNew,
             (false, 1) => Case::OnlyReplica,
             (false, _) => Case::LastInSync,
@@ -117,7 +131,13 @@ fn lone_future(disk: &Disk, future: &Log, assignment: &Assignment, own: i32, pre
         .run(format!("mv -iT {} {}", quoted(&future.path), quoted(current)));
 }
 
-fn report(case: Case, place: &Path, names: Vec<TopicPartition>, prediction: &mut Prediction) {
+fn report(
+    node: &Node<'_>,
+    case: Case,
+    place: &Path,
+    names: Vec<TopicPartition>,
+    prediction: &mut Prediction,
+) {
     let (replica, step) = match case {
         Case::OnlyReplica => ("the only replica", ""),
         Case::LastInSync => (
@@ -136,6 +156,11 @@ fn report(case: Case, place: &Path, names: Vec<TopicPartition>, prediction: &mut
     let cause =
         format!("{replica} is missing for {}, such as {}", counted(names.len(), "partition"), names[0]);
     let effect = match case {
+        // A running broker is probably about to create the partitions.
+        Case::MayBeNew if node.is_running => {
+            return prediction
+                .unknown(format!("Whether a partition is lost or is just being created: {cause}."));
+        }
         Case::MayBeNew => Effect::Doubt,
         _ => Effect::Loss(names.into_iter().map(|name| (name, None)).collect()),
     };

@@ -83,7 +83,7 @@ fn examine(node: &Node<'_>, evidence: &Evidence, limits: Limits) -> Prediction {
         prediction.unknown("The broker's version. Kafka 4 doesn't start with ZooKeeper.");
     } else if !quorum.is_some_and(|quorum| quorum.is_alone) {
         prediction
-            .unknown("Whether a majority of the controllers runs. They may also have another cluster id, or newer metadata that drops partitions.");
+            .unknown("Whether a majority of the controllers runs. They may also have another cluster id, or newer metadata, which may drop partitions or list some that these disks have lost.");
     }
     if node.current_logs().any(|log| log.segments.keys().next() > Some(&Offset(0))) {
         prediction

@@ -38,7 +38,7 @@ pub(super) struct Quorum {
     /// The node ids and directory ids of a dynamic quorum (KIP-853).
     pub(super) voters: Vec<(i32, Uuid)>,
     topics: Replay,
-    /// By topic id and partition number. Those of deleted topics stay.
+    /// By topic id and partition number. The map keeps the partitions of deleted topics, so look a topic up in `topics` first.
     assignments: BTreeMap<(Uuid, i32), Assignment>,
 }
 
@@ -148,7 +148,7 @@ impl Quorum {
                 let cause = format!("the newest metadata snapshot is corrupt: {}", problem.cause);
                 let finding = prediction.add(&path, Effect::Refusal, cause).advise(replace);
                 let older = snapshots.last().map_or(Offset(0), |older| older.end_offset);
-                if older >= start && valid_end(log, limits)? >= from {
+                if from > start && older >= start && valid_end(log, limits)? >= from {
                     finding
                         .advise("The metadata log still has these records. Move the snapshot away.")
                         .move_away();
@@ -208,7 +208,7 @@ impl Quorum {
         Ok(())
     }
 
-    /// A change has only the lists that differ.
+    /// Applies a `PartitionRecord`, or a `PartitionChangeRecord`, which has only the lists that have changed.
     fn assign(&mut self, record: &Value<'_>) -> Option<()> {
         let place = (record.uuid("topicId")?, record.number("partitionId")?.try_into().ok()?);
         let Assignment { brokers, in_sync, eligible, directories } =

@@ -26,7 +26,7 @@ pub(super) fn check(log: &Log, point: Option<Offset>, evidence: &Evidence, predi
     recovery(log, point, evidence, prediction);
 }
 
-/// After a clean shutdown, [`active_segment`] judges an index that reaches beyond its segment.
+/// Whether other files show records after the log's end. After a clean shutdown, [`active_segment`] judges the last index.
 pub(super) fn has_lost_end(log: &Log, point: Option<Offset>, evidence: &Evidence) -> bool {
     let last = point.and(log.segments.keys().next_back()).map(|base| log.file(*base, FileType::Log));
     // Without `follow_symlinks`, a linked partition is reported as missing.
