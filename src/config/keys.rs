@@ -1,10 +1,11 @@
 //! The tables of all options.
 //!
-//! To add an option, add a row here. The sections `topics:` and `formats:` of the configuration file are not
+//! To add an option, add a row here, and its name in `help_groups`. The sections `topics:` and `formats:` of the configuration file are not
 //! options; `yaml` reads them.
 
 use std::fmt::Write as _;
 
+use super::help_groups::GROUPS;
 use super::kind::Kind;
 use super::{Config, archives, client, schemas};
 use crate::decode::AvroJson;
@@ -446,124 +447,6 @@ pub(crate) fn option_words(typed: &str) -> Vec<String> {
     });
     words.collect()
 }
-
-/// The options in the order of the help text, by group.
-const GROUPS: &[(&str, &[&str])] = &[
-    (
-        "Common",
-        &[
-            "isolation",
-            "timezone",
-            "formats_listed",
-            "tail_records",
-            "key",
-            "value",
-            "allow_other",
-            "nonempty",
-        ],
-    ),
-    (
-        "Connection and authentication",
-        &["client_config", "client_property", "token_command", "connect_to", "proxy", "ssh"],
-    ),
-    (
-        "Buckets, tiered storage and backups",
-        &[
-            "s3.endpoint",
-            "s3.region",
-            "s3.profile",
-            "s3.anonymous",
-            "s3.requester_pays",
-            "s3.addressing_style",
-            "s3.list_interval",
-            "tiered_key",
-            "as_of",
-            "nocut",
-        ],
-    ),
-    (
-        "Avro and Protobuf",
-        &[
-            "schema_registry",
-            "schemas",
-            "schemas_topic",
-            "key_schema",
-            "value_schema",
-            "reader_schema",
-            "avro_json",
-            "readable",
-        ],
-    ),
-    (
-        "What is shown",
-        &[
-            "up_to",
-            "from",
-            "on_damage",
-            "by_time",
-            "listing",
-            "by_key.listed",
-            "csv_formulas_as_text",
-            "follow_symlinks",
-            "noxattr",
-        ],
-    ),
-    (
-        "Speed, memory and disk",
-        &[
-            "measure_wait",
-            "cluster_timeout",
-            "max_batch_bytes",
-            "max_decoded_bytes",
-            "max_read_rate",
-            "download_limit",
-            "cache",
-            "cache_age",
-            "cache_dir",
-            "cache_limit",
-            "unpack_limit",
-            "page_cache",
-            "passthrough",
-            "by_key.max_memory",
-        ],
-    ),
-    (
-        "Appending, with --rw",
-        &[
-            "append",
-            "allow_delete",
-            "allow_cluster_topics",
-            "allow_create",
-            "omit_config",
-            "append_to_open_transactions",
-            "partitioner",
-            "partitions",
-            "compression.type",
-            "compression.gzip.level",
-            "compression.zstd.level",
-            "max.message.bytes",
-            "message.timestamp.type",
-            "segment.bytes",
-            "segment.ms",
-            "segment.jitter.ms",
-            "segment.index.bytes",
-            "index.interval.bytes",
-            "flush.messages",
-            "flush.ms",
-            "cleanup.policy",
-            "retention.ms",
-            "retention.bytes",
-            "file.delete.delay.ms",
-            "delete.retention.ms",
-            "min.compaction.lag.ms",
-            "max.compaction.lag.ms",
-            "min.cleanable.dirty.ratio",
-            "log.retention.check.interval.ms",
-            "log.cleaner.backoff.ms",
-            "log.cleaner.dedupe.buffer.size",
-        ],
-    ),
-];
 
 /// Returns the help text of all options, by group. Each line has the name, the values with the default first,
 /// and the effect.

@@ -6,7 +6,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `keys` | the tables: name, kind of value and field of each option |
+//! | `keys`, `help_groups` | the tables: name, kind of value and field of each option; their order in the help |
 //! | `kind` | the kinds of values |
 //! | `client` | the options that say how a cluster is reached |
 //! | `archives` | the options for buckets and encrypted segments |
@@ -23,6 +23,7 @@
 mod archives;
 mod client;
 pub(crate) mod directories;
+mod help_groups;
 mod keys;
 mod kind;
 mod named;
