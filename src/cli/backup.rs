@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::args::BackupArgs;
 use super::columns;
-use super::job::{Interruption, print_faults};
+use super::job::{Interruption, print_faults, warn_of_read_rate};
 use super::ls::human;
 use super::messages::{counted, result_bytes};
 use super::source_losses;
@@ -67,6 +67,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     let store = open_store(args, args.destination.as_deref().unwrap_or_default())?;
     sys::raise_open_files_limit();
     let (source, config) = args.options.load_for(&args.source)?;
+    warn_of_read_rate(&config);
     let fs = open_uncached(&source, &config)?;
     check_apart(&fs, &store)?;
     let store = Arc::new(store);

@@ -80,6 +80,7 @@ pub(super) fn load_sides(
     destination: &str,
 ) -> anyhow::Result<[(String, Config); 2]> {
     let source = options.load_for(source)?;
+    warn_of_read_rate(&source.1);
     let (spec, mut config) = options.load_for_destination(destination)?;
     config.options.archives.as_of = None;
     let has_login = options.command_config.is_some() || !options.client_properties.is_empty();
@@ -88,6 +89,15 @@ pub(super) fn load_sides(
         "-X and --command-config would apply to both clusters; name a client's file as SOURCE and as DESTINATION"
     );
     Ok([source, (spec, config)])
+}
+
+/// Says that `max_read_rate` doesn't limit a job, unless the user knows `max_rate`.
+pub(super) fn warn_of_read_rate(Config { options, .. }: &Config) {
+    if options.max_read_rate.is_some() && options.client.route.max_rate.is_none() {
+        eprintln!(
+            "topicfs: max_read_rate limits only background work, and not this command; -o max_rate=SIZE limits its traffic with clusters and buckets"
+        );
+    }
 }
 
 /// Prints the first faults, each behind `label`.

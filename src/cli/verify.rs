@@ -7,6 +7,7 @@ use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::args::{ReportFormat, VerifyArgs};
+use super::job::warn_of_read_rate;
 use super::messages::counted;
 use super::output::Stdout;
 use super::progress;
@@ -53,6 +54,7 @@ struct Summary<'a> {
 /// If the command can't run. The text says what would work.
 pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     let common = args.options.load(Caller::Person)?;
+    warn_of_read_rate(&common);
     let (mut specs, mut options) = (Vec::new(), common.options.of_source());
     for spec in &args.sources {
         let (spec, config) = args.options.resolve(spec, &common)?;

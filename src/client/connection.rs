@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, MetadataRequest, ProduceRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::StrBytes;
 use rustls::ClientConfig;
@@ -19,6 +20,7 @@ use super::error::{ClientError, ErrorCode, ErrorKind};
 use super::frames::{Frames, Ticket, decoded};
 use super::login::exchange::exchange;
 use super::time_limit::TimeLimit;
+use crate::net::rate::Priority;
 use crate::net::socket::{host_and_port, uptime};
 use crate::net::stream::Stream;
 
@@ -212,6 +214,8 @@ impl Connection {
     ) -> Result<Vec<Answer<R::Answer>>, ClientError> {
         let versions = requests.iter().map(|request| self.version_of(request));
         let versions = versions.collect::<Result<Vec<_>, _>>()?;
+        let has_records = matches!(R::KEY, FetchRequest::KEY | ProduceRequest::KEY);
+        self.frames.stream.set_priority(if has_records { Priority::Bulk } else { Priority::Urgent });
         let patience = limit.remaining();
         let asked = Instant::now();
         let mut check = self.begin_check(R::KEY, patience, limit)?;
@@ -231,7 +235,9 @@ impl Connection {
             if check.is_none() {
                 self.frames.stream.set_patience(patience + self.muted_for());
             }
+            let sending = Instant::now();
             self.frames.send(&frame).map_err(ClientError::in_doubt)?;
+            self.context.excuse_if_limited(limit, sending);
             open.push_back((ticket, len));
         }
         self.end_check(check)?;

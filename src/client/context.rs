@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::error::{ClientError, ErrorCode};
 use super::settings::Settings;
+use super::time_limit::TimeLimit;
 use super::traffic::Traffic;
 use crate::net::socket::{Socket, uptime};
 
@@ -47,6 +48,13 @@ impl Context {
         let socket = self.settings.route.connect(address, deadline)?;
         self.connected.lock().insert(address.to_owned());
         Ok(socket)
+    }
+
+    /// Moves a deadline by the time since `began`, if the user has limited the rate. A transfer may take any time then.
+    pub(super) fn excuse_if_limited(&self, limit: &TimeLimit, began: Instant) {
+        if self.settings.route.max_rate.is_some() {
+            limit.excuse(began, Instant::now());
+        }
     }
 
     pub(super) fn note_round_trip(&self, took: Duration) {

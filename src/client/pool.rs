@@ -3,6 +3,8 @@
 //! Brokers limit the connections of a host (`max.connections.per.ip`). A client that takes them all locks out every
 //! other program on its machine.
 
+use std::time::Instant;
+
 use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use parking_lot::{Condvar, Mutex};
 
@@ -64,7 +66,10 @@ impl Pool {
             if limit.remaining().is_zero() {
                 return Err(ClientError::new(ErrorKind::TimedOut, "earlier requests have no answer yet"));
             }
+            // The earlier requests have their own time limits.
+            let began = Instant::now();
             self.released.wait_until(&mut connections, limit.end());
+            context.excuse_if_limited(limit, began);
         }
         connections.busy.push(lane);
         let idle = connections.take_idle(context);

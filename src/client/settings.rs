@@ -39,7 +39,7 @@ pub struct Settings {
     pub(crate) is_idempotent: bool,
     /// Whether `isolation.level` is `read_committed`.
     pub(crate) reads_committed: bool,
-    pub(super) route: Route,
+    pub(crate) route: Route,
 }
 
 /// The settings can't be used. The message contains no value that may be a secret.

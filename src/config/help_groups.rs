@@ -69,6 +69,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "max_batch_bytes",
             "max_decoded_bytes",
             "max_read_rate",
+            "max_rate",
             "download_limit",
             "cache",
             "cache_age",

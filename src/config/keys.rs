@@ -269,6 +269,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
         optional!(Rate, options.max_read_rate),
     ),
     key(
+        "max_rate",
+        "bytes per second from clusters and buckets, and as many to them",
+        optional!(NetworkRate, options.client.route.max_rate),
+    ),
+    key(
         "download_limit",
         "the most that a mount downloads to answer one request; not for streaming",
         optional!(SizeLimit, options.client.download_limit),

@@ -13,6 +13,8 @@ use crate::write::upkeep::policy::Ratio;
 
 /// Stands for the user's own timezone.
 const LOCAL: &str = "local";
+/// A lower rate lacks its unit, and a command would seem to hang.
+const MIN_NETWORK_RATE: u64 = 16 << 10;
 
 /// Gets the value from a `T`. `None` if it is not set.
 type Get<T, V> = fn(&T) -> Option<V>;
@@ -39,6 +41,8 @@ pub(super) enum Kind<T> {
     Memory(Get<T, usize>, Set<T, usize>),
     /// Bytes per second, at least 1. Unlimited if not set.
     Rate(Get<T, u64>, Set<T, Option<u64>>),
+    /// A rate of at least [`MIN_NETWORK_RATE`] that may be unset.
+    NetworkRate(Get<T, u64>, Set<T, Option<u64>>),
     /// A size above 0 that may be unset.
     SizeLimit(Get<T, u64>, Set<T, Option<u64>>),
     Time(Get<T, Duration>, Set<T, Duration>),
@@ -97,6 +101,7 @@ impl<T> Kind<T> {
             | Self::SizeOrNone(..)
             | Self::Memory(..)
             | Self::Rate(..)
+            | Self::NetworkRate(..)
             | Self::SizeLimit(..) => "=SIZE".to_owned(),
             Self::Time(..) | Self::TimeLimit(..) => "=TIME".to_owned(),
             Self::Directory(..) => "=DIR".to_owned(),
@@ -150,6 +155,9 @@ impl<T> Kind<T> {
             Self::Rate(_, set) | Self::SizeLimit(_, set) => {
                 set(place, optional(value, |value| value.size().filter(|rate| *rate > 0))?);
             }
+            Self::NetworkRate(_, set) => {
+                set(place, optional(value, |value| value.size().filter(|rate| *rate >= MIN_NETWORK_RATE))?);
+            }
             Self::Time(_, set) => set(place, value.duration()?),
             Self::TimeLimit(_, set) => {
                 set(place, optional(value, |value| value.duration().filter(|time| !time.is_zero()))?);
@@ -180,6 +188,9 @@ impl<T> Kind<T> {
             Self::SizeOrNone(..) => "a size such as 64MiB, or -1".to_owned(),
             Self::SizeLimit(..) => "a size above 0, such as 1GiB".to_owned(),
             Self::Rate(..) => "bytes a second such as 50MiB".to_owned(),
+            Self::NetworkRate(..) => {
+                format!("bytes a second such as 50MiB, and at least {}", show_size(MIN_NETWORK_RATE))
+            }
             Self::Time(..) | Self::TimeLimit(..) => "a time with its unit, such as 10s or 500ms".to_owned(),
             Self::Directory(..) => "an absolute path such as /var/cache/topicfs".to_owned(),
             Self::Formats(..) => {
@@ -208,7 +219,7 @@ impl<T> Kind<T> {
                 Ok(size) => show_size(size).into(),
                 Err(_) => size.into(),
             }),
-            Self::Size(get, _) | Self::Rate(get, _) | Self::SizeLimit(get, _) => {
+            Self::Size(get, _) | Self::Rate(get, _) | Self::NetworkRate(get, _) | Self::SizeLimit(get, _) => {
                 get(place).map(|size| show_size(size).into())
             }
             Self::Memory(get, _) => get(place).map(|size| show_size(size as u64).into()),

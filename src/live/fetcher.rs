@@ -22,6 +22,7 @@ const MAX_ANSWER_BYTES: u64 = 16 << 20;
 /// The memory for the answers of all brokers that are under way. Many brokers get smaller answers.
 const ALL_ANSWERS_BYTES: u64 = 96 << 20;
 const MIN_ANSWER_BYTES: u64 = 2 << 20;
+const MIN_LIMITED_ANSWER_BYTES: u64 = 256 << 10;
 /// How long the broker may wait for records that exist. It needs some time to read a tiered segment.
 pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
 /// An empty answer proves nothing. So it takes this many in a row, and this long, until the broker is asked whether the log ends there.
@@ -89,7 +90,10 @@ impl Shared {
     pub(super) fn answer_bytes(&self) -> u64 {
         let brokers = self.cluster.last_metadata().brokers.len().max(1) as u64;
         let most = if self.reads_once_nearby() { held::ANSWER_BYTES } else { MAX_ANSWER_BYTES };
-        (ALL_ANSWERS_BYTES / (2 * brokers)).clamp(MIN_ANSWER_BYTES, most)
+        let bytes = (ALL_ANSWERS_BYTES / (2 * brokers)).clamp(MIN_ANSWER_BYTES, most);
+        // With a limited rate, the answers under way should arrive within a second. Other readers wait behind them.
+        let rate = self.cluster.settings().route.max_rate;
+        rate.map_or(bytes, |rate| (rate / (2 * brokers)).clamp(MIN_LIMITED_ANSWER_BYTES, bytes))
     }
 
     /// Returns the options of a fetch that waits for records.

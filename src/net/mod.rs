@@ -11,6 +11,7 @@
 //! | `stream` | a connection with or without TLS |
 //! | `route`, `socks`, `ssh` | the way to an address: directly, or through a tunnel |
 //! | `socket` | reads and writes that end in time |
+//! | `rate` | limits the bytes per second of all sockets |
 //! | `tls` | certificates, keys, and the check of the server's certificate |
 //! | `secret`, `renewed` | passwords and files that no message may show; secrets that expire |
 //! | `program` | runs the user's programs, with a time limit |
@@ -24,6 +25,7 @@ pub(crate) mod http;
 pub(crate) mod kerberos;
 pub(crate) mod program;
 mod proxy;
+pub(crate) mod rate;
 pub(crate) mod renewed;
 pub(crate) mod retry;
 pub(crate) mod route;

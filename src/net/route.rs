@@ -18,6 +18,8 @@ pub(crate) struct Route {
     pub(crate) redirects: Vec<Redirect>,
     pub(crate) proxy: Option<Socks>,
     pub(crate) ssh: Option<Ssh>,
+    /// The bytes per second in each direction, see [`rate`](super::rate).
+    pub(crate) max_rate: Option<u64>,
 }
 
 /// `ADVERTISED=REACHABLE`. Either both have a port, or neither: then all ports of the host are redirected.
@@ -36,10 +38,12 @@ impl Route {
             (None, Some(proxy)) => proxy.connect(&target, deadline),
             (None, None) => Socket::connect(&target, deadline),
         };
-        connected.map_err(|error| match target == address {
+        let mut socket = connected.map_err(|error| match target == address {
             true => error,
             false => io::Error::new(error.kind(), format!("connect_to {target}: {error}")),
-        })
+        })?;
+        socket.rate.bytes_per_second = self.max_rate;
+        Ok(socket)
     }
 
     /// Returns the address to which connections for `address` go.
@@ -55,7 +59,7 @@ impl Route {
 
     /// Tells routes apart that may lead to different servers. It has no password.
     pub(super) fn identity(&self) -> String {
-        let Self { redirects, proxy, ssh } = self;
+        let Self { redirects, proxy, ssh, max_rate: _ } = self;
         format!(
             "{redirects:?} {:?} {:?}",
             proxy.as_ref().map(ToString::to_string),

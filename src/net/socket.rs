@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
+use super::rate::{DOWNLOADS, Direction, Rate, UPLOADS};
 use super::ssh::{Forwarder, Ssh};
 use super::sys;
 
@@ -17,6 +18,7 @@ pub(crate) struct Socket {
     limit: Limit,
     /// The process at the other end of `stream`, if the connection goes through `ssh`.
     forwarder: Option<Forwarder>,
+    pub(super) rate: Rate,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +44,7 @@ impl Socket {
                 Ok(stream) => {
                     // Requests are written in one piece, so waiting for more data only costs time.
                     stream.set_nodelay(true)?;
-                    return Ok(Self { stream, limit: Limit::Deadline(deadline), forwarder: None });
+                    return Ok(Self::new(stream, deadline, None));
                 }
                 Err(error) => failure = error,
             }
@@ -54,7 +56,11 @@ impl Socket {
     pub(super) fn through(ssh: &Ssh, address: &str, deadline: Instant) -> io::Result<Self> {
         let (socket, forwarder) = ssh.connect(address, deadline)?;
         // The calls that this type makes work on a Unix socket too.
-        Ok(Self { stream: socket.into(), limit: Limit::Deadline(deadline), forwarder: Some(forwarder) })
+        Ok(Self::new(socket.into(), deadline, Some(forwarder)))
+    }
+
+    fn new(stream: TcpStream, deadline: Instant, forwarder: Option<Forwarder>) -> Self {
+        Self { stream, limit: Limit::Deadline(deadline), forwarder, rate: Rate::default() }
     }
 
     /// Replaces the deadline: from now on, each read or write may wait so long.
@@ -91,6 +97,14 @@ impl Socket {
             }
         }
         Err(io::ErrorKind::TimedOut.into())
+    }
+
+    /// Waits as long as the rate demands after a transfer. That time doesn't count against the deadline.
+    fn keep_rate(&mut self, direction: &Direction, len: usize) {
+        let pause = self.rate.pause(direction, len);
+        if let Limit::Deadline(deadline) = &mut self.limit {
+            *deadline += pause;
+        }
     }
 
     /// Whether an idle connection is still open. A broker closes connections that were idle for long, and
@@ -130,13 +144,19 @@ pub(crate) fn uptime() -> Duration {
 
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.wait(TcpStream::set_read_timeout, |mut stream| stream.read(buffer))
+        let slice = self.rate.slice(buffer.len());
+        let len = self.wait(TcpStream::set_read_timeout, |mut stream| stream.read(&mut buffer[..slice]))?;
+        self.keep_rate(&DOWNLOADS, len);
+        Ok(len)
     }
 }
 
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.wait(TcpStream::set_write_timeout, |mut stream| stream.write(bytes))
+        let slice = self.rate.slice(bytes.len());
+        let len = self.wait(TcpStream::set_write_timeout, |mut stream| stream.write(&bytes[..slice]))?;
+        self.keep_rate(&UPLOADS, len);
+        Ok(len)
     }
 
     fn flush(&mut self) -> io::Result<()> {

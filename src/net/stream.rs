@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
+use super::rate::Priority;
 use super::socket::{Socket, host_and_port};
 use super::tls::handshake;
 
@@ -25,9 +26,18 @@ impl Stream {
 
     /// Replaces the deadline: from now on, each read or write may wait so long.
     pub(crate) fn set_patience(&mut self, patience: Duration) {
+        self.socket().set_patience(patience);
+    }
+
+    /// Says which transfers the next ones wait for, if the rate is limited.
+    pub(crate) fn set_priority(&mut self, priority: Priority) {
+        self.socket().rate.priority = priority;
+    }
+
+    fn socket(&mut self) -> &mut Socket {
         match self {
-            Self::Plain(socket) => socket.set_patience(patience),
-            Self::Tls(stream) => stream.sock.set_patience(patience),
+            Self::Plain(socket) => socket,
+            Self::Tls(stream) => &mut stream.sock,
         }
     }
 

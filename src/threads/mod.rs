@@ -7,11 +7,13 @@
 //! | [`side_by_side`] | processes items on several threads, with results in order |
 //! | [`counter`] | counters for `.topicfs/metrics` |
 //! | `allowance` | limits the downloads of the request that a thread works for |
+//! | `pace` | limits the rate of all threads together |
 //! | `sys` | the I/O priority and the descriptors of a thread |
 
 pub(crate) mod allowance;
 pub(crate) mod background;
 pub mod counter;
+pub(crate) mod pace;
 pub mod side_by_side;
 pub mod side_threads;
 pub mod signal;

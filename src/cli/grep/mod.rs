@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
-use super::{choice, logging, mount, output};
+use super::{choice, job, logging, mount, output};
 use crate::log::pattern::Pattern;
 use crate::mount::sys::{self, SignalSet};
 use report::Report;
@@ -39,6 +39,7 @@ const NO_HIT: u8 = 1;
 pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Result<ExitCode> {
     logging::start_without_misses(level)?;
     let request = Request::new(args)?;
+    job::warn_of_read_rate(&request.config);
     let report = Report::new(&request.search.query, args.print.choice.ignore_missing_schemas);
     let report = Arc::new(Mutex::new(report));
     report_at_signal(&report)?;

@@ -55,6 +55,7 @@ pub(crate) struct Bucket {
     credentials: Option<RwLock<Arc<Credentials>>>,
     timeout: Duration,
     requester_pays: bool,
+    has_max_rate: bool,
     contact: Mutex<Contact>,
     gate: Gate,
     uplink: Uplink,
@@ -109,6 +110,7 @@ impl Bucket {
             location,
             timeout,
             requester_pays: options.requester_pays,
+            has_max_rate: route.max_rate.is_some(),
             contact: Mutex::default(),
             gate: Gate::new(MAX_REQUESTS),
             uplink: Uplink::new(timeout),
@@ -236,8 +238,9 @@ impl Bucket {
         request: Request<'_>,
         mut receive: impl FnMut(Response<Body>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        // An upload on a slow link may take longer than the limit, so its time counts from the first failure.
-        let mut deadline = request.body.is_none().then(|| Instant::now() + self.timeout);
+        // An upload on a slow link may take longer than the limit, so its time counts from the first failure. With `max_rate`, a download may too.
+        let is_quick = request.body.is_none() && !self.has_max_rate;
+        let mut deadline = is_quick.then(|| Instant::now() + self.timeout);
         let mut pauses = Pauses::new();
         let file = request.body.map(File::metadata).transpose().map_err(Failure::lasting)?;
         let upload = file.map(|file| self.uplink.enqueue(file.len()));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use crate::log::segment::SegmentUid;
 use crate::log::sidecar::Sidecars;
 use crate::storage::bounded;
 use crate::storage::files::unpacked::UnpackedFiles;
+use crate::threads::pace::Pace;
 use crate::view::caches::ahead_queue::Ahead;
 use crate::view::caches::buffers::{Buffers, LARGEST};
 use crate::view::caches::counts::Counts;
@@ -49,7 +50,8 @@ pub struct Shared {
     /// The counters for the mount's metrics.
     pub counts: Counts,
     pub(crate) warnings: Warnings,
-    pace: Option<Pace>,
+    max_read_rate: Option<u64>,
+    pace: Pace,
     workspaces: Mutex<Vec<Workspace>>,
     permits: Permits,
     files: Arc<UnpackedFiles>,
@@ -72,29 +74,6 @@ pub struct Workspace {
     pub scratch: Vec<u8>,
 }
 
-/// Limits the rate at which all threads together read.
-#[derive(Debug)]
-struct Pace {
-    bytes_per_second: u64,
-    /// The time until which the bytes that were read use up the rate.
-    paid: Mutex<Option<Instant>>,
-}
-
-impl Pace {
-    fn new(bytes_per_second: u64) -> Self {
-        Self { bytes_per_second: bytes_per_second.max(1), paid: Mutex::default() }
-    }
-
-    /// Returns how long to wait after reading `bytes`.
-    fn spend(&self, bytes: u64, now: Instant) -> Duration {
-        let cost = Duration::from_micros(bytes.saturating_mul(1_000_000) / self.bytes_per_second);
-        let mut paid = self.paid.lock();
-        let until = paid.map_or(now, |paid| paid.max(now)) + cost;
-        *paid = Some(until);
-        until.saturating_duration_since(now)
-    }
-}
-
 impl Shared {
     /// Creates the pools and caches of a mount. Large rendered blocks may move to `files`.
     pub fn new(
@@ -110,7 +89,8 @@ impl Shared {
             counts: Counts::default(),
             warnings: Warnings::default(),
             times: KnownTimes::default(),
-            pace: max_read_rate.map(Pace::new),
+            max_read_rate,
+            pace: Pace::new(),
             blocks: RenderedBlocks::new(buffers.clone(), files.clone()),
             files,
             buffers,
@@ -181,8 +161,9 @@ impl Shared {
 
     /// Waits long enough to keep to the configured rate, after measuring has read `bytes`.
     pub fn pace(&self, bytes: u64) {
-        if let Some(pace) = &self.pace {
-            std::thread::sleep(pace.spend(bytes, Instant::now()));
+        if let Some(rate) = self.max_read_rate {
+            let now = Instant::now();
+            std::thread::sleep(self.pace.spend(bytes, rate, now) - now);
         }
     }
 }
@@ -216,15 +197,5 @@ mod tests {
         assert!(is_kept(), "it was used a moment ago");
         shared.give_up_idle();
         assert!(!is_kept());
-    }
-
-    #[test]
-    fn a_rate_is_kept_by_all_that_read_together() {
-        let pace = Pace::new(1000);
-        let now = Instant::now();
-        assert_eq!(pace.spend(500, now), Duration::from_millis(500));
-        assert_eq!(pace.spend(500, now), Duration::from_secs(1));
-        let later = now + Duration::from_secs(60);
-        assert_eq!(pace.spend(1000, later), Duration::from_secs(1));
     }
 }
