@@ -38,6 +38,7 @@ mod security;
 mod selections;
 mod services;
 mod simulated;
+mod terabyte;
 mod tidy;
 mod tools;
 mod upkeep;

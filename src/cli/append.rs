@@ -11,13 +11,14 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::args::AppendArgs;
 use super::messages::counted;
-use super::{own, progress};
+use super::own;
 use crate::decode::Encoder;
 use crate::format::names::PartitionDir;
 use crate::fs::appending::whole_topic::{line_options, topic_sink};
 use crate::fs::names::grammar::append_format;
 use crate::fs::options::topic_configs::TopicConfigs;
 use crate::jobs::destination::{Destination, LazySource, NewTopic, check_topic};
+use crate::threads::progress::{self, Step, Total};
 use crate::units::printable::Printable;
 use crate::units::{PartitionId, TopicPartition};
 use crate::view::find::newest::newest_keys;
@@ -255,11 +256,13 @@ fn append_tombstone(writer: &mut LineWriter) -> anyhow::Result<String> {
 
 /// Appends all lines of standard input. Returns a summary for the user.
 fn append_all(writer: &mut LineWriter, piece_len: usize) -> anyhow::Result<String> {
+    let len = std::fs::metadata("/dev/stdin").map_or(0, |meta| if meta.is_file() { meta.len() } else { 0 });
+    let step = Step::begin("appending", Total::Bytes(len));
+    let begun = Instant::now();
     if io::stdin().is_terminal() {
         eprintln!("topicfs: lines from the terminal; ^D ends them");
+        progress::end_all();
     }
-    let len = std::fs::metadata("/dev/stdin").map_or(0, |meta| if meta.is_file() { meta.len() } else { 0 });
-    let (bar, begun) = (progress::bar(len), Instant::now());
     let (mut piece, mut bytes, mut has_more) = (vec![0; piece_len], 0_u64, true);
     while has_more {
         let (len, read) = collect(&mut piece);
@@ -273,12 +276,11 @@ fn append_all(writer: &mut LineWriter, piece_len: usize) -> anyhow::Result<Strin
         has_more = read.map_err(|error| stopped(writer, &format!("standard input: {error}")))?;
         bytes += len as u64;
         writer.sink().begin_sync();
-        bar.set_position(bytes);
+        step.advance_to(bytes);
     }
     writer.end_record(now()).map_err(|error| refused(writer, &error))?;
     warn(writer);
     writer.sink().flush()?;
-    bar.finish_and_clear();
     let (records, seconds) = (writer.records(), begun.elapsed().as_secs_f64());
     let end = writer.sink().end().map_or_else(String::new, |end| format!(", the next offset is {end}"));
     Ok(format!(

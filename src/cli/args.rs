@@ -14,6 +14,7 @@ mod sections;
 mod shared;
 pub(super) mod shortcut;
 mod splits;
+mod tail_count;
 mod topics;
 pub(super) mod tunnel;
 pub mod upkeep;
@@ -47,6 +48,7 @@ use shared::CONFIGURATION;
 pub use shared::{OptionArgs, ReportFormat};
 pub(crate) use splits::ProgramArgs;
 pub use splits::SplitsArgs;
+pub(crate) use tail_count::TailCount;
 pub(crate) use topics::TopicOrder;
 pub use topics::TopicsArgs;
 pub use writing::{AppendArgs, CopyArgs};
@@ -280,7 +282,9 @@ pub struct TailArgs {
     /// What to print.
     #[arg(help = PATHS, required = true, allow_negative_numbers = true)]
     pub paths: Vec<String>,
-    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that select records, N counts records. With --from or --bookmark, the default is all
+    #[command(flatten)]
+    pub(crate) count: TailCount,
+    /// Print the last N lines; +N prints all lines from the Nth on. With --format or flags that select records, N counts records. With --from or --bookmark, the default is all. With -f and --key or --where, the default searches only the last 64 MiB
     #[arg(short = 'n', long, value_name = "[+]N", default_value = "10", allow_negative_numbers = true)]
     #[arg(default_value_ifs = [("from", ArgPredicate::IsPresent, "+1"), ("bookmark", ArgPredicate::IsPresent, "+1")])]
     pub lines: Lines,

@@ -8,8 +8,11 @@ use super::paths::{file_to_print, paths_to_print, report_invalid_path};
 use super::pretty::Look;
 use super::stream::Stream;
 use super::{mount, output};
-use crate::fs::names::walk::{ReadError, are_apart};
+use crate::fs::mounted::Fs;
+use crate::fs::names::walk::{ExistingPath, ReadError, are_apart};
+use crate::fs::narrowing;
 use crate::log::source::on_demand::Reads;
+use crate::threads::progress::{self, Step};
 use crate::units::printable::Printable;
 use crate::view::formats::format::Format;
 
@@ -41,12 +44,17 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     for (index, pattern) in paths.iter().enumerate() {
         let matches = paths_to_print(&fs, pattern, &mut code);
         let is_last_read = are_apart(&matches, &paths[index + 1..]);
+        let _step = begin_step(&fs, pattern, &matches);
         for found in matches {
             let Some(file) = file_to_print(&fs, &found, print, &mut code) else { continue };
+            // The log of a topic or a partition is only looked up when its turn has come.
+            let _step =
+                found.node.is_dir().then(|| begin_step(&fs, &found.path, std::slice::from_ref(&file)));
             if is_last_read && file.node.takes_one_pass() {
                 fs.source.expect_reads(Reads::Once);
             }
             if file.node.follow_start().is_some() {
+                progress::end_all();
                 output::end_with_reader()?;
             }
             let (mut is_empty, mut out) = (true, look.output(&fs.options));
@@ -73,4 +81,8 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
     // Before the records, it would scroll out of sight.
     hint.inspect(|hint| eprintln!("topicfs: {}", Printable(hint)));
     Ok(code)
+}
+
+fn begin_step(fs: &Fs, label: &str, files: &[ExistingPath]) -> Step {
+    Step::begin(label, fs.extent_of(files)).advising(narrowing::OF_RECORDS)
 }

@@ -1,6 +1,7 @@
 //! `topicfs clean`: applies the retention and compaction policies of topics.
 
 use std::cell::LazyCell;
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -9,14 +10,15 @@ use serde_json::{Value, json};
 
 use super::args::upkeep::CleanArgs;
 use super::named::{self, Named};
+use super::own;
 use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
 use super::status::FOUND_WRONG;
-use super::{own, progress};
 use crate::config::Config;
 use crate::fs::appending::due::{Due, DuePartition, Evidence, Trust, has_own_policy};
 use crate::jobs::clean::{Selected, full_disk};
 use crate::log::pattern::has_wildcards;
+use crate::threads::progress::{Step, Total};
 use crate::units::TopicPartition;
 use crate::write::append::owned::{OwnedDirectory, recovery_input};
 use crate::write::append::written_down::{self, Checkpoints};
@@ -143,21 +145,18 @@ fn clean_one(job: &Job<'_>, map_bytes: usize, report: ReportArgs) -> Result<(), 
     if !policy.delete && !policy.compact {
         return job.survey().map(drop);
     }
-    let bar = progress::bar(0);
-    bar.set_message(name.to_string());
     print_retained(report, name, &job.retain()?);
     if policy.compact {
-        if !bar.is_hidden() {
-            bar.set_length(job.survey()?.bytes() * 2);
-        }
+        // The cleaner reads a log twice.
+        let bytes = if io::stderr().is_terminal() { job.survey()?.bytes() * 2 } else { 0 };
+        let step = Step::begin(&name.to_string(), Total::Bytes(bytes));
         let begun = Instant::now();
-        if let Some(compacted) = job.compact(map_bytes, &|bytes| bar.inc(bytes))? {
+        if let Some(compacted) = job.compact(map_bytes, &|bytes| step.advance(bytes))? {
             let (before, after) = compacted.records;
             let object = json!({"compacted_to": compacted.end, "former_records": before, "records": after});
             print_step(report, name, &explained::compacted(&compacted, begun.elapsed()), object);
         }
     }
-    bar.finish_and_clear();
     // Delete the files at once. No file in this process has them open, and other processes keep their open
     // files.
     Ok(job.owned.remove_set_aside(removal::Due::All)?)

@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use super::args::{DiffArgs, ReportFormat};
+use super::diff_records;
 use super::messages::counted;
 use super::named::{Named, Partitions};
 use super::output::Stdout;
 use super::source_losses;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
-use super::{diff_records, progress};
 use crate::catalog::Catalog;
 use crate::config::Caller;
 use crate::fs::options::Options;
@@ -22,6 +22,7 @@ use crate::log::LogError;
 use crate::log::derived::epochs::Epochs;
 use crate::log::partition::Partition;
 use crate::reader::opening;
+use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::units::LeaderEpoch;
 use crate::units::printable::{Printable, escape_json};
@@ -58,28 +59,27 @@ pub fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         |source: &Catalog| source.has_local_files() && source.data_directories().next().is_none();
     let are_alone = sources.iter().all(is_one_partition) && a.len() == 1 && b.len() == 1;
     let pairs = if are_alone { pair(&a, &b) } else { pairs(&a, &b) };
-    let bar = progress::counter(pairs.len() as u64);
+    let step = Step::begin("comparing", Total::Partitions(pairs.len() as u64));
     let mut code = 0;
     let crew = if sources.iter().any(Catalog::has_far_files) { Crew::FOR_REQUESTS } else { Crew::of(1) };
     let compare = |(name, pair): &Pair<'_>| {
-        bar.set_message(name.clone());
+        step.set_label(name);
         (name.clone(), report(name, *pair, args.format, specs.each_ref().map(String::as_str)))
     };
     crew.each(&pairs, compare, |(name, compared)| {
         match compared {
             Ok((text, are_equal)) => {
-                bar.suspend(|| Stdout.write_all(text.as_bytes()))?;
+                Stdout.write_all(text.as_bytes())?;
                 code = code.max(if are_equal { 0 } else { FOUND_WRONG });
             }
             Err(error) => {
-                bar.suspend(|| eprintln!("topicfs: {name}: {error}"));
+                eprintln!("topicfs: {name}: {error}");
                 code = COULD_NOT_RUN;
             }
         }
-        bar.inc(1);
+        step.advance(1);
         std::io::Result::Ok(())
     })?;
-    bar.finish_and_clear();
     Ok(ExitCode::from(code))
 }
 

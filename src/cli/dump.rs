@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::bail;
 
 use super::args::{DecoderArgs, DumpArgs};
-use super::output::Stdout;
+use super::output::{Stderr, Stdout};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
 use crate::client::Settings;
 use crate::config::Caller;
@@ -86,9 +86,8 @@ pub fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
             Err(Failure::Write(error)) => return Err(error.into()),
         }
     }
-    let mut err = io::stderr().lock();
     for reports in [&outcome.offset_indexes, &outcome.time_indexes, &outcome.gaps] {
-        let _ = err.write_all(reports);
+        let _ = Stderr.write_all(reports);
     }
     Ok(match (outcome.has_failed, outcome.is_damaged) {
         (true, _) => ExitCode::from(COULD_NOT_RUN),

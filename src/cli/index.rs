@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::args::IndexArgs;
 use super::messages::counted;
 use super::mount::open_named;
-use super::progress;
 use super::status::report_path_error;
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
@@ -15,6 +14,7 @@ use crate::fs::names::node::Node;
 use crate::log::partition::look_at_all;
 use crate::log::segment::Segment;
 use crate::log::source::on_demand::{Detail, Lasting};
+use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::view::scope::{CHEAP_BYTES, Effort};
 
@@ -29,7 +29,8 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
     let mut bytes = partitions.iter().map(|partition| partition.bytes).sum();
     // The size of a cluster's log is only known after it is fetched.
     let is_fetched = fs.source.on_demand().is_some();
-    let bar = if is_fetched { progress::counter(partitions.len() as u64) } else { progress::bar(bytes) };
+    let total = if is_fetched { Total::Partitions(partitions.len() as u64) } else { Total::Bytes(bytes) };
+    let step = Step::begin("measuring", total);
     let crew = Crew::of_all_processors();
     // First measure large segments in parallel, since the source may have only one partition. Errors are
     // ignored here. They either occur again when the whole partition is measured, or are harmless, as when a
@@ -39,28 +40,27 @@ pub fn run(args: &IndexArgs) -> anyhow::Result<ExitCode> {
         .flat_map(|of| of.large.iter().map(move |(segment, bytes)| (of, segment, bytes)))
         .collect();
     let measure_one = |(partition, segment, bytes): &(&Partition, &Arc<Segment>, &u64)| {
-        bar.set_message(partition.path.clone());
+        step.set_label(&partition.path);
         if let Err(error) = measure_segment(&fs, partition, segment) {
             tracing::debug!(partition = partition.path, %error, "a segment isn't measured by itself");
         }
-        bar.inc(**bytes);
+        step.advance(if is_fetched { 0 } else { **bytes });
     };
     crew.each(&segments, measure_one, |()| anyhow::Ok(()))?;
     let measure_rest = |partition: &Partition| {
-        bar.set_message(partition.path.clone());
+        step.set_label(&partition.path);
         let measured = measure(&fs, &partition.node).and_then(|()| match args.by_key {
             true => index_keys(&fs, &partition.node),
             false => Ok(()),
         });
         let rest = partition.bytes - partition.large.iter().map(|(_, bytes)| bytes).sum::<u64>();
-        bar.inc(if is_fetched { 1 } else { rest });
+        step.advance(if is_fetched { 1 } else { rest });
         measured.map_err(|error| (partition.path.clone(), error))
     };
     crew.each(&partitions, measure_rest, |measured| {
         failed.extend(measured.err());
         anyhow::Ok(())
     })?;
-    bar.finish_and_clear();
     let mut code = ExitCode::SUCCESS;
     for (path, error) in failed {
         code = report_path_error(&path, &error);

@@ -6,13 +6,15 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
 
 use super::args::OptionArgs;
-use super::{own, progress};
+use super::own;
 use crate::config::Config;
 use crate::jobs::observer::{Event, Observer};
 use crate::live::names_cluster;
 use crate::mount::sys::{self, SignalSet};
+use crate::threads::progress::{Step, Total};
 
 /// How long a job may take to end in order after a signal. It can be resumed in any case.
 const STOPPING_TIME: Duration = Duration::from_secs(2);
@@ -40,23 +42,17 @@ impl Interruption {
         Ok(caught)
     }
 
-    /// Runs a job with a progress bar.
+    /// Runs a job, and shows its warnings and its steps.
     pub(super) fn observe<T>(&self, job: impl FnOnce(Observer<'_>) -> T) -> T {
-        let bar = progress::counter(0);
+        let step = Mutex::new(None);
         let on_event = |event: Event<'_>| match event {
-            Event::Warning(text) => bar.suspend(|| eprintln!("topicfs: {text}")),
-            Event::Begun(_, 0) => bar.finish_and_clear(),
-            Event::Begun(step, offsets) => {
-                bar.reset();
-                bar.set_length(offsets);
-                bar.set_message(step.to_owned());
+            Event::Warning(text) => eprintln!("topicfs: {text}"),
+            Event::Begun(label, offsets) => {
+                *step.lock() = (offsets > 0).then(|| Step::begin(label, Total::Offsets(offsets)));
             }
-            Event::Advanced(offsets) => bar.inc(offsets),
+            Event::Advanced(offsets) => step.lock().iter().for_each(|step| step.advance(offsets)),
         };
-        let result =
-            job(Observer { on_event: &on_event, is_stopped: &|| self.0.load(Ordering::Relaxed) != 0 });
-        bar.finish_and_clear();
-        result
+        job(Observer { on_event: &on_event, is_stopped: &|| self.0.load(Ordering::Relaxed) != 0 })
     }
 
     /// Ends the process if a signal was caught.

@@ -14,6 +14,7 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::registry::LookupSpan;
 
+use super::output::Stderr;
 use crate::mount::sys;
 use crate::units::printable::Printable;
 
@@ -85,7 +86,7 @@ fn start_with_warnings(level: Option<Level>, usual: String) -> anyhow::Result<()
 fn warnings(filter: &str) -> impl Subscriber + Send + Sync + use<> {
     let lines =
         tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).event_format(CommandWarning);
-    lines.with_writer(Printing(io::stderr)).finish()
+    lines.with_writer(Printing(|| Stderr)).finish()
 }
 
 /// Gives the warnings of all layers the form of a command's own messages.
@@ -112,7 +113,7 @@ fn start_filtered(to: LogDestination, level: Option<Level>, usual: String) -> an
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_target(false).with_ansi(false);
     // A second start (in tests) keeps the first destination.
     let _ = match to {
-        LogDestination::Stderr => lines.with_writer(Printing(io::stderr)).try_init(),
+        LogDestination::Stderr => lines.with_writer(Printing(|| Stderr)).try_init(),
         LogDestination::File(file) => lines.with_writer(Printing(Mutex::new(file))).try_init(),
         LogDestination::Syslog(syslog) => {
             lines.without_time().with_level(false).with_writer(Printing(syslog)).try_init()

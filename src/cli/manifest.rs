@@ -5,7 +5,6 @@ use std::process::ExitCode;
 
 use super::args::{ManifestArgs, ManifestFormat};
 use super::output::Stdout;
-use super::progress;
 use super::status::FOUND_WRONG;
 use crate::config::Caller;
 use crate::inspect::manifest::{self, Entry, Examination, Item, Links};
@@ -13,6 +12,7 @@ use crate::log::archive::Archives;
 use crate::reader::opening::archive_access;
 use crate::storage::files::tiered::keys::Keys;
 use crate::storage::files::unpacked::UnpackedFiles;
+use crate::threads::progress::{Step, Total};
 use crate::units::printable::escape_lines;
 use crate::view::reports::manifest::Form;
 
@@ -43,7 +43,7 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
     }
     keys.dedup();
     unpacked.tiered.use_keys(Keys::read(&keys)?);
-    let bar = progress::bar(items.iter().map(|item| item.len).sum());
+    let step = Step::begin("reading", Total::Bytes(items.iter().map(|item| item.len).sum()));
     let form = form_of(args.format);
     let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
@@ -52,14 +52,14 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
         code = ExitCode::from(FOUND_WRONG);
     }
     let how = Examination { depth: form.depth(), limits, unpacked: &unpacked };
-    let examine = |item: &Item| manifest::examine(item, how, &|bytes| bar.inc(bytes));
+    let examine = |item: &Item| manifest::examine(item, how, &|bytes| step.advance(bytes));
     let printed = out.write_all(form.head().as_bytes()).and_then(|()| {
         archives.crew().each(
             &items,
             |item| line(form, &examine(item)),
             |line| {
                 if let Some(complaint) = &line.complaint {
-                    bar.suspend(|| eprintln!("topicfs: {complaint}"));
+                    eprintln!("topicfs: {complaint}");
                 }
                 if !line.is_sound {
                     code = ExitCode::from(FOUND_WRONG);
@@ -68,7 +68,6 @@ pub fn run(args: &ManifestArgs) -> anyhow::Result<ExitCode> {
             },
         )
     });
-    bar.finish_and_clear();
     printed?;
     Ok(code)
 }

@@ -7,7 +7,7 @@
 use std::fmt::Arguments;
 use std::io::{self, Write};
 
-use super::output::Stdout;
+use super::output::{Stderr, Stdout};
 pub(super) use crate::jobs::observer::{counted, with_causes};
 use crate::units::printable::{Printable, escape_lines};
 
@@ -25,7 +25,7 @@ pub(super) fn result_bytes(bytes: impl AsRef<[u8]>) {
 pub(super) fn side_line(text: Arguments<'_>) {
     // Write the line at once, so that lines of several threads or processes don't mix.
     let line = format!("{}\n", Printable(text));
-    let _ = io::stderr().write_all(line.as_bytes());
+    let _ = Stderr.write_all(line.as_bytes());
 }
 
 /// Prints several lines of a command's result to stdout. Names in `text` must be escaped already, since a

@@ -34,7 +34,7 @@
 //! | [`config`] | checks a configuration file |
 //! | [`documents`], `completion` | print completion scripts and manual pages; answer a shell's Tab |
 //! | `pretty`, `columns`, `local_time` | records and tables for people; the note that a time was taken as UTC |
-//! | [`progress`] | progress bars |
+//! | [`progress`], `terminal` | show how far a command is; keep that line out of all other output |
 //! | `readers` | tells the user who can read a mount |
 //! | `output` | standard output, which remembers a failed write |
 //! | `report` | the two forms of a report: text for people, or lines of JSON |
@@ -105,6 +105,7 @@ mod splits;
 mod status;
 mod stream;
 pub mod tail;
+mod terminal;
 mod topics;
 pub mod truncate;
 mod verdict;
@@ -119,8 +120,9 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 
 use crate::fs::names::suggest::near;
 use crate::mount::sys::{self, ClosedPipe};
-use args::{Command, HelperArgs, TopicFs};
+use args::{Command, HelperArgs, ReportFormat, TopicFs};
 use messages::{print_help, with_causes};
+use progress::Audience;
 use status::missing_path;
 pub use status::{COULD_NOT_RUN, FOUND_WRONG};
 
@@ -133,7 +135,6 @@ pub fn main() -> ExitCode {
     if let Some(typed) = completion::typed_words(&words) {
         return completion::run(typed);
     }
-    crate::log::archive::show_progress(progress::of_archive);
     let result = match helper_words(&words) {
         Some(words) => HelperArgs::try_parse_from(words).map(|args| mount::run_as_mount_helper(&args)),
         None => parse(&words).map(|topicfs| dispatch(&topicfs)),
@@ -168,6 +169,7 @@ fn parse(words: &[OsString]) -> Result<TopicFs, clap::Error> {
 
 fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
     let level = topicfs.log_level;
+    let _display = audience(&topicfs.command).map(progress::Display::start);
     match &topicfs.command {
         Command::Mount(args) => mount::run(args, level),
         Command::Umount(args) => mount::unmount(args),
@@ -203,6 +205,21 @@ fn dispatch(topicfs: &TopicFs) -> anyhow::Result<ExitCode> {
         Command::Config(args) => prepare_reading(level).and_then(|()| config::run(args)),
         Command::Completions(args) => documents::completions(args),
         Command::Man(args) => documents::man(args),
+    }
+}
+
+/// Returns where a command shows its progress.
+fn audience(command: &Command) -> Option<Audience> {
+    match command {
+        // A mount has no threads before it forks. It shows the opening of its source itself.
+        Command::Mount(_) | Command::Umount(_) | Command::Demo(_) => None,
+        Command::Verify(args) if args.quiet => None,
+        // Programs parse its summary on stderr.
+        Command::Verify(args) if args.format == ReportFormat::Json => Some(Audience::Terminal),
+        Command::Backup(_) | Command::Restore(_) | Command::Copy(_) | Command::Verify(_) => {
+            Some(Audience::TerminalOrLog)
+        }
+        _ => Some(Audience::Terminal),
     }
 }
 

@@ -11,6 +11,7 @@ use anyhow::{Context, anyhow};
 use super::args::{HelperArgs, MountArgs, OptionArgs, UmountArgs};
 use super::logging::{self, Level, LogDestination, Syslog, open_file};
 use super::messages::with_causes;
+use super::progress::{Audience, Display};
 use super::readers;
 use super::status::COULD_NOT_RUN;
 use super::{closed, own};
@@ -280,6 +281,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
         served.get().into_iter().for_each(stop_while_open);
         own::close_all();
     })?;
+    let display = Display::start(Audience::Terminal);
     let has_directories = config.mount.append && own::brokers_for_appending(&source, &config)?.is_none();
     let owned = if has_directories { own::lock_for_mount(&source, &config)? } else { Vec::new() };
     for directory in &owned {
@@ -293,6 +295,7 @@ fn start(job: MountJob, reporter: &Reporter) -> anyhow::Result<(Mounted, Arc<Fs>
             return Err(error);
         }
     };
+    drop(display);
     checks::check_overlap(&mountpoint, &fs.source.directories())?;
     if config.mount.append {
         match fs.source.services().appends {

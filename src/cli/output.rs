@@ -10,6 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fdatasync, fstat};
 use rustix::io::{Errno, ioctl_fionread, retry_on_intr};
 
+use super::terminal::{self, Channel};
 use crate::mount::sys;
 
 /// How long the reader of a pipe must stay after it has taken the last byte. `head` takes more than it prints, and then ends.
@@ -27,13 +28,29 @@ pub(super) struct Stdout;
 
 impl Write for Stdout {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        rustix::io::write(io::stdout(), bytes).map_err(|errno| {
-            // A reader that has ended, as `head` does, wants no more output.
-            if !matches!(errno, Errno::PIPE | Errno::INTR) {
-                FAILURE.get_or_init(|| errno);
-            }
-            errno.into()
+        terminal::write(Channel::Stdout, bytes, |bytes| {
+            rustix::io::write(io::stdout(), bytes).map_err(|errno| {
+                // A reader that has ended, as `head` does, wants no more output.
+                if !matches!(errno, Errno::PIPE | Errno::INTR) {
+                    FAILURE.get_or_init(|| errno);
+                }
+                errno.into()
+            })
         })
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Standard error, for which the line of progress makes room. Each write is whole, so that the lines of several threads don't mix.
+#[derive(Debug)]
+pub(super) struct Stderr;
+
+impl Write for Stderr {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        terminal::write(Channel::Stderr, bytes, |bytes| io::stderr().write_all(bytes).map(|()| bytes.len()))
     }
 
     fn flush(&mut self) -> io::Result<()> {

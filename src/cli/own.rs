@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail};
 
-use super::progress;
 use crate::client::Settings;
 use crate::config::Config;
 use crate::fs::appending::topics::cluster_of;
@@ -19,6 +18,7 @@ use crate::log::{LogError, source};
 use crate::mount::sys::{self, ClosedPipe, SignalSet};
 use crate::storage::files::access::Access;
 use crate::storage::files::disk::{self, SystemDisk};
+use crate::threads::progress::{Step, Total};
 use crate::units::TopicPartition;
 use crate::write::append::closing::close_before_exit;
 use crate::write::append::lock::{DirectoryLock, LockError};
@@ -287,10 +287,10 @@ pub(super) fn recover(
     mut report: impl FnMut(&TopicPartition, &Result<Plan, RecoveryError>),
 ) -> anyhow::Result<()> {
     let partitions = written_down::partitions(directory.path())?;
-    let bar = progress::counter(partitions.len() as u64);
+    let step = Step::begin("recovering", Total::Partitions(partitions.len() as u64));
     let mut all_done = true;
     for (name, path) in &partitions {
-        bar.set_message(name.to_string());
+        step.set_label(&name.to_string());
         let interval = configs.interval_of(name);
         let plan = directory
             .recover(name, path, interval, quarantine)
@@ -304,9 +304,8 @@ pub(super) fn recover(
             }
         }
         report(name, &plan);
-        bar.inc(1);
+        step.advance(1);
     }
-    bar.finish_and_clear();
     if all_done {
         directory.recovered()?;
     }

@@ -11,7 +11,7 @@ use super::named::Named;
 use super::own::Configs;
 use super::report::{ReportArgs, print_json_of};
 use super::status::{COULD_NOT_RUN, FOUND_WRONG};
-use super::{named, own, progress};
+use super::{named, own};
 use crate::config::Config;
 use crate::format::names::PartitionDir;
 use crate::log::LogError;
@@ -20,6 +20,7 @@ use crate::log::metadata::Cluster;
 use crate::log::problem::Kind;
 use crate::storage::files;
 use crate::storage::files::disk::SystemDisk;
+use crate::threads::progress::{Step, Total};
 use crate::units::TopicPartition;
 use crate::write::append::owned::OwnedDirectory;
 use crate::write::append::written_down::{self, Checkpoints};
@@ -82,15 +83,14 @@ fn elsewhere(args: &ReindexArgs, out: &Path, config: &Config, results: &mut Resu
     own::create_empty_directory("into", out, &source.directories())?;
     let configs =
         Configs { options: &config.options, cluster: Cluster::of(&source, config.options.of_source()) };
-    let bar = progress::counter(partitions.len() as u64);
+    let step = Step::begin("indexing", Total::Partitions(partitions.len() as u64));
     for (text, partition) in &partitions {
-        bar.set_message(text.clone());
+        step.set_label(text);
         let sizes = sizes(&configs, &partition.name);
         let made = reindex::elsewhere(partition, out, sizes, &SystemDisk, &|_| ());
-        bar.suspend(|| results.add(&partition.name, made.map_err(Into::into)));
-        bar.inc(1);
+        results.add(&partition.name, made.map_err(Into::into));
+        step.advance(1);
     }
-    bar.finish_and_clear();
     Ok(())
 }
 
@@ -112,15 +112,14 @@ fn in_place(args: &ReindexArgs, config: &Config, results: &mut Results) -> anyho
     let owned = own::lock(&args.source, config)?;
     let configs = Configs::new(&args.source, config);
     let all = selected_partitions(owned.iter().map(OwnedDirectory::path), args)?;
-    let bar = progress::bar(bytes_of(all.iter().flatten().map(|(_, path)| &**path)));
+    let step = Step::begin("indexing", Total::Bytes(bytes_of(all.iter().flatten().map(|(_, path)| &**path))));
     for (directory, partitions) in owned.iter().zip(all) {
         for (name, path) in partitions {
-            bar.set_message(named::text(&name));
-            let made = directory.reindex(&name, &path, sizes(&configs, &name), &|bytes| bar.inc(bytes));
-            bar.suspend(|| results.add(&name, made));
+            step.set_label(&named::text(&name));
+            let made = directory.reindex(&name, &path, sizes(&configs, &name), &|bytes| step.advance(bytes));
+            results.add(&name, made);
         }
     }
-    bar.finish_and_clear();
     Ok(owned.iter().try_for_each(OwnedDirectory::close)?)
 }
 

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::args::{ReportFormat, SalvageArgs};
 use super::job::Interruption;
 use super::messages::counted;
+use super::own;
 use super::status::FOUND_WRONG;
-use super::{own, progress};
 use crate::config::{Caller, Config};
 use crate::inspect::salvage::plan::{self, Job, Plan};
 use crate::inspect::salvage::report::{
@@ -21,6 +21,7 @@ use crate::inspect::salvage::{self, LeaderEpochs, Writing, copy};
 use crate::jobs::flatten;
 use crate::log::LogError;
 use crate::log::backup::manifest::Verdict;
+use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::units::printable::{Printable, escape_json};
 
@@ -71,7 +72,7 @@ pub fn run(args: &SalvageArgs) -> anyhow::Result<ExitCode> {
 
 /// Copies all partitions, several in parallel. The first error stops it.
 fn copy_all(plan: &Plan, options: &salvage::Options, crew: Crew) -> Result<Vec<PartitionReport>, LogError> {
-    let bar = progress::bar(bytes_of(plan)?);
+    let step = Step::begin("salvaging", Total::Bytes(bytes_of(plan)?));
     let has_failed = AtomicBool::new(false);
     let copy_one = |job: &Job| {
         // The error is only returned after the results of earlier partitions. So don't start further copies
@@ -79,8 +80,8 @@ fn copy_all(plan: &Plan, options: &salvage::Options, crew: Crew) -> Result<Vec<P
         if has_failed.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        bar.set_message(job.partition.name.to_string());
-        let report = copy::partition(job, options, &|bytes| bar.inc(bytes));
+        step.set_label(&job.partition.name.to_string());
+        let report = copy::partition(job, options, &|bytes| step.advance(bytes));
         has_failed.fetch_or(report.is_err(), Ordering::Relaxed);
         report.map(Some)
     };
@@ -89,7 +90,6 @@ fn copy_all(plan: &Plan, options: &salvage::Options, crew: Crew) -> Result<Vec<P
         reports.extend(report?);
         Ok(())
     });
-    bar.finish_and_clear();
     copied.map(|()| reports)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs};
+use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs, TailCount};
 use super::mount;
 use super::output::{self, Stdout};
 use super::paths::{Followed, Operands, file_to_print, paths_to_print, report_invalid_path};
@@ -21,6 +21,7 @@ use crate::fs::names::walk::{ExistingPath, ReadError};
 use crate::fs::open_files::handles::Content;
 use crate::fs::open_files::watches::Watches;
 use crate::jobs::stream::Start;
+use crate::threads::progress;
 use crate::units::printable::Printable;
 use crate::view::formats::format::{Encodable, Format};
 use crate::view::scope::Effort;
@@ -51,7 +52,11 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             args.follow || print.bookmark.is_none(),
             "tail takes --bookmark only with -f; cat prints all new records and ends"
         );
+        // A rare key would keep the user waiting for the whole topic, who wants to see new records.
+        let is_filtered = print.choice.key.is_some() || !print.choice.filters.is_empty();
+        let is_nearby = args.follow && is_filtered && count.is_none() && args.count == TailCount::Default;
         let start = match lines {
+            Lines::Last(count) if is_nearby => Start::LastNearby(count),
             Lines::Last(count) => Start::Last(count),
             Lines::From(first) => Start::After(first.saturating_sub(1)),
         };
@@ -111,6 +116,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     hint.inspect(|hint| eprintln!("topicfs: {hint}"));
     // With no readable file, `-f` would wait for ever.
     if args.follow && !followed.is_empty() {
+        progress::end_all();
         output::end_with_reader()?;
         follow(&fs, followed, Followed::new(&paths, &found), print, has_titles)?;
         code = ExitCode::FAILURE;

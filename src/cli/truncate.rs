@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::args::TruncateArgs;
 use super::messages::counted;
+use super::output::Stderr;
 use super::own::Configs;
 use super::report::print_json_of;
 use super::{named, own};
@@ -127,8 +128,7 @@ fn confirm(is_terminal: bool, mut input: impl BufRead, question: &str) -> anyhow
             "nobody can be asked, since standard input is no terminal: --dry-run says what goes, --yes cuts"
         ));
     }
-    eprint!("{}Type yes to cut it: ", escape_lines(question));
-    std::io::stderr().flush()?;
+    write!(Stderr, "{}Type yes to cut it: ", escape_lines(question))?;
     let mut answer = String::new();
     input.read_line(&mut answer)?;
     if answer.trim() == "yes" { Ok(()) } else { Err(anyhow!("not confirmed: nothing was cut")) }

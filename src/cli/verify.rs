@@ -3,14 +3,12 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::args::{ReportFormat, VerifyArgs};
 use super::job::warn_of_read_rate;
 use super::messages::counted;
 use super::output::Stdout;
-use super::progress;
 use super::status::FOUND_WRONG;
 use super::verdict::Start;
 use crate::catalog::Catalog;
@@ -100,7 +98,7 @@ pub fn run(args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     Ok(if total.problems > 0 { ExitCode::from(FOUND_WRONG) } else { ExitCode::SUCCESS })
 }
 
-/// Checks one source. Shows a progress bar on a terminal.
+/// Checks one source.
 fn check(
     args: &VerifyArgs,
     source: &Catalog,
@@ -109,20 +107,17 @@ fn check(
     mut evidence: Option<&mut Evidence>,
 ) -> io::Result<()> {
     let plan = Plan::new(source);
-    let bar = if args.quiet { ProgressBar::hidden() } else { progress::bar(plan.bytes().unwrap_or(0)) };
     let threads = source.archives.crew().threads;
     let mut result = Ok(());
-    plan.run(threads, &|bytes| bar.inc(bytes), &mut |report| {
+    plan.run(threads, &|_| (), &mut |report| {
         if result.is_ok() && !report.problems.is_empty() {
-            result =
-                bar.suspend(|| print(args, out, &report, &mut Counts::default()).and_then(|()| out.flush()));
+            result = print(args, out, &report, &mut Counts::default()).and_then(|()| out.flush());
         }
         total.add(&report.counts);
         if let Some(evidence) = &mut evidence {
             evidence.add(&report.problems);
         }
     });
-    bar.finish_and_clear();
     result
 }
 

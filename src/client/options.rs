@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::format::key_hash::KeyHash;
 use crate::net::route::Route;
 use crate::net::secret::Secret;
 
@@ -21,6 +22,8 @@ pub struct ClientOptions {
     pub(crate) schema_registry: Option<String>,
     /// The bytes that one request of a mount may download before it answers. Like the route, it holds for buckets too.
     pub(crate) download_limit: Option<u64>,
+    /// The partitioner that the user says all producers have used. It holds for every kind of source.
+    pub(crate) key_partitioner: Option<KeyHash>,
 }
 
 impl ClientOptions {

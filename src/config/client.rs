@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use super::Config;
-use super::kind::Texts;
+use super::kind::{Kind, Texts};
+use crate::format::key_hash::KeyHash;
 use crate::net::route::Redirect;
 use crate::net::secret::Secret;
 use crate::net::socks::Socks;
@@ -80,6 +81,15 @@ pub(super) const SSH: Texts<Config> = Texts {
         Ok(())
     },
 };
+
+pub(super) const KEY_PARTITIONER: Kind<Config> = Kind::Choice(
+    &["none", KeyHash::Murmur2.name(), KeyHash::Crc32.name(), KeyHash::Fnv1a.name()],
+    |config| Some(config.options.client.key_partitioner.map_or("none", KeyHash::name)),
+    |config, name| {
+        let hash = KeyHash::ALL.into_iter().find(|hash| hash.name() == name);
+        (hash.is_some() || name == "none").then(|| config.options.client.key_partitioner = hash)
+    },
+);
 
 pub(super) const OMIT_CONFIG: Texts<Config> = Texts {
     syntax: "=NAME",

@@ -70,6 +70,7 @@ pub(super) const GROUPS: &[(&str, &[&str])] = &[
             "max_decoded_bytes",
             "max_read_rate",
             "max_rate",
+            "key_partitioner",
             "download_limit",
             "cache",
             "cache_age",

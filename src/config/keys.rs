@@ -259,6 +259,11 @@ pub(super) const KEYS: &[Key<Config>] = &[
         of_mount!(Size, options.by_key_max_memory),
     ),
     key(
+        "key_partitioner",
+        "search only the partition that this partitioner gives a key",
+        client::KEY_PARTITIONER,
+    ),
+    key(
         "follow_symlinks",
         "read partition directories that are links",
         of_mount!(Flag, options.follow_symlinks),

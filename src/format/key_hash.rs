@@ -14,6 +14,8 @@ pub(crate) enum KeyHash {
 }
 
 impl KeyHash {
+    pub(crate) const ALL: [Self; 3] = [Self::Murmur2, Self::Crc32, Self::Fnv1a];
+
     /// The value of the option `partitioner`.
     pub(crate) const fn name(self) -> &'static str {
         match self {

@@ -21,7 +21,8 @@
 //! 4. The parts own their methods: `Names`, `OpenFiles`, `ContentCache`, `Rights` and `Writing`. `silence` records
 //!    which data directories do not answer.
 //! 5. `call` keeps the topics and partitions that one call has listed, `metadata` reads their configs, and `schemas` finds their schemas.
-//!    `gaps` finds the records that a file or a topic lacks.
+//!    `gaps` finds the records that a file or a topic lacks, and `key_partitions` the partitions that can't have a key.
+//!    `narrowing` finds the size of a scan.
 //! 6. `views` keeps the state of topics and partitions between calls. `remarks` keeps warnings, and `sampling` how a topic is encoded.
 //! 7. Nodes, the grammar of names, options and errors.
 //!
@@ -46,11 +47,13 @@ pub mod coordinators;
 pub mod error;
 pub(crate) mod gaps;
 mod idle;
+mod key_partitions;
 mod log_ends;
 mod metadata;
 pub mod metrics;
 pub mod mounted;
 pub mod names;
+pub(crate) mod narrowing;
 pub mod open_files;
 mod operations;
 pub mod options;

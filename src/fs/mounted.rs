@@ -1,5 +1,6 @@
 //! The type [`Fs`]: a mounted source and its parts. Its methods for the calls of the kernel are in `operations`.
 
+use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -14,6 +15,7 @@ use crate::fs::call::{Call, Listed};
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::not_text::NotText;
 use crate::fs::error::FsError;
+use crate::fs::key_partitions;
 use crate::fs::metadata;
 use crate::fs::metrics::topics::Topics;
 use crate::fs::names::grammar::ViewName;
@@ -25,6 +27,7 @@ use crate::fs::open_files::waiting::Waiting;
 use crate::fs::open_files::watches::Watches;
 use crate::fs::options::Options;
 use crate::fs::options::topic_configs::TopicConfigs;
+use crate::units::TopicPartition;
 
 use crate::catalog::Catalog;
 use crate::catalog::coordinators::Coordinators;
@@ -194,6 +197,15 @@ impl Fs {
     ) -> Result<Vec<Arc<PartitionView>>, FsError> {
         let call = self.call();
         partitions.map(|partition| call.view_of(partition)).collect()
+    }
+
+    /// See [`key_partitions::ruled_out`].
+    pub(crate) fn partitions_without<'a>(
+        &self,
+        key: &[u8],
+        views: impl Iterator<Item = &'a Arc<PartitionView>>,
+    ) -> HashSet<TopicPartition> {
+        key_partitions::ruled_out(&self.call(), key, views)
     }
 
     /// Counts the changes of a partition while the result is kept, and raises [`Self::signal`] at each.

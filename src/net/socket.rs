@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::rate::{DOWNLOADS, Direction, Rate, UPLOADS};
 use super::ssh::{Forwarder, Ssh};
 use super::sys;
+use crate::threads::progress::{self, Input};
 
 /// A socket's timeout doesn't count the time that the machine sleeps, so a long wait looks at the clock this often.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
@@ -146,6 +147,7 @@ impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let slice = self.rate.slice(buffer.len());
         let len = self.wait(TcpStream::set_read_timeout, |mut stream| stream.read(&mut buffer[..slice]))?;
+        progress::count_input(Input::Network, len);
         self.keep_rate(&DOWNLOADS, len);
         Ok(len)
     }

@@ -9,6 +9,7 @@ use crate::log::partition::look_at_all;
 use crate::reader::piece::{Piece, Progress};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::Work;
+use crate::threads::progress;
 
 /// How often the receiver is asked for new partitions, and whether it is done.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -54,6 +55,7 @@ pub(crate) fn follow<W: Work, R: Follower<W::Output>>(
             .filter(|piece| piece.progress != Progress::Failed);
         idle.pieces.extend(ended.map(|piece| (piece, Instant::now())));
         if pieces.is_empty() {
+            progress::end_all();
             receiver.caught_up()?;
         }
     }

@@ -128,8 +128,9 @@ impl Names {
 impl Selected {
     /// Whether one of the usual producers would put a key into this partition.
     pub(crate) fn is_named_by(&self, key: &[u8]) -> bool {
-        let hashes = [KeyHash::Murmur2, KeyHash::Crc32, KeyHash::Fnv1a];
-        hashes.iter().any(|hash| hash.partition(key, self.siblings) == Some(self.partition.name.partition))
+        KeyHash::ALL
+            .iter()
+            .any(|hash| hash.partition(key, self.siblings) == Some(self.partition.name.partition))
     }
 }
 

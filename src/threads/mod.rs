@@ -8,12 +8,14 @@
 //! | [`counter`] | counters for `.topicfs/metrics` |
 //! | `allowance` | limits the downloads of the request that a thread works for |
 //! | `pace` | limits the rate of all threads together |
+//! | `progress` | how far the work of a command is |
 //! | `sys` | the I/O priority and the descriptors of a thread |
 
 pub(crate) mod allowance;
 pub(crate) mod background;
 pub mod counter;
 pub(crate) mod pace;
+pub(crate) mod progress;
 pub mod side_by_side;
 pub mod side_threads;
 pub mod signal;

@@ -10,11 +10,11 @@ use crate::catalog::Catalog;
 use crate::cli::args::upkeep::CleanArgs;
 use crate::cli::named::{self, Named};
 use crate::cli::own::{self, Configs};
-use crate::cli::progress;
 use crate::cli::report::print_json_of;
 use crate::config::Config;
 use crate::fs::appending::due::{Due, ReasonToKeep, refused_topics};
 use crate::jobs::clean::Selected;
+use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::units::printable::Printable;
 use crate::write::append::lock::DirectoryLock;
@@ -40,24 +40,21 @@ pub(super) fn run(args: &CleanArgs, config: &Config) -> anyhow::Result<bool> {
     let check_keys = |one: &Selected| explainer.check_keys(&one.survey()?, &one.due);
     let refused = refused_topics(&all, |one| (&one.name, &one.due), check_keys);
     let explain = |one: &Selected| (one.name.clone(), explainer.explain(one, refused.get(&*one.name.topic)));
-    let bar = progress::counter(all.len() as u64);
+    let step = Step::begin("planning", Total::Partitions(all.len() as u64));
     let mut all_done = true;
     let printed: Result<(), std::convert::Infallible> =
         Crew::of(THREADS).each(&all, explain, |(name, (text, is_done))| {
             all_done &= is_done;
-            bar.inc(1);
+            step.advance(1);
             if args.report.json {
                 let explanation = Vec::from_iter(text.lines().map(str::trim));
-                bar.suspend(|| {
-                    print_json_of(&name, json!({"would_succeed": is_done, "explanation": explanation}));
-                });
+                print_json_of(&name, json!({"would_succeed": is_done, "explanation": explanation}));
                 return Ok(());
             }
             // Print several lines. Only the partition's name comes from outside and must be escaped.
-            bar.suspend(|| print!("{}: {text}\n", Printable(&name)));
+            print!("{}: {text}\n", Printable(&name));
             Ok(())
         });
-    bar.finish_and_clear();
     let Ok(()) = printed;
     // Stray and deleted partitions take space that no policy frees.
     if let Ok(source) = Catalog::open(&args.source, config.options.of_source()) {

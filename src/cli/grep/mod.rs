@@ -26,8 +26,10 @@ use parking_lot::Mutex;
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
 use super::{choice, job, logging, mount, output};
+use crate::fs::narrowing;
 use crate::log::pattern::Pattern;
 use crate::mount::sys::{self, SignalSet};
+use crate::threads::progress::{Step, Total};
 use report::Report;
 use request::Request;
 use session::Session;
@@ -53,6 +55,9 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     fs.source.begin_scan();
     let mut session = Session::new(&fs, &request, &report)?;
     let pieces = session.add_partitions()?;
+    let total = Total::ScannedOffsets(report.lock().all_offsets);
+    let _step = Step::begin("searching", total)
+        .advising(narrowing::of_search(&fs.options, &request.search.query.condition));
     match args.newest_first {
         true => newest_first::run(&mut session, pieces)?,
         false => oldest_first::run(&mut session, pieces)?,

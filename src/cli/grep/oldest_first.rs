@@ -1,7 +1,5 @@
 //! Searches each partition from its start to its end, and with `--follow` beyond.
 
-use indicatif::ProgressDrawTarget;
-
 use super::session::Session;
 use crate::jobs::bookmark::Bookmark;
 use crate::reader::following::{self, Follower};
@@ -61,9 +59,6 @@ impl Follower<Findings> for Session<'_> {
 
     fn caught_up(&mut self) -> anyhow::Result<()> {
         self.has_caught_up = true;
-        let bar = self.report.lock().bar.clone();
-        bar.finish_and_clear();
-        bar.set_draw_target(ProgressDrawTarget::hidden());
         Ok(self.flush()?)
     }
 }

@@ -8,17 +8,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use indicatif::ProgressBar;
-
 use crate::cli::choice::report_filter;
 use crate::cli::messages::counted;
-use crate::cli::progress;
 use crate::cli::status::{self, Reading};
 use crate::decode::{Effect, Note, Part};
 use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::Pattern;
+use crate::threads::progress;
 use crate::units::Offset;
 use crate::units::printable::Printable;
 use crate::view::condition::Condition;
@@ -43,9 +41,7 @@ pub(super) struct Report {
     messages: HashSet<String>,
     pub(super) is_complete: bool,
     may_have_binary_data: bool,
-    pub(super) bar: ProgressBar,
-    all_offsets: u64,
-    read_bytes: u64,
+    pub(super) all_offsets: u64,
 }
 
 struct Coverage {
@@ -62,7 +58,6 @@ pub(super) fn name(partition: &Partition) -> String {
 
 impl Report {
     pub(super) fn new(query: &Query, ignores_missing_schemas: bool) -> Self {
-        let bar = progress::percentage();
         Self {
             parts: query.compared_parts(),
             condition: query.condition.clone(),
@@ -72,9 +67,7 @@ impl Report {
             messages: HashSet::new(),
             is_complete: true,
             may_have_binary_data: false,
-            bar,
             all_offsets: 0,
-            read_bytes: 0,
         }
     }
 
@@ -85,23 +78,13 @@ impl Report {
     /// Notes the offsets that a partition has for the search.
     pub(super) fn plan(&mut self, lane: usize, offsets: Range<Offset>) {
         self.all_offsets = self.all_offsets.saturating_add(count(&offsets));
-        self.bar.set_length(self.all_offsets);
         self.lanes[lane].left = Some(offsets);
     }
 
     /// Notes that only those offsets of a partition are left that lie within `rest`.
     pub(super) fn narrow(&mut self, lane: usize, rest: Range<Offset>) {
         if let Some(left) = &mut self.lanes[lane].left {
-            let before = count(left);
             *left = left.start.max(rest.start)..left.end.min(rest.end);
-            self.bar.inc(before - count(left));
-        }
-    }
-
-    pub(super) fn count_read(&mut self, bytes: u64) {
-        self.read_bytes += bytes;
-        if !self.bar.is_hidden() {
-            self.bar.set_message(format!("{} searched", indicatif::HumanBytes(self.read_bytes)));
         }
     }
 
@@ -166,7 +149,7 @@ impl Report {
         let count = self.counts.entry(subject).or_default();
         *count += 1;
         if *count <= MAX_MESSAGES {
-            self.bar.suspend(|| eprintln!("topicfs: {message}"));
+            eprintln!("topicfs: {message}");
         }
         self.messages.insert(message);
     }
@@ -199,7 +182,7 @@ impl Report {
 
     /// Names the partitions with misses. Returns whether the search is complete.
     pub(super) fn finish(&mut self) -> bool {
-        self.bar.finish_and_clear();
+        progress::end_all();
         (0..self.lanes.len()).for_each(|lane| self.check_schemas(lane));
         for (topic, misses) in self.counts.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
             eprintln!("topicfs: {topic}: {} not shown", counted(misses - MAX_MESSAGES, "more message"));

@@ -131,8 +131,13 @@ impl<'a> Session<'a> {
         let is_later = self.printer.lanes() > 0;
         let selected = self.names.take_new(self.fs);
         let views = self.fs.views_of_all(selected.iter().map(|one| &*one.partition))?;
+        // A bookmark needs all its partitions.
+        let key = self.request.search.query.condition.key().filter(|_| !is_later && self.bookmark.is_none());
+        let ruled_out = key.map(|key| self.fs.partitions_without(key, views.iter())).unwrap_or_default();
         let mut wanted = Vec::new();
-        for (one, view) in selected.iter().zip(views) {
+        for (one, view) in
+            selected.iter().zip(views).filter(|(one, _)| !ruled_out.contains(&one.partition.name))
+        {
             let options = &self.fs.of_topic(&one.partition.name.topic).options;
             let [from, to] =
                 self.bounds.in_topic(&self.fs.options, &one.partition.name.topic)?.of(&one.partition.name);
@@ -149,10 +154,9 @@ impl<'a> Session<'a> {
         Ok(wanted)
     }
 
-    /// Reports the progress and the gaps of a turn.
+    /// Reports the gaps of a turn.
     pub(super) fn note(&self, piece: &Piece, turn: &Turn<Findings>) {
         let mut report = self.report.lock();
-        report.count_read(turn.read_bytes);
         turn.gaps.iter().for_each(|gap| report.add_gap(Some(piece.lane), gap));
         if piece.is_last {
             report.check_schemas(piece.lane);
@@ -180,15 +184,10 @@ impl<'a> Session<'a> {
         if self.printer.unwritten() == 0 {
             return Ok(());
         }
-        // A pager may keep the write waiting, and ^C needs the report meanwhile.
-        let bar = self.report.lock().bar.clone();
         if self.request.is_on_terminal && matches!(self.request.search.output, Output::Lines(_)) {
-            bar.suspend(|| local_time::note_shown(&self.fs.options));
+            local_time::note_shown(&self.fs.options);
         }
-        match self.request.is_on_terminal {
-            true => bar.suspend(|| self.printer.flush(&mut self.out)),
-            false => self.printer.flush(&mut self.out),
-        }
+        self.printer.flush(&mut self.out)
     }
 
     /// Prints the counts, saves the bookmark, and returns the number of hits.

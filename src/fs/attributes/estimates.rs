@@ -153,7 +153,7 @@ fn rendered(format: Format, bytes: u64, records: u64) -> u64 {
 }
 
 /// Estimates the bytes that these offsets take on disk, and the number of their records.
-fn stored(log: &Snapshot, offsets: &Range<Offset>) -> Result<(u64, u64), FsError> {
+pub(in crate::fs) fn stored(log: &Snapshot, offsets: &Range<Offset>) -> Result<(u64, u64), FsError> {
     let (mut bytes, mut count) = (0_u64, 0_u64);
     if log.partition.makes_segments() {
         count = count_within(log, offsets)?;
@@ -187,7 +187,7 @@ fn count_within(log: &Snapshot, offsets: &Range<Offset>) -> Result<u64, FsError>
 }
 
 /// Counts the offsets that are in both ranges.
-fn common(one: &Range<Offset>, other: &Range<Offset>) -> u64 {
+pub(in crate::fs) fn common(one: &Range<Offset>, other: &Range<Offset>) -> u64 {
     let (start, end) = (one.start.max(other.start), one.end.min(other.end));
     u64::try_from(end.0.saturating_sub(start.0)).unwrap_or(0)
 }

@@ -1,5 +1,6 @@
 //! `all/`: the partitions of a topic merged by time.
 
+use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::rc::Rc;
@@ -9,13 +10,14 @@ use crate::fs::call::Call;
 use crate::fs::content::content_cache::ContentCache;
 use crate::fs::content::merging::{self, ends_of, last_of, merge, range, stamp, starts_of};
 use crate::fs::error::FsError;
-use crate::fs::gaps;
 use crate::fs::names::by_time::{PeriodDirectory, part_named, parts_of, period_named, since};
 use crate::fs::names::grammar::{self, HeadOrTail, RecordForm, find_name};
+use crate::fs::names::key_names::NamedKey;
 use crate::fs::names::node::{AT_OPENING, AllItem, AllKey, AllKind, AllRecords, Follow, FollowStart, Node};
 use crate::fs::names::tails::{TailOf, TailStart, Tails, Window};
 use crate::fs::names::time_names::{ByTime, Unit};
 use crate::fs::names::{by_key, key_names, table};
+use crate::fs::{gaps, key_partitions, narrowing};
 use crate::log::partition::{ALL_OFFSETS, announce, look_at_all};
 use crate::log::source::on_demand::Detail;
 use crate::units::{Offset, Period};
@@ -122,11 +124,20 @@ pub(super) fn by_key_child(
     }
     // The result is a file of one partition, or none. So no reader would learn of absent partitions.
     gaps::obey(call, &key.topic, gaps::of_topic(call, &key.topic))?;
-    let snapshots = call.snapshots(key)?;
+    let all = call.snapshots(key)?;
+    let ruled_out = match &named {
+        NamedKey::Whole(name) => {
+            key_partitions::ruled_out(call, name, all.iter().map(|snapshot| snapshot.view()))
+        }
+        NamedKey::Cut(..) => HashSet::new(),
+    };
+    let is_searched = |snapshot: &Snapshot| !ruled_out.contains(&snapshot.partition.name);
+    let snapshots = Vec::from_iter(all.iter().filter(|snapshot| is_searched(snapshot)).cloned());
+    let _step = narrowing::begin_indexing(call, &snapshots);
     announce(merging::in_buckets(&snapshots).map(|partition| (partition, ALL_OFFSETS)));
     by_key::first_meaning(&snapshots, &named, |wanted| {
         if let RecordForm::Rendered(format) = form {
-            return history_of_key(key, &snapshots, wanted, format);
+            return history_of_key(key, &all, is_searched, wanted, format);
         }
         let mut latest = None;
         for (number, snapshot) in snapshots.iter().enumerate() {
@@ -148,10 +159,13 @@ pub(super) fn by_key_child(
 fn history_of_key(
     key: &AllKey,
     snapshots: &[Rc<Snapshot>],
+    is_searched: impl Fn(&Snapshot) -> bool,
     wanted: SearchedKey<'_>,
     format: Format,
 ) -> Result<Option<Node>, FsError> {
-    let ranges = snapshots.iter().map(|snapshot| snapshot.range_of_key(wanted));
+    let ranges = snapshots
+        .iter()
+        .map(|snapshot| if is_searched(snapshot) { snapshot.range_of_key(wanted) } else { Ok(None) });
     let ranges: Vec<Option<KeyRange>> = ranges.collect::<Result<_, _>>()?;
     let mut having =
         snapshots.iter().zip(&ranges).filter_map(|(snapshot, range)| Some((snapshot, range.as_ref()?)));

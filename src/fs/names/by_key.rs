@@ -15,6 +15,7 @@ use crate::fs::error::FsError;
 use crate::fs::names::grammar::{README, RecordForm};
 use crate::fs::names::key_names::{self, NamedKey};
 use crate::fs::names::node::{Item, KeyRecords, Node, PartitionKey};
+use crate::fs::narrowing;
 use crate::view::find::keys::{KeyRange, SearchedKey, number};
 use crate::view::find::shown_key::ShownKey;
 use crate::view::formats::encoding::Encoding;
@@ -44,6 +45,7 @@ pub(super) fn child(
     }
     let snapshots = [call.snapshot(key)?];
     let [snapshot] = &snapshots;
+    let _step = narrowing::begin_indexing(call, &snapshots);
     first_meaning(&snapshots, &named, |wanted| match form {
         RecordForm::Rendered(format) => snapshot
             .range_of_key(wanted)?

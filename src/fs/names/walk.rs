@@ -20,8 +20,9 @@ use crate::fs::names::inodes::Entry;
 use crate::fs::names::node::{Item, Node, PartitionKey, Records, RecordsKind};
 use crate::fs::names::{all, listing, unreadable};
 use crate::fs::open_files::handles::Content;
-use crate::fs::schemas;
+use crate::fs::{narrowing, schemas};
 use crate::log::pattern::has_wildcards;
+use crate::threads::progress::Total;
 use crate::units::Offset;
 use crate::units::TopicPartition;
 use crate::view::files::ahead::Reader;
@@ -160,6 +161,11 @@ impl Fs {
             }
             at += len as u64;
         }
+    }
+
+    /// See [`narrowing::extent_of_files`].
+    pub(crate) fn extent_of(&self, files: &[ExistingPath]) -> Total {
+        narrowing::extent_of_files(&self.call(), files.iter().map(|file| &file.node))
     }
 
     /// See [`gaps::check`].

@@ -13,6 +13,7 @@ use crate::log::LogError;
 use crate::log::partition::Partition;
 use crate::log::problem::{Problem, Severity};
 use crate::log::segment::Segment;
+use crate::threads::progress;
 use crate::units::Offset;
 
 /// So many damaged places of a partition get advice. Each costs some round trips.
@@ -52,6 +53,7 @@ impl<'a> Check<'a> {
                     next = segment.next_segment_offset();
                     let report = check(&segment);
                     self.last_damage = report.ends_damaged.then(|| report.next.unwrap_or(segment.base));
+                    progress::count_batches(0, next.min(end).0.abs_diff(segment.base.0));
                     reports.push(report);
                     segments.push(segment);
                 }

@@ -18,9 +18,11 @@ use crate::inspect::verify::{kraft, sources, topic_ids};
 use crate::log::LogError;
 use crate::log::backup::check;
 use crate::log::backup::opening::OpenRun;
+use crate::log::partition::Places;
 use crate::log::problem::{Kind, Problem};
 use crate::storage::files;
 use crate::storage::files::real;
+use crate::threads::progress::{Step, Total, count_batches};
 use crate::threads::side_by_side::Crew;
 
 /// How many results may wait for a segment before them that takes longer.
@@ -98,6 +100,11 @@ impl Plan {
             check::check(&run.runs).into_iter().for_each(|problem| emit(Report::of([problem])));
         }
         emit(Report::of(self.top.iter().cloned()));
+        let _step = Step::begin("verifying", self.total());
+        let progress = &|bytes| {
+            count_batches(bytes, 0);
+            progress(bytes);
+        };
         let slots: Vec<PendingReports> =
             self.jobs.iter().map(|job| PendingReports::new(job.segments.len())).collect();
         let check =
@@ -107,6 +114,15 @@ impl Plan {
             report.into_iter().for_each(&mut *emit);
             Ok(())
         });
+    }
+
+    /// The size of a live cluster's logs is only known in offsets.
+    fn total(&self) -> Total {
+        if !self.jobs.iter().any(|job| job.partition.makes_segments()) {
+            return Total::ScannedBytes(self.bytes().unwrap_or(0));
+        }
+        let places = self.jobs.iter().flat_map(|job| Places::new(&job.partition, &job.segments));
+        Total::ScannedOffsets(places.map(|places| places.count()).fold(0, u64::saturating_add))
     }
 
     /// Checks one segment. Returns the partition's report once all of its segments are done.

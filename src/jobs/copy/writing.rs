@@ -173,7 +173,7 @@ impl Transfer<'_> {
         state.open_requests = earlier_requests.max(OpenRequests::OfThisProducer);
         self.save(state, Stage::UnderWay)?;
         if self.restoring.is_none() {
-            self.observer.begin("", offsets);
+            self.observer.begin("copying", offsets);
         }
         let packing = self.packing(&log, state);
         let mut save_at = Instant::now() + SAVE_INTERVAL;

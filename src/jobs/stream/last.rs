@@ -6,6 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use indicatif::HumanBytes;
 
 use super::rendering::{BEFORE_ALL, Rendered, Rendering};
 use super::verdict::Verdict;
@@ -15,12 +18,23 @@ use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::Plan;
 use crate::reader::rounds::{self, Receiver};
 use crate::units::{Offset, Timestamp};
+use crate::view::formats::record_json::iso;
 
 /// Each window costs a round trip, and is this many times as long as the one before.
 const GROWTH: i64 = 4;
 /// The offsets in the first windows of all partitions together, and the fewest in one.
 const FIRST_OFFSETS: usize = 4096;
 const MIN_OFFSETS: usize = 16;
+/// A search near the end reads about this much. On a slow link it begins no window after this time, once it has read a sixteenth.
+const NEARBY_BYTES: u64 = 64 << 20;
+const NEARBY_TIME: Duration = Duration::from_secs(2);
+
+/// How far back a search may go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    WholeLogs,
+    Nearby,
+}
 
 /// The time, the lane and the offset of a record.
 type Rank = (Timestamp, usize, Offset);
@@ -32,6 +46,7 @@ struct Search<'a, 'b> {
     windows: Vec<Window>,
     /// For each file, its last records so far. The earliest comes first.
     found: BTreeMap<usize, BinaryHeap<Reverse<Rank>>>,
+    read_bytes: u64,
 }
 
 /// The offsets of a partition that were searched last.
@@ -44,14 +59,15 @@ struct Window {
     has_failed: bool,
 }
 
-/// Moves the start of each plan, so that each file has at most `count` chosen records.
+/// Moves the start of each plan, so that each file has at most `count` chosen records. Returns a message if the search was cut short.
 pub(super) fn narrow(
     fs: &Fs,
     work: &Rendering<'_>,
     verdict: &mut Verdict<'_>,
     plans: &mut [Result<Plan, Gap>],
     count: u64,
-) {
+    reach: Reach,
+) -> Option<String> {
     let ends = plans.iter().map(|plan| plan.as_ref().map_or(Offset(0), |plan| plan.offsets.end));
     let windows = ends.map(|end| Window::new(end, Timestamp(i64::MAX))).collect();
     let mut search = Search {
@@ -60,20 +76,9 @@ pub(super) fn narrow(
         count: usize::try_from(count).unwrap_or(usize::MAX),
         windows,
         found: BTreeMap::new(),
+        read_bytes: 0,
     };
-    let mut len = (FIRST_OFFSETS / plans.len().max(1)).max(MIN_OFFSETS) as i64;
-    loop {
-        let pieces = plans
-            .iter()
-            .enumerate()
-            .filter_map(|(lane, plan)| search.next_window(lane, plan.as_ref().ok()?, len));
-        let pieces = Vec::from_iter(pieces);
-        if pieces.is_empty() {
-            break;
-        }
-        let Ok(()) = rounds::read(fs, work, pieces, &mut search);
-        len = len.saturating_mul(GROWTH);
-    }
+    let shortfall = search.run(fs, plans, reach);
     for plan in plans.iter_mut().flatten() {
         plan.offsets.start = plan.offsets.start.max(plan.offsets.end);
     }
@@ -82,6 +87,7 @@ pub(super) fn narrow(
             plan.offsets.start = plan.offsets.start.min(offset);
         }
     }
+    shortfall
 }
 
 impl Window {
@@ -91,6 +97,51 @@ impl Window {
 }
 
 impl Search<'_, '_> {
+    fn run(&mut self, fs: &Fs, plans: &[Result<Plan, Gap>], reach: Reach) -> Option<String> {
+        let begun = Instant::now();
+        let mut len = (FIRST_OFFSETS / plans.len().max(1)).max(MIN_OFFSETS) as i64;
+        let mut searched_len = 0_i64;
+        loop {
+            let pieces = plans
+                .iter()
+                .enumerate()
+                .filter_map(|(lane, plan)| self.next_window(lane, plan.as_ref().ok()?, len));
+            let pieces = Vec::from_iter(pieces);
+            if pieces.is_empty() {
+                return None;
+            }
+            if reach == Reach::Nearby && self.is_far(begun) {
+                return Some(self.shortfall(&pieces, searched_len));
+            }
+            let Ok(()) = rounds::read(fs, self.work, pieces, self);
+            searched_len = searched_len.saturating_add(len);
+            len = len.saturating_mul(GROWTH);
+            if reach == Reach::Nearby {
+                let rest =
+                    NEARBY_BYTES.saturating_sub(self.read_bytes) as f64 / self.read_bytes.max(1) as f64;
+                len = len.min((searched_len as f64 * rest) as i64).max(1);
+            }
+        }
+    }
+
+    /// Whether a search near the end has to stop. A window for the last quarter would not be worth its round trip.
+    fn is_far(&self, begun: Instant) -> bool {
+        let is_slow = self.read_bytes >= NEARBY_BYTES / 16 && begun.elapsed() >= NEARBY_TIME;
+        is_slow || self.read_bytes >= NEARBY_BYTES / 4 * 3
+    }
+
+    /// Says how far the search has come. `unread` has the windows that would be next.
+    fn shortfall(&self, unread: &[Piece], searched_len: i64) -> String {
+        let reached = unread.iter().map(|piece| self.windows[piece.lane].ceiling).max();
+        let time =
+            reached.and_then(|time| iso(time.0)).map(|time| format!(", back to {time}")).unwrap_or_default();
+        format!(
+            "only the last {searched_len} offsets of each partition were searched for earlier records ({}{time}); -n {} searches further",
+            HumanBytes(self.read_bytes),
+            self.count
+        )
+    }
+
     fn next_window(&mut self, lane: usize, plan: &Plan, len: i64) -> Option<Piece> {
         let found = self.found.entry(self.work.lanes.read()[lane].file).or_default();
         let window = &mut self.windows[lane];
@@ -111,6 +162,7 @@ impl Receiver<Rendered> for Search<'_, '_> {
     fn take(&mut self, piece: &Piece, turn: Turn<Rendered>) -> Result<(), Infallible> {
         let lane = &self.work.lanes.read()[piece.lane];
         self.verdict.add_turn(piece, &lane.records.filter, &turn);
+        self.read_bytes += turn.read_bytes;
         let window = &mut self.windows[piece.lane];
         let found = self.found.entry(lane.file).or_default();
         for hit in turn.output.hits {

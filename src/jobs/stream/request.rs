@@ -33,6 +33,8 @@ pub(crate) struct Request<'a> {
 pub(crate) enum Start {
     After(u64),
     Last(u64),
+    /// Like `Last`, but only among the newest records.
+    LastNearby(u64),
 }
 
 impl Request<'_> {

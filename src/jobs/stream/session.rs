@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 
 use super::lanes::{self, Lane, Lanes};
-use super::last;
+use super::last::{self, Reach};
 use super::merge::{File, Merge, Sink};
 use super::rendering::{Rendered, Rendering, Shape};
 use super::request::{Request, Start};
@@ -15,6 +15,7 @@ use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
 use crate::fs::names::walk::ExistingPath;
+use crate::fs::narrowing;
 use crate::jobs::bookmark::{Bookmark, Step};
 use crate::jobs::faults::Faults;
 use crate::jobs::status::Reading;
@@ -25,7 +26,8 @@ use crate::reader::piece::{NO_END, Piece, Progress, Turn};
 use crate::reader::plan::{self, Plan, Wanted};
 use crate::reader::rounds::{self, Receiver};
 use crate::reader::work::Order;
-use crate::units::Offset;
+use crate::threads::progress::{self, Total};
+use crate::units::{Offset, TopicPartition};
 use crate::view::find::passing::Passing;
 
 /// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
@@ -42,6 +44,8 @@ struct Session<'a> {
     bookmark: Option<Bookmark>,
     /// Other threads may have read on in these lanes, behind their failures.
     failed: HashSet<usize>,
+    /// The partitions that can't have the wanted key.
+    ruled_out: HashSet<TopicPartition>,
     has_caught_up: bool,
 }
 
@@ -65,7 +69,13 @@ pub(crate) fn run(
         None => Reading::Stream,
     };
     let mut verdict = Verdict::new(Faults::new(command, request.on_fault), request);
-    let Lanes { all: lanes, failures } = lanes;
+    let Lanes { all: mut lanes, failures } = lanes;
+    // A bookmark needs all its partitions.
+    let key = condition.key().filter(|_| bookmark.is_none());
+    let ruled_out = key
+        .map(|key| fs.partitions_without(key, lanes.iter().map(|lane| &lane.records.view)))
+        .unwrap_or_default();
+    lanes.retain(|lane| !ruled_out.contains(&lane.records.view.partition.name));
     failures.into_iter().for_each(|text| verdict.faults.add(text));
     // Without its partitions, a bookmark would take them for deleted.
     if bookmark.is_some() && !verdict.faults.is_empty() {
@@ -99,11 +109,13 @@ pub(crate) fn run(
         verdict,
         bookmark,
         failed: HashSet::new(),
+        ruled_out,
         has_caught_up: false,
     };
     session.add_files(files, if let Start::After(count) = request.start { count } else { 0 });
     let pieces = session.add_lanes(lanes)?;
     session.check_topics();
+    let _step = session.begin_step(pieces.iter().map(offsets_left).fold(0, u64::saturating_add));
     let endless = session.catch_up(pieces)?;
     following::follow(fs, &work, endless, &mut session)?;
     session.write_due()?;
@@ -111,7 +123,27 @@ pub(crate) fn run(
     Ok(Outcome { records: session.merge.records(), is_whole: session.verdict.faults.finish() })
 }
 
+/// Counts the offsets that a piece has to read up to the current end of its log.
+fn offsets_left(piece: &Piece) -> u64 {
+    let left = piece.offsets();
+    let end = if left.end == NO_END { piece.snapshot.end().unwrap_or(left.start) } else { left.end };
+    plan::count(&(left.start..end))
+}
+
 impl Session<'_> {
+    /// Begins a step that reads at most so many offsets. Without a filter, `head` reads only a few of them.
+    fn begin_step(&self, offsets: u64) -> progress::Step {
+        let Request { condition, limit, .. } = *self.request;
+        let may_read_all = limit == u64::MAX || !condition.takes_all();
+        let step =
+            progress::Step::begin("reading", Total::ScannedOffsets(if may_read_all { offsets } else { 0 }));
+        if self.request.is_for_program() {
+            step
+        } else {
+            step.advising(narrowing::of_search(&self.fs.options, condition))
+        }
+    }
+
     fn add_files(&mut self, files: &[ExistingPath], skip: u64) {
         for file in files {
             self.files.push(file.node.clone());
@@ -164,9 +196,19 @@ impl Session<'_> {
             plan.iter_mut().for_each(|plan| lane.narrow(plan));
         }
         let obeys_start = !self.has_caught_up && self.bookmark.as_ref().is_none_or(Bookmark::is_new);
-        if let (Start::Last(count), true) = (self.request.start, obeys_start) {
+        if let (Start::Last(count) | Start::LastNearby(count), true) = (self.request.start, obeys_start) {
             let search = Rendering { shape: Shape::Blank, order: Order::Consecutive, ..*self.work };
-            last::narrow(self.fs, &search, &mut self.verdict, &mut plans, count);
+            let all =
+                plans.iter().flatten().map(|plan| plan::count(&plan.offsets)).fold(0, u64::saturating_add);
+            let reach =
+                if matches!(self.request.start, Start::Last(_)) { Reach::WholeLogs } else { Reach::Nearby };
+            let may_read_all = reach == Reach::WholeLogs && !self.request.condition.takes_all();
+            let _step = self.begin_step(if may_read_all { all } else { 0 });
+            if let Some(shortfall) =
+                last::narrow(self.fs, &search, &mut self.verdict, &mut plans, count, reach)
+            {
+                (self.request.on_fault)(&shortfall);
+            }
             // No piece will reach the ends of these logs.
             for plan in plans.iter_mut().flatten().filter(|plan| plan.offsets.is_empty()) {
                 plan.gaps.extend(plan.snapshot.gaps_after(&(plan.offsets.end..plan.limit))?);
@@ -210,9 +252,7 @@ impl Session<'_> {
         let mut waves: Vec<Vec<Piece>> = Vec::new();
         let mut offsets = 0_u64;
         for piece in pieces {
-            let left = piece.offsets();
-            let end = if left.end == NO_END { piece.snapshot.end().unwrap_or(left.start) } else { left.end };
-            let own = plan::count(&(left.start..end));
+            let own = offsets_left(&piece);
             offsets = offsets.saturating_add(own);
             let is_merged = |last: &Piece| lanes[last.lane].section() == lanes[piece.lane].section();
             match waves.last_mut() {
@@ -268,7 +308,9 @@ impl Session<'_> {
         let known =
             HashSet::<_>::from_iter(own.iter().map(|lane| lane.records.view.partition.name.partition));
         let tree = self.fs.source.tree();
-        let new = tree.numbered(&key.topic).filter(|partition| !known.contains(&partition.name.partition));
+        let is_new =
+            |name: &TopicPartition| !known.contains(&name.partition) && !self.ruled_out.contains(name);
+        let new = tree.numbered(&key.topic).filter(|partition| is_new(&partition.name));
         let lane = |view| {
             let records = Passing {
                 view,

@@ -30,7 +30,7 @@ mod unpacking;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::format::names::{BACKUP_MARK, Packing};
@@ -53,6 +53,7 @@ use crate::storage::files::attached::stored::StoredFile;
 use crate::storage::files::attached::tree::{Fault, hash};
 use crate::storage::files::attached::{self, Archive, Place};
 use crate::storage::files::{self, OpenFile, SourceFile, decompress, read_full};
+use crate::threads::progress::{Step, Total};
 use crate::threads::side_by_side::Crew;
 use crate::units::{Position, Timestamp};
 
@@ -60,11 +61,6 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// In a bucket only such names are taken for tar files, since a look at the content costs a request.
 const TAR_SUFFIXES: [&str; 9] =
     [".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst", ".tar.xz", ".tar.bz2", ".tar.lz4", ".zip"];
-
-static PROGRESS: OnceLock<Progress> = OnceLock::new();
-
-/// Begins to show the progress through a file of this length. The result gets the number of bytes that are done.
-pub(crate) type Progress = fn(&Path, u64) -> Box<dyn Fn(u64)>;
 
 /// The user's choices for buckets and tiered stores.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,11 +117,6 @@ impl ArchiveOptions {
         let reason = "it chooses the run of a backup, and SOURCE is none".to_owned();
         self.as_of.as_ref().map_or(Ok(()), |_| Err(LogError::NotASource { path: "-o as_of".into(), reason }))
     }
-}
-
-/// Sets the way in which the opening of tar files is shown. Only the first call has an effect.
-pub(crate) fn show_progress(progress: Progress) {
-    PROGRESS.get_or_init(|| progress);
 }
 
 /// Whether a part of SOURCE is the address of a bucket.
@@ -292,10 +283,6 @@ fn refused(path: &Path) -> impl Fn(io::Error) -> LogError {
     move |error| LogError::NotASource { path: path.to_owned(), reason: error.to_string() }
 }
 
-fn progress(path: &Path, len: u64) -> Box<dyn Fn(u64)> {
-    PROGRESS.get().map_or_else(|| Box::new(drop) as Box<dyn Fn(u64)>, |begin| begin(path, len))
-}
-
 fn cache_in(room: &Room) -> DiskCache {
     let cache = DiskCache::default();
     cache.move_to(room.clone());
@@ -398,7 +385,8 @@ fn open_tar(root: &Path, file: SourceFile, access: &Access) -> io::Result<Option
     let Some(packing) = packing_of_tar(&file)? else { return check_known_kind(&file).map(|()| None) };
     let state = file.state()?;
     let id = hash((file.id(), state.len, state.changed));
-    let show = progress(root, state.len);
+    let step = Step::begin(&root.file_name().unwrap_or_default().to_string_lossy(), Total::Bytes(state.len));
+    let show = |done| step.advance_to(done);
     let tree = match packing {
         Some(packing) => {
             let cache = cache_in(&access.room);

@@ -4,6 +4,7 @@ use std::io;
 
 use crate::format::crc32c::Crc32c;
 use crate::storage::files::{ReadAt, memory, read_full};
+use crate::threads::progress::{self, Input};
 
 /// The size of reads. This fits a core's second-level cache, so that checking and rendering read from there.
 pub(in crate::log) const CHUNK: usize = 256 * 1024;
@@ -39,6 +40,7 @@ impl Window {
         memory::resize(&mut self.bytes, len.max(self.wanted)).inspect_err(|_| self.bytes.clear())?;
         let read = read_full(file, &mut self.bytes[keep..], position + keep as u64)?;
         self.bytes.truncate(keep + read);
+        progress::count_input(Input::Segment, read);
         Ok(())
     }
 

@@ -19,6 +19,7 @@ use crate::log::partition::Partition;
 use crate::log::segment::{Segment, SegmentUid};
 use crate::log::sidecar::Sidecars;
 use crate::storage::files::memory;
+use crate::threads::progress;
 use crate::units::{Offset, Position};
 
 /// Progress is reported after this many bytes.
@@ -174,7 +175,14 @@ impl RunSet {
         }
         let mut scanner = segment.scanner(file, len, start);
         let mut collected = EntryCollector::default();
-        let mut reported = start.position;
+        let mut reported = start;
+        let mut report = |at: Start| {
+            let bytes = at.position.since(reported.position);
+            progress::count_batches(bytes, at.expected.0.abs_diff(reported.expected.0));
+            reported = at;
+            read(bytes);
+        };
+        let mut due = start.position.plus(STEP_BYTES);
         let tail = loop {
             match scanner.step().map_err(|error| segment.error(error))? {
                 Step::Batch { position, batch } => {
@@ -182,9 +190,9 @@ impl RunSet {
                         .add(&self.keying, &batch, position, segment)
                         .map_err(|error| segment.error(error))?;
                     memory::check(&mut collected.decoder).map_err(|error| segment.error(error))?;
-                    if position.since(reported) >= STEP_BYTES {
-                        read(position.since(reported));
-                        reported = position;
+                    if position >= due {
+                        report(scanner.at());
+                        due = position.plus(STEP_BYTES);
                     }
                 }
                 Step::Damage(damage) => collected.add_damage(damage.expected, damage.position),
@@ -199,7 +207,7 @@ impl RunSet {
         if let Some(damage) = tail.damage().filter(|_| start.is_sealed()) {
             collected.add_damage(damage.expected, damage.position);
         }
-        read(scanner.at().position.since(reported));
+        report(scanner.at());
         saved.filter(|_| tail == Tail::Clean).inspect(|saved| saved.save(&collected.entries));
         self.add(space, segment, collected.entries)?;
         Ok((scanner.at(), len, tail))

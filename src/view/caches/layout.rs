@@ -19,6 +19,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::format::batch::Batch;
 use crate::format::record::Record;
+use crate::threads::progress;
 use crate::units::{Offset, Position, Timestamp};
 use crate::view::formats::format::Format;
 
@@ -102,6 +103,12 @@ impl Block {
     pub fn timestamps(&self) -> Option<(Timestamp, Timestamp)> {
         let (min, max) = (self.min_timestamp.get(), self.max_timestamp.get());
         (min <= max).then_some((Timestamp(min), Timestamp(max)))
+    }
+
+    /// Counts the block for the progress of a command.
+    pub(crate) fn count_as_passed(&self) {
+        let (start, end) = self.span();
+        progress::count_batches(end - start, self.last().next().0.abs_diff(self.base().0));
     }
 
     /// Whether this is the same block as `before`, possibly with more batches at the end.

@@ -418,6 +418,9 @@ impl RecordFile {
             let to = to_index(end - in_file.start).min(from.saturating_add(goal - out.len()));
             map.share(snapshot, format, &in_file, from..to, out)?;
             at += (to - from) as u64;
+            if at == in_file.end {
+                in_file.block.count_as_passed();
+            }
         }
         Ok(PartRead::Full)
     }

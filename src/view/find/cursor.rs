@@ -14,6 +14,7 @@ use crate::log::gap::{Cause, Gap};
 use crate::log::partition::{Continuity, LocatedBatch, Partition};
 use crate::log::problem::{Kind, Problem};
 use crate::log::segment::Segment;
+use crate::threads::progress;
 use crate::units::{LeaderEpoch, Offset, Position};
 use crate::view::error::{ViewError, damaged};
 use crate::view::formats::format::Format;
@@ -153,7 +154,13 @@ impl Cursor {
         let Some(segment) = self.place(snapshot.segments()?)? else { return Ok(Stop::End) };
         // Checked before reading, since the segment may get more records and be sealed meanwhile.
         let was_sealed = !segment.is_active();
-        match self.read(snapshot, &segment, format, take)? {
+        let (from, mut bytes) = (self.next, 0);
+        let stop = self.read(snapshot, &segment, format, &mut |reader, batch, position| {
+            bytes += batch.bytes.len() as u64;
+            take(reader, batch, position)
+        });
+        progress::count_batches(bytes, self.next.min(self.end).max(from).0.abs_diff(from.0));
+        match stop? {
             Stop::End if was_sealed => {
                 if let Some(hole) = self.view.hole_behind(&segment, &(self.next..self.end))? {
                     self.pass(hole, &segment, segment.next_segment_offset())?;

@@ -287,6 +287,7 @@ impl Passing {
             return Ok(Step::On);
         };
         walk.finished_to = block.last().next();
+        block.count_as_passed();
         let (some, all) = self.filter.judge(&block);
         let until = walk.period_end.and_then(|search| search.found()).unwrap_or(self.range.end);
         Ok(if some {

@@ -48,13 +48,22 @@ impl PartitionView {
     /// Whether keys may show a text that [`Renderer::stored_keys`] doesn't find. Without any schemas, only a name that looks like a record
     /// is worth the search, which then tells what is missing.
     pub(crate) fn may_show_key(self: &Arc<Self>, name: &[u8]) -> Result<bool, ViewError> {
+        self.may_show_key_if(name, || self.has_framed_keys())
+    }
+
+    /// Like [`Self::may_show_key`], for a caller that can tell without the index whether keys may name a schema.
+    pub(crate) fn may_show_key_if(
+        &self,
+        name: &[u8],
+        has_framed_keys: impl FnOnce() -> Result<bool, ViewError>,
+    ) -> Result<bool, ViewError> {
         let Some(schemas) = &self.renderer.schemas else { return Ok(false) };
         match self.renderer.encodings.key {
             _ if schemas.style.is_readable => Ok(true),
             Encoding::Json | Encoding::Double | Encoding::ProtobufRaw | Encoding::Gzip => Ok(true),
             Encoding::Int | Encoding::Long | Encoding::Uuid | Encoding::UuidBinary => Ok(false),
             _ if schemas.has_rule(Part::Key) => Ok(true),
-            _ => Ok((schemas.has_places() || name.starts_with(b"{")) && self.has_framed_keys()?),
+            _ => Ok((schemas.has_places() || name.starts_with(b"{")) && has_framed_keys()?),
         }
     }
 }

@@ -1,0 +1,59 @@
+//! Says how large a scan is, and how the user can narrow it.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use crate::fs::attributes::estimates;
+use crate::fs::call::Call;
+use crate::fs::names::node::{AllItem, AllKind, Item, Node, RecordsKind};
+use crate::fs::options::Options;
+use crate::log::partition::{ALL_OFFSETS, look_at_all};
+use crate::log::source::on_demand::Detail;
+use crate::threads::progress::{self, Step, Total};
+use crate::units::Offset;
+use crate::view::condition::Condition;
+use crate::view::records::snapshot::Snapshot;
+
+pub(crate) const OF_RECORDS: &str = "To read less, name a partition, or add a start such as --from last-1h";
+const OF_KEY: &str = "To read only the key's partition, name the producers' partitioner: -o key_partitioner=murmur2 for Java, \
+    or crc32 for librdkafka. That misses the records from before partitions were added";
+
+/// Returns the advice for a scan that chooses records by `condition`.
+pub(crate) fn of_search(options: &Options, condition: &Condition) -> &'static str {
+    if condition.key().is_some() && options.client.key_partitioner.is_none() { OF_KEY } else { OF_RECORDS }
+}
+
+/// Begins the step of a look-up by key, which may have to index these logs. A mount shows no steps, so it gets none.
+pub(super) fn begin_indexing(call: &Call<'_>, logs: &[Rc<Snapshot>]) -> Option<Step> {
+    progress::current()?;
+    let whole = Vec::from_iter(logs.iter().map(|log| (&**log, ALL_OFFSETS)));
+    let step = Step::begin("indexing keys", extent(&whole));
+    let can_narrow = logs.len() > 1 && call.options.client.key_partitioner.is_none();
+    Some(if can_narrow { step.advising(OF_KEY) } else { step })
+}
+
+/// Returns the size of some offsets in logs, without reading them. A cluster's user may not learn any size, so there it counts offsets.
+fn extent(logs: &[(&Snapshot, Range<Offset>)]) -> Total {
+    if !logs.iter().any(|(log, _)| log.partition.makes_segments()) {
+        let bytes =
+            logs.iter().flat_map(|(log, offsets)| estimates::stored(log, offsets)).map(|(bytes, _)| bytes);
+        return Total::ScannedBytes(bytes.fold(0, u64::saturating_add));
+    }
+    look_at_all(logs.iter().map(|(log, _)| &*log.partition), Detail::Offsets);
+    let known = |log: &Snapshot| Some(log.partition.stored_log_start()?..log.partition.known_end()?);
+    let counts = logs.iter().filter_map(|(log, offsets)| Some(estimates::common(&known(log)?, offsets)));
+    Total::ScannedOffsets(counts.fold(0, u64::saturating_add))
+}
+
+/// Returns the size of the logs and ranges of offsets among these files. Only a search would find the size of other files.
+pub(super) fn extent_of_files<'a>(call: &Call<'_>, nodes: impl Iterator<Item = &'a Node>) -> Total {
+    let is_log = |node: &&Node| match node {
+        Node::Of(_, Item::Records(records)) => records.kind != RecordsKind::Tail,
+        Node::OfAll(_, AllItem::Records(records)) => records.kind == AllKind::Log,
+        _ => false,
+    };
+    let selections = nodes.filter(is_log).flat_map(|node| estimates::selections(call, node)).flatten();
+    let logs =
+        Vec::from_iter(selections.filter_map(|(key, offsets)| Some((call.partition(&key).ok()?, offsets))));
+    extent(&Vec::from_iter(logs.iter().map(|(log, offsets)| (&**log, offsets.clone()))))
+}
