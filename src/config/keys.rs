@@ -75,7 +75,7 @@ pub(super) const TOPIC_KEYS: &[Key<TopicChoices>] = &[
     key("up_to", "where a partition ends", choice!(UpTo, up_to)),
     key("from", "where a partition starts; first-segment shows deleted records too", choice!(From, from)),
     key("on_damage", "skip corrupt or lost records, or fail at them", choice!(OnDamage, on_damage)),
-    key("by_time", "exact reads the rest of a cluster's log for late records", choice!(ByTime, by_time)),
+    key("by_time", "exact reads more to find records that are out of order", choice!(ByTime, by_time)),
     key("tail_records", "the number of records in the file `tail`", of_topic!(Count, tail_records)),
     key(
         "formats_listed",

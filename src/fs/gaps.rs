@@ -303,7 +303,7 @@ impl Share {
                 // Otherwise the time may reach back before the log, where another copy may have records.
                 if first > snapshot.start()? {
                     wanted.start = first;
-                    gaps = snapshot.gaps_skipped_by_time(first)?;
+                    gaps = snapshot.gaps_skipped_by_time(time, first)?;
                 }
             }
             gaps.extend(snapshot.gaps_before(&wanted)?);

@@ -135,8 +135,8 @@ impl Wanted {
         gaps.extend(self.doubt_about_bounds(&snapshot)?);
         gaps.extend(self.doubt_about_offsets(&snapshot)?);
         gaps.extend(snapshot.passed_cut(limit)?.filter(|_| !self.passes_open_transactions));
-        if is_from_time && from > start {
-            gaps.extend(snapshot.gaps_skipped_by_time(from)?);
+        if let Some(Bound::Time(time)) = self.from.filter(|_| from > start) {
+            gaps.extend(snapshot.gaps_skipped_by_time(time, from)?);
         }
         if offsets.is_empty() && !wanted.is_empty() {
             gaps.extend(snapshot.gaps_after(&wanted)?);

@@ -3,6 +3,7 @@
 mod all;
 mod by_key;
 mod head_tail;
+mod time_indexes;
 mod times;
 mod transactions;
 mod wide;

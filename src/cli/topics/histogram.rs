@@ -7,10 +7,10 @@ use serde::Serialize;
 
 use super::facts::TopicFacts;
 use crate::fs::mounted::Fs;
+use crate::log::LogError;
 use crate::log::partition::look_at_all;
 use crate::log::source::on_demand::Detail;
-use crate::reader::bounds::Bound;
-use crate::units::Timestamp;
+use crate::units::{Offset, Timestamp};
 use crate::view::records::snapshot::Snapshot;
 use crate::write::append::now;
 
@@ -60,8 +60,8 @@ pub(super) fn of(fs: &Fs, topic: &TopicFacts) -> anyhow::Result<Vec<Bar>> {
     // All questions are sent before the first answer is awaited.
     borders.iter().copied().for_each(ask);
     let mut sums = Vec::new();
-    for bound in borders.iter().copied().map(Bound::Time).chain([Bound::Latest]) {
-        let offsets = snapshots.iter().map(|one| Ok(i128::from(bound.offset(one)?.0)));
+    for border in borders.iter().copied().map(Some).chain([None]) {
+        let offsets = snapshots.iter().map(|one| Ok(i128::from(offset_at(one, border)?.0)));
         sums.push(offsets.sum::<anyhow::Result<i128>>()?);
     }
     let bar = |(from, sums): (&Timestamp, &[i128])| Bar {
@@ -69,6 +69,12 @@ pub(super) fn of(fs: &Fs, topic: &TopicFacts) -> anyhow::Result<Vec<Bar>> {
         records: i64::try_from(sums[1] - sums[0]).unwrap_or(i64::MAX),
     };
     Ok(borders.iter().zip(sums.windows(2)).map(bar).collect())
+}
+
+/// Returns the first offset at or after a border, or else the end. The last period has no border after it.
+fn offset_at(snapshot: &Snapshot, border: Option<Timestamp>) -> Result<Offset, LogError> {
+    let found = border.map_or(Ok(None), |time| snapshot.quick_first_at(time))?;
+    found.map_or_else(|| snapshot.end(), Ok)
 }
 
 /// Returns round times in `zone`, of which the first is not after `oldest_ms` and the last not after `newest_ms`.

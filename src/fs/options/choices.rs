@@ -85,7 +85,8 @@ choice! {
 }
 
 choice! {
-    /// How far a live cluster is read for the records of a period in `by-time`.
+    /// How far a live cluster is read for the records of a period in `by-time`. `Exact` also scans the segments on a disk that their
+    /// time indexes would rule out.
     ByTime {
         /// Until the records are later than the period. `problems` names the offsets that were not searched.
         #[default]

@@ -1,13 +1,14 @@
 //! Finds the first record of a time without reading the log before it.
 //!
 //! A live cluster knows the answer. In a bucket, the time indexes lead to it, and they are trusted as a broker trusts them.
-//! On a disk the headers of all batches are read instead, see [`times`](crate::log::segment::times).
+//! On a disk, an index counts only if the log agrees with it. Otherwise the headers of all batches are read, see
+//! [`times`](crate::log::segment::times).
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use crate::format::batch::Decoder;
-use crate::format::index::TIME_ENTRY_LEN;
+use crate::format::index::{StoredTimeEntry, TIME_ENTRY_LEN};
 use crate::format::names::FileType;
 use crate::log::LogError;
 use crate::log::batches::scan::Step;
@@ -94,6 +95,26 @@ impl Partition {
     }
 }
 
+impl Segment {
+    /// Returns the first record or marker at or after `time` by the time index, from the offset `start` on. The outer `None` means
+    /// that the log doesn't agree with the index.
+    pub(crate) fn first_by_index(
+        &self,
+        time: Timestamp,
+        start: Offset,
+    ) -> Result<Option<TimeAnswer>, LogError> {
+        // With an index that is cut, each call would read the rest of the segment.
+        if !self.is_active() && self.checked_largest().is_none() {
+            return Ok(None);
+        }
+        let is_near = match last_entry_before(self, time) {
+            Some(entry) => self.agrees_with(entry),
+            None => time_hint::first_time(self).is_some_and(|first| first >= time),
+        };
+        is_near.then(|| first_in_segment(self, time, start)).transpose()
+    }
+}
+
 /// A broker ends the time index with the largest timestamp when it seals a segment, and cuts off the unused entries. An index
 /// that was copied before that ends with zeros.
 fn indexed_largest(segment: &Segment) -> Option<Timestamp> {
@@ -108,15 +129,17 @@ fn indexed_largest(segment: &Segment) -> Option<Timestamp> {
 
 /// Returns the offset of the last entry before `time`. No record up to it is as new as `time`.
 fn indexed_floor(segment: &Segment, time: Timestamp) -> Option<Offset> {
+    last_entry_before(segment, time).map(|entry| segment.offset_of(entry))
+}
+
+fn last_entry_before(segment: &Segment, time: Timestamp) -> Option<StoredTimeEntry> {
     let (index, len) =
         (segment.len > SMALL_LOG_BYTES).then(|| segment.open_beside(FileType::TimeIndex))??;
     let (mut low, mut high, mut floor) = (0, len / TIME_ENTRY_LEN as u64, None);
     while low < high {
         let middle = low + (high - low) / 2;
         match time_hint::entry(&index, middle).filter(|entry| entry.timestamp() < time) {
-            Some(entry) => {
-                (low, floor) = (middle + 1, Some(segment.base.plus(entry.relative_offset().into())));
-            }
+            Some(entry) => (low, floor) = (middle + 1, Some(entry)),
             None => high = middle,
         }
     }

@@ -6,6 +6,7 @@
 //! | `nearby`, `from_end` | finds a place near an offset: by the offset index, or near the end without one |
 //! | [`file_state`] | whether a file is unchanged, has grown, or was replaced |
 //! | [`times`], [`time_hint`] | the times of a segment's records: from the headers of all batches, or a cheap estimate for listings |
+//! | `time_check` | the largest timestamp by the time index, if the log agrees |
 //! | `density` | whether compaction has worked on a segment |
 //! | `indexed_end` | tells by its indexes that a log was cut |
 //! | `resting` | an unused segment in a fourth of the memory |
@@ -21,6 +22,7 @@ mod from_end;
 mod indexed_end;
 mod nearby;
 pub(in crate::log) mod resting;
+mod time_check;
 pub mod time_hint;
 pub mod times;
 

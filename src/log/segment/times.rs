@@ -4,8 +4,8 @@
 //! A segment is divided into stretches of about 1 MiB. For each one the largest timestamp is stored, and the smallest if the
 //! headers have it: if the broker set the timestamps, all records of a batch have the same one; a producer's batch has only the
 //! largest. So readers skip the stretches that can't hold a time. Marks within a stretch, about 64 KiB apart, say how new the
-//! batches before them are at most, so that ListOffsets finds the one batch to read. The time index isn't used, so a wrong index
-//! hides no record. The headers also show where leader epochs begin.
+//! batches before them are at most, so that ListOffsets finds the one batch to read. Nothing here comes from the time
+//! index. The headers also show where leader epochs begin.
 //!
 //! The saved form (see [`crate::log::sidecar`]). All integers are big-endian:
 //!

@@ -13,10 +13,10 @@ use crate::view::find::cursor::Cursor;
 use crate::view::records::snapshot::Snapshot;
 
 impl Snapshot {
-    /// Returns the gaps before the offset to which a time has led.
+    /// Returns the gaps before the offset to which `time` has led.
     ///
     /// Those behind the previous record may have had records of that time. Earlier ones only get a warning.
-    pub(crate) fn gaps_skipped_by_time(&self, offset: Offset) -> Result<Vec<Gap>, LogError> {
+    pub(crate) fn gaps_skipped_by_time(&self, time: Timestamp, offset: Offset) -> Result<Vec<Gap>, LogError> {
         if self.partition.makes_segments() {
             return Ok(Vec::new());
         }
@@ -24,7 +24,7 @@ impl Snapshot {
             let lost_start = self.partition.lost_start()?;
             return Ok(lost_start.into_iter().chain(self.gaps_in(self.start()?..offset)?).collect());
         };
-        let earlier = self.first_fault_before(previous)?.map(|place| {
+        let earlier = self.first_fault_before(time, previous)?.map(|place| {
             let text = "records are missing or damaged before the start time. They matter if timestamps are out of order";
             Gap::at(&place, Cause::Unexplained, text)
         });
@@ -36,7 +36,7 @@ impl Snapshot {
         let found = self.first_at(time)?;
         let offset = found.map_or_else(|| self.end(), Ok)?;
         self.check_uploads(offset.plus(-1)..offset.next())?;
-        let mut gaps = self.gaps_skipped_by_time(offset)?;
+        let mut gaps = self.gaps_skipped_by_time(time, offset)?;
         if found.is_none() {
             gaps.extend(self.gaps_after(&(offset..ALL_OFFSETS.end))?);
         }
@@ -93,7 +93,7 @@ impl Snapshot {
     }
 
     /// Returns the place of a fault that a look-up by time has passed. In a bucket it has only listed the earlier segments.
-    fn first_fault_before(&self, offset: Offset) -> Result<Option<PathBuf>, LogError> {
+    fn first_fault_before(&self, time: Timestamp, offset: Offset) -> Result<Option<PathBuf>, LogError> {
         if let Some(lost) = self.partition.lost_start()? {
             return Ok(Some(lost.problem.file));
         }
@@ -104,7 +104,8 @@ impl Snapshot {
             let has_hole = segment.next_segment_offset() <= offset
                 && (is_read || self.partition.is_hole_listed(segment))
                 && self.partition.hole_behind(segment)?.is_some_and(|hole| hole.is_fault());
-            if has_hole || is_read && self.first_damage(segment)?.is_some_and(|damage| damage < offset) {
+            let is_scanned = is_read && !self.is_older_by_index(segment, time);
+            if has_hole || is_scanned && self.first_damage(segment)?.is_some_and(|damage| damage < offset) {
                 return Ok(Some(segment.path.clone()));
             }
         }

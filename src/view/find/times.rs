@@ -1,4 +1,6 @@
 //! Finds records by time. The times of segments are kept in memory and in the cache.
+//!
+//! A sealed segment is skipped if its time index shows that it is too old. With `by_time=exact`, no index on a disk is used.
 
 use std::sync::Arc;
 
@@ -15,6 +17,11 @@ use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
 
 /// The kind of these entries in the cache.
 const KIND: &str = "times";
+/// A scan of this many bytes costs little more than the check of a time index.
+const SMALL_SCAN_BYTES: u64 = 256 * 1024;
+
+/// Finds the first record of a time in one segment, from an offset on.
+type Search = fn(&Snapshot, &Segment, Timestamp, Offset) -> Result<Option<Offset>, LogError>;
 
 impl Snapshot {
     /// Returns how many bytes [`Self::times`] would read; `FETCH_COST` if the segment has to be unpacked.
@@ -27,6 +34,22 @@ impl Snapshot {
         }
         let Ok((file, len)) = segment.open() else { return 0 };
         self.shared.times.get(segment.uid, || load(self, segment)).lock().unread(segment, &file, len)
+    }
+
+    /// Like [`Self::times_cost`], for a search that begins at `time`. An index that was not checked yet doesn't lower the cost.
+    fn search_cost(&self, segment: &Segment, time: Timestamp) -> u64 {
+        let is_skipped = segment.known_checked_largest().is_some_and(|largest| largest < time);
+        if is_skipped && !self.scope.exact_periods { 0 } else { self.times_cost(segment) }
+    }
+
+    /// Whether the time index may replace a scan. The result of an earlier scan always wins.
+    fn may_use_index(&self, segment: &Segment) -> bool {
+        !self.scope.exact_periods && segment.is_on_disk() && self.times_cost(segment) > SMALL_SCAN_BYTES
+    }
+
+    /// Whether the time index shows that a segment has nothing at or after `time`. That includes its corrupt batches.
+    pub(super) fn is_older_by_index(&self, segment: &Segment, time: Timestamp) -> bool {
+        self.may_use_index(segment) && segment.checked_largest().is_some_and(|largest| largest < time)
     }
 
     /// Returns the times of a whole segment.
@@ -81,11 +104,14 @@ impl Snapshot {
                 || shown::known(self, segment).is_none() && self.segment_map(segment).has_damage();
             return Ok(Some(if touches || has_damage() { all } else { none }));
         }
-        let cost = self.times_cost(segment);
+        let cost = self.search_cost(segment, period.from);
         if cost > *left {
             return Ok(None);
         }
         *left -= cost;
+        if self.is_older_by_index(segment, period.from) {
+            return Ok(Some(none));
+        }
         let times = self.times(segment)?;
         Ok(Some(if times.first_damage(segment).is_some() {
             all
@@ -100,7 +126,17 @@ impl Snapshot {
     /// # Errors
     /// If the log can't be read.
     pub fn first_at(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
-        let found = self.first_in_log(time)?;
+        self.first_visible(time, Self::first_by_scan)
+    }
+
+    /// Like [`Self::first_at`], but also uses the time index within the segment that has the record. That scans no segment, and
+    /// learns nothing of its damage. So it is only for overviews.
+    pub(crate) fn quick_first_at(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
+        self.first_visible(time, Self::first_by_index)
+    }
+
+    fn first_visible(&self, time: Timestamp, search: Search) -> Result<Option<Offset>, LogError> {
+        let found = self.first_in_log(time, search)?;
         // The end is read last, so that a record which has just arrived counts.
         let end = self.end()?;
         Ok(found.filter(|offset| *offset < end))
@@ -113,24 +149,44 @@ impl Snapshot {
     }
 
     /// As [`Self::first_at`], but also returns records after the visible end.
-    fn first_in_log(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
+    fn first_in_log(&self, time: Timestamp, search: Search) -> Result<Option<Offset>, LogError> {
         if let Some(found) = self.first_by_time(time)? {
             return Ok(found.map(|(offset, _)| offset));
         }
         let start = self.start()?;
         for segment in self.segments()?.iter().filter(|segment| segment.next_segment_offset() > start) {
             let is_older = |largest: Option<Timestamp>| largest.is_none_or(|largest| largest < time);
-            if segment.known_largest().is_some_and(is_older) {
+            if segment.known_largest().is_some_and(is_older) || self.is_older_by_index(segment, time) {
                 continue;
             }
-            let times = self.times(segment)?;
-            if times.largest().is_some_and(|largest| largest >= time)
-                && let Some(found) = times.first_at(segment, time, start)?
-            {
-                return Ok(Some(found.offset));
+            if let Some(found) = search(self, segment, time, start)? {
+                return Ok(Some(found));
             }
         }
         Ok(None)
+    }
+
+    fn first_by_scan(
+        &self,
+        segment: &Segment,
+        time: Timestamp,
+        start: Offset,
+    ) -> Result<Option<Offset>, LogError> {
+        Ok(self.times(segment)?.first_at(segment, time, start)?.map(|found| found.offset))
+    }
+
+    fn first_by_index(
+        &self,
+        segment: &Segment,
+        time: Timestamp,
+        start: Offset,
+    ) -> Result<Option<Offset>, LogError> {
+        if self.may_use_index(segment)
+            && let Some(found) = segment.first_by_index(time, start)?
+        {
+            return Ok(found.map(|(offset, _)| offset));
+        }
+        self.first_by_scan(segment, time, start)
     }
 
     /// Returns how many bytes [`Self::first_at`] has to read to find the times of segments.
@@ -146,7 +202,7 @@ impl Snapshot {
             match segment.known_largest() {
                 Some(Some(largest)) if largest >= time => break,
                 Some(_) => {}
-                None => cost = cost.saturating_add(self.times_cost(segment)),
+                None => cost = cost.saturating_add(self.search_cost(segment, time)),
             }
         }
         Ok(cost)
