@@ -4,10 +4,10 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use super::args::CatArgs;
-use super::paths::{file_to_print, paths_to_print, report_invalid_path};
+use super::output;
+use super::paths::{file_to_print, open_for, paths_to_print, report_invalid_path};
 use super::pretty::Look;
 use super::stream::Stream;
-use super::{mount, output};
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_apart};
 use crate::fs::narrowing;
@@ -37,7 +37,7 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
         }
         .run(config);
     }
-    let fs = mount::open(&source, &config)?;
+    let fs = open_for(&source, &config, paths)?;
     let (look, mut code, mut hint) = (Look::of(print), ExitCode::SUCCESS, None);
     let is_terminal = std::io::stdout().is_terminal();
     let mut has_header = false;

@@ -12,7 +12,7 @@ use super::job::{Interruption, load_sides};
 use super::messages::counted;
 use super::report::{ReportArgs, print_json};
 use super::status::FOUND_WRONG;
-use super::{mount, named, own};
+use super::{named, own, paths};
 use crate::config::Config;
 use crate::jobs::copy;
 use crate::jobs::copy::request::Request;
@@ -69,7 +69,11 @@ fn open_source(spec: &str, config: &Config, args: &CopyArgs) -> anyhow::Result<S
         name.map_or_else(|| (args.topic.clone(), None), |name| (name.topic, Some(name.partition)));
     let condition = args.choice.condition()?;
     let bounds = args.choice.range.bounds(&config.options, &topic)?;
-    let whole = Source::new(mount::open(spec, config)?, &topic, config.options.chosen_for(&topic).isolation);
+    let whole = Source::new(
+        paths::open_for(spec, config, [&topic])?,
+        &topic,
+        config.options.chosen_for(&topic).isolation,
+    );
     let bounds = bounds.with_groups(&whole.fs)?.in_topic(&config.options, &topic)?;
     if args.follow {
         watch_filter(&condition)?;

@@ -8,9 +8,8 @@ use clap::CommandFactory;
 use serde_json::json;
 
 use super::args::{LsArgs, TopicFs};
-use super::mount::open_named;
 use super::output::Stdout;
-use super::paths::existing_paths;
+use super::paths::{existing_paths, open_for};
 use super::status::report_path_error;
 use crate::fs::attributes::Attributes;
 use crate::fs::error::FsError;
@@ -41,7 +40,8 @@ pub fn run(args: &LsArgs) -> anyhow::Result<ExitCode> {
         }
         return Ok(ExitCode::SUCCESS);
     };
-    let fs = open_named(source, &args.options)?;
+    let (source, config) = args.options.load_for(source)?;
+    let fs = open_for(&source, &config, &args.paths)?;
     let mut out = Stdout;
     let mut code = ExitCode::SUCCESS;
     let root = [String::new()];

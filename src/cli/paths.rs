@@ -8,15 +8,17 @@ use anyhow::{bail, ensure};
 
 use super::args::PrintArgs;
 use super::choice::PARQUET_ADVICE;
-use super::local_time;
 use super::status::{COULD_NOT_RUN, FOUND_WRONG, missing_path, report_path_error};
+use super::{local_time, mount};
 use crate::catalog::Tree;
+use crate::config::Config;
 use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
-use crate::fs::names::grammar::RecordForm;
+use crate::fs::names::grammar::{RecordForm, ViewName};
 use crate::fs::names::node::{Item, Node};
 use crate::fs::names::walk::ExistingPath;
+use crate::log::archive::narrowing::WantedTopics;
 use crate::log::pattern::{Pattern, has_wildcards, warning_of_copies};
 use crate::view::formats::format::Format;
 
@@ -82,6 +84,24 @@ impl<'a> Followed<'a> {
 
 fn place_of(found: &ExistingPath) -> Place {
     (found.node.topic().cloned(), found.node.partition().map(|key| key.label.clone()))
+}
+
+/// Opens a SOURCE for a command that reads only these paths, or topics. Of a large tiered store, only their topics are listed.
+pub(super) fn open_for<'a>(
+    source: &str,
+    config: &Config,
+    paths: impl IntoIterator<Item = &'a String>,
+) -> anyhow::Result<Arc<Fs>> {
+    let topic_of = |path: &String| {
+        let name = path.split('/').find(|name| !["", "."].contains(name))?;
+        (!has_wildcards(name)).then(|| ViewName::parse(name).label.to_owned())
+    };
+    let named: Option<Vec<_>> = paths.into_iter().map(topic_of).collect();
+    let mut config = config.clone();
+    let schemas = config.options.schemas_topic.clone();
+    config.options.archives.wanted =
+        named.filter(|named| !named.is_empty()).map(|named| WantedTopics { named, schemas });
+    mount::open(source, &config)
 }
 
 /// Like [`existing_paths`], for a command that prints records.

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use super::args::SplitsArgs;
 use super::choice::fail_at_gaps;
-use super::mount;
 use super::output::Stdout;
+use super::paths::open_for;
 use super::status::FOUND_WRONG;
 use crate::jobs::splits::{self, Request, Split};
 
@@ -15,7 +15,7 @@ pub(super) fn run(args: &SplitsArgs) -> anyhow::Result<ExitCode> {
     fail_at_gaps(&mut config.options);
     args.range.set_isolation(&mut config.options);
     let bounds = args.range.bounds(&config.options, args.topics.first().map_or("", |name| name))?;
-    let fs = mount::open(&source, &config)?;
+    let fs = open_for(&source, &config, &args.topics)?;
     let request = Request {
         names: &args.topics,
         bounds: &bounds.with_groups(&fs)?,

@@ -9,12 +9,12 @@ use anyhow::{Context as _, anyhow, ensure};
 use parking_lot::Mutex;
 
 use super::args::{PrintArgs, ProgramArgs};
+use super::arrow;
 use super::choice::{fail_at_gaps, read_committed, report_filter, watch_filter};
 use super::output::{self, Stdout};
-use super::paths::{Followed, file_to_print, paths_to_print};
+use super::paths::{Followed, file_to_print, open_for, paths_to_print};
 use super::pretty::Look;
 use super::status::FOUND_WRONG;
-use super::{arrow, mount};
 use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::fs::mounted::Fs;
@@ -135,7 +135,7 @@ impl<'a> Stream<'a> {
                 .choice
                 .range
                 .bounds(&config.options, self.paths.first().map_or("", |path| path))?;
-            let fs = mount::open(self.source, &config)?;
+            let fs = open_for(self.source, &config, self.paths.iter().copied())?;
             return Ok((fs.clone(), bounds.with_groups(&fs)?));
         };
         if split.committed {

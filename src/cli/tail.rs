@@ -7,9 +7,8 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs, TailCount};
-use super::mount;
 use super::output::{self, Stdout};
-use super::paths::{Followed, Operands, file_to_print, paths_to_print, report_invalid_path};
+use super::paths::{Followed, Operands, file_to_print, open_for, paths_to_print, report_invalid_path};
 use super::pretty::{Look, Output};
 use super::status::report_path_error;
 use super::stream::Stream;
@@ -69,7 +68,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
         }
         .run(config);
     }
-    let fs = mount::open(&source, &config)?;
+    let fs = open_for(&source, &config, paths.iter().copied())?;
     let (look, mut code, mut found) = (Look::of(print), ExitCode::SUCCESS, Vec::new());
     for pattern in &paths {
         found.extend(paths_to_print(&fs, pattern, &mut code));

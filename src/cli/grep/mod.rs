@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 
 use super::args::GrepArgs;
 use super::status::COULD_NOT_RUN;
-use super::{choice, job, logging, mount, output};
+use super::{choice, job, logging, output, paths};
 use crate::fs::narrowing;
 use crate::log::pattern::Pattern;
 use crate::mount::sys::{self, SignalSet};
@@ -51,7 +51,7 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     if args.follow && !args.quiet {
         output::end_with_reader()?;
     }
-    let fs = mount::open(&request.source, &request.config)?;
+    let fs = paths::open_for(&request.source, &request.config, &request.names)?;
     fs.source.begin_scan();
     let mut session = Session::new(&fs, &request, &report)?;
     let pieces = session.add_partitions()?;

@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::args::{TopicOrder, TopicsArgs};
 use super::messages::{counted, result_bytes};
-use super::mount::open_named;
+use super::paths::open_for;
 use super::report::print_json;
 use super::status::{self, FOUND_WRONG, Reading};
 use crate::fs::gaps;
@@ -47,7 +47,8 @@ struct Description<'a> {
 pub(super) fn run(args: &TopicsArgs) -> anyhow::Result<ExitCode> {
     let text = args.topic.as_deref().map_or("*", |text| text.trim_end_matches('/'));
     let pattern = Pattern::parse(text)?;
-    let fs = open_named(&args.source, &args.options)?;
+    let (source, config) = args.options.load_for(&args.source)?;
+    let fs = open_for(&source, &config, &args.topic)?;
     let tree = fs.source.tree();
     let is_matched = |topic: &&str| {
         let mut labels = tree.numbered(topic).map(|partition| partition.name.partition.to_string());

@@ -5,6 +5,7 @@
 //! | `tar`, `sparse` | the headers of a tar file; members with holes |
 //! | `unpacking` | unpacks a compressed tar file into the cache |
 //! | `prefix` | the listing of a bucket, and its renewal |
+//! | `narrowing` | the listing of single topics in a large tiered store |
 //! | `object` | the bytes of an object: ranges, the cache and reading ahead |
 //! | `backup` | a run of a backup as a data directory |
 //! | `described` | the files of a split, which are read without a listing |
@@ -22,6 +23,7 @@
 
 mod backup;
 pub(crate) mod described;
+pub(crate) mod narrowing;
 pub(crate) mod object;
 mod prefix;
 mod sparse;
@@ -36,6 +38,7 @@ use std::time::Duration;
 use crate::format::names::{BACKUP_MARK, Packing};
 use crate::log::LogError;
 pub(crate) use crate::log::archive::backup::SavedTransactions;
+use crate::log::archive::narrowing::WantedTopics;
 use crate::log::archive::object::Remote;
 use crate::log::archive::prefix::Prefix;
 use crate::log::archive::sparse::TarFile;
@@ -74,6 +77,8 @@ pub struct ArchiveOptions {
     pub(crate) as_of: Option<String>,
     /// Whether readers of a backup ignore the cut of its run.
     pub(crate) nocut: bool,
+    /// If this is set, a source in a bucket may lack the other topics.
+    pub(crate) wanted: Option<WantedTopics>,
 }
 
 /// Everything that is needed to open an archive.
@@ -107,6 +112,7 @@ impl Default for ArchiveOptions {
             keys: Vec::new(),
             as_of: None,
             nocut: false,
+            wanted: None,
         }
     }
 }
@@ -337,7 +343,8 @@ fn open_bucket(
     if attached::locate(Path::new(address)).is_some_and(is_rival) {
         return Err(io::Error::other("another source has this address on another server: mount one of them"));
     }
-    let prefix = Prefix::open(remote.clone(), key, access.options.list_interval, last_name)?;
+    let ArchiveOptions { list_interval, wanted, .. } = &access.options;
+    let prefix = Prefix::open(remote.clone(), key, *list_interval, wanted.clone(), last_name)?;
     let (bucket, tree) = (Some(remote.id), Box::new(move || prefix.tree()));
     Ok((Archive { real_root: root.clone(), root, scope, bucket, is_backup: false, tree }.attach(), remote))
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 
 use crate::format::names::{PartitionDir, TieredFile};
+use crate::log::archive::narrowing::WantedTopics;
 use crate::log::archive::object::{Object, Remote};
 use crate::net::s3::{Depth, ListedObject};
 use crate::storage::files::attached::tree::{File, Member, Tree, hash};
@@ -21,12 +22,15 @@ use crate::threads::background;
 
 /// A large listing is renewed less often, so that it takes at most this share of the time.
 const LISTING_SHARE: u32 = 20;
+/// The objects in one page. A listing that has no more is never narrowed to single topics.
+const PAGE_OBJECTS: usize = 1000;
 
 /// The objects that a SOURCE names.
 #[derive(Debug)]
 pub(super) struct Prefix {
     remote: Arc<Remote>,
     interval: Duration,
+    wanted: Option<WantedTopics>,
     /// The listing ends at this key.
     last_key: Option<String>,
     /// The listing, and when it is due again.
@@ -68,12 +72,14 @@ impl Prefix {
         remote: Arc<Remote>,
         key: &str,
         interval: Duration,
+        wanted: Option<WantedTopics>,
         last_name: Option<&str>,
     ) -> io::Result<Arc<Self>> {
         let begun = Instant::now();
         let prefix = Arc::new(Self {
             remote,
             interval,
+            wanted,
             last_key: last_name.map(|name| with_slash(key) + name),
             current: RwLock::new((Arc::default(), begun)),
             known: Mutex::default(),
@@ -169,11 +175,34 @@ impl<'a> Found<'a> {
         Ok(())
     }
 
-    /// Adds the objects of a query, and returns their number.
+    /// Adds the objects of a query. Returns 0 if it has none.
     fn list(&mut self, query: Query) -> io::Result<usize> {
-        let (prefix, mut count) = (self.prefix, 0);
-        prefix.remote.bucket.list(&query.prefix, query.depth, |listed| {
+        let Prefix { remote, wanted, last_key, .. } = self.prefix;
+        let mut count = 0;
+        // The first page is held back, since it may end in the middle of a topic that is then left out.
+        let mut held = Vec::new();
+        remote.bucket.list(&query.prefix, query.depth, |listed| {
             count += 1;
+            if let Some(wanted) = wanted.as_ref().filter(|_| count == PAGE_OBJECTS)
+                && let Some(objects) = wanted.list(&remote.bucket, &query.prefix, &listed.key)
+            {
+                held = objects;
+                return Ok(ControlFlow::Break(()));
+            }
+            let is_last = Some(&listed.key) == last_key.as_ref();
+            held.push(listed);
+            if count >= PAGE_OBJECTS {
+                self.add_all(&query, &mut held)?;
+            }
+            Ok(if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        self.add_all(&query, &mut held)?;
+        self.known.queries.push(query);
+        Ok(count)
+    }
+
+    fn add_all(&mut self, query: &Query, objects: &mut Vec<ListedObject>) -> io::Result<()> {
+        for listed in objects.drain(..) {
             let name = match listed.key.strip_prefix(&query.prefix).filter(|_| query.is_glued) {
                 Some(rest) if TieredFile::parse(split(rest).1).is_some() => {
                     format!("{}/{rest}", query.prefix)
@@ -181,10 +210,8 @@ impl<'a> Found<'a> {
                 _ => listed.key.clone(),
             };
             self.add(&name, listed)?;
-            Ok(if Some(name) == prefix.last_key { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-        })?;
-        self.known.queries.push(query);
-        Ok(count)
+        }
+        Ok(())
     }
 
     fn add(&mut self, name: &str, listed: ListedObject) -> io::Result<()> {

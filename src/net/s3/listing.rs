@@ -26,6 +26,9 @@ pub(crate) struct ListedObject {
     pub(crate) modified: SystemTime,
 }
 
+/// Objects, and with [`Depth::OneLevel`] also the prefixes of the directories. These end with a slash.
+pub(crate) type Level = (Vec<ListedObject>, Vec<String>);
+
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Page {
@@ -35,6 +38,15 @@ struct Page {
     encoding_type: Option<String>,
     #[serde(default)]
     contents: Vec<Entry>,
+    #[serde(default)]
+    common_prefixes: Vec<Directory>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Directory {
+    #[serde(default)]
+    prefix: String,
 }
 
 #[derive(Deserialize)]
@@ -55,8 +67,8 @@ pub(super) fn query(prefix: &str, depth: Depth, token: Option<&str>) -> String {
     aws::query(&parameters.into_iter().map(|(name, value)| (name, value.to_owned())).collect::<Vec<_>>())
 }
 
-/// Returns the objects of a page, and the token of the next one.
-pub(super) fn parse(document: &[u8]) -> io::Result<(Vec<ListedObject>, Option<String>)> {
+/// Returns the content of a page, and the token of the next one.
+pub(super) fn parse(document: &[u8]) -> io::Result<(Level, Option<String>)> {
     let page: Page = quick_xml::de::from_reader(document)
         .map_err(|_| io::Error::other("the answer is no listing: is the endpoint that of the S3 API?"))?;
     let next = page.next_continuation_token.filter(|token| page.is_truncated && !token.is_empty());
@@ -65,16 +77,19 @@ pub(super) fn parse(document: &[u8]) -> io::Result<(Vec<ListedObject>, Option<St
     }
     let is_escaped = page.encoding_type.as_deref() == Some("url");
     let time = |text: String| SystemTime::try_from(text.parse::<jiff::Timestamp>().ok()?).ok();
+    let decoded = |key: String| match is_escaped {
+        true => percent_decode_str(&key.replace('+', " ")).decode_utf8_lossy().into_owned(),
+        false => key,
+    };
     let object = |entry: Entry| ListedObject {
-        key: match is_escaped {
-            true => percent_decode_str(&entry.key.replace('+', " ")).decode_utf8_lossy().into_owned(),
-            false => entry.key,
-        },
+        key: decoded(entry.key),
         len: entry.size,
         etag: entry.e_tag.map(|etag| plain_etag(&etag).to_owned()).filter(|etag| !etag.is_empty()),
         modified: entry.last_modified.and_then(time).unwrap_or(SystemTime::UNIX_EPOCH),
     };
-    Ok((page.contents.into_iter().map(object).collect(), next))
+    let objects = page.contents.into_iter().map(object).collect();
+    let directories = page.common_prefixes.into_iter().map(|directory| decoded(directory.prefix)).collect();
+    Ok(((objects, directories), next))
 }
 
 pub(super) fn plain_etag(etag: &str) -> &str {
@@ -87,7 +102,7 @@ mod tests {
 
     fn keys(head: &str) -> io::Result<Vec<String>> {
         let page = format!("<R>{head}<Contents><Key>a+b%2Bc</Key><Size>1</Size></Contents></R>");
-        Ok(parse(page.as_bytes())?.0.into_iter().map(|object| object.key).collect())
+        Ok(parse(page.as_bytes())?.0.0.into_iter().map(|object| object.key).collect())
     }
 
     #[test]

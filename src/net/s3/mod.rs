@@ -142,15 +142,43 @@ impl Bucket {
         depth: Depth,
         mut add: impl FnMut(ListedObject) -> io::Result<ControlFlow<()>>,
     ) -> io::Result<()> {
+        self.list_pages(prefix, depth, |(objects, _)| {
+            for object in objects {
+                if add(object)?.is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+
+    /// Returns the objects and the directories right below `prefix`.
+    ///
+    /// # Errors
+    /// If a page can't be fetched.
+    pub(crate) fn list_level(&self, prefix: &str) -> io::Result<listing::Level> {
+        let mut level = listing::Level::default();
+        self.list_pages(prefix, Depth::OneLevel, |(objects, directories)| {
+            level.0.extend(objects);
+            level.1.extend(directories);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(level)
+    }
+
+    fn list_pages(
+        &self,
+        prefix: &str,
+        depth: Depth,
+        mut add: impl FnMut(listing::Level) -> io::Result<ControlFlow<()>>,
+    ) -> io::Result<()> {
         let mut token = None;
         loop {
             let target = format!("?{}", listing::query(prefix, depth, token.as_deref()));
             let page = self.request(Request::new(Action::List, &target), |answer| Ok(document(answer)?))?;
-            let (objects, next) = listing::parse(&page)?;
-            for object in objects {
-                if add(object)?.is_break() {
-                    return Ok(());
-                }
+            let (content, next) = listing::parse(&page)?;
+            if add(content)?.is_break() {
+                return Ok(());
             }
             match next {
                 None => return Ok(()),
