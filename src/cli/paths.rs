@@ -147,14 +147,50 @@ pub(super) fn file_to_print(
     print: &PrintArgs,
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
+    // The plan of such a read compares the uploads to a tiered store from its start on.
+    let is_planned = print.choice.range.from.is_some() && print.bookmark.is_none();
+    if is_planned && (stands_for_log(&found.node) || found.node.is_log()) {
+        return file_in_format(fs, found, print, code);
+    }
+    part_to_print(fs, found, print, code, |file| Ok(file.node.clone())).map(|(file, _)| file)
+}
+
+/// Like [`file_to_print`], and also returns the part of the file that is read. Only its uploads to a tiered store are compared.
+pub(super) fn part_to_print(
+    fs: &Fs,
+    found: &ExistingPath,
+    print: &PrintArgs,
+    code: &mut ExitCode,
+    part_of: impl Fn(&ExistingPath) -> Result<Node, FsError>,
+) -> Option<(ExistingPath, Result<Node, FsError>)> {
+    let mut found = found.clone();
+    let mut was_stale = false;
+    loop {
+        let file = file_in_format(fs, &found, print, code)?;
+        let part = part_of(&file);
+        // The kernel repeats such a look-up for a mount. Opening the file reports any error.
+        let has_changed =
+            gaps::compare_uploads(&fs.call(), part.as_ref().unwrap_or(&file.node)).unwrap_or(false);
+        // The search for the part may have compared uploads too. Now all of the file's are compared, so one more try is enough.
+        let is_stale = part.as_ref().is_err_and(|error| error.errno() == libc::ESTALE);
+        if !has_changed && (!is_stale || was_stale) {
+            return Some((file, part));
+        }
+        was_stale |= is_stale;
+        found.node = fs.resolve(&found.path).unwrap_or(found.node);
+    }
+}
+
+fn file_in_format(
+    fs: &Fs,
+    found: &ExistingPath,
+    print: &PrintArgs,
+    code: &mut ExitCode,
+) -> Option<ExistingPath> {
     let has_flags = print.narrows() || print.format.is_some() || print.decoded || print.pretty;
     let log = stands_for_log(&found.node).then(|| fs.log_of(found)).transpose();
     let log = log.map_err(|error| *code = report_invalid_path(fs, &found.path, &error)).ok()?;
-    let mut file = log.unwrap_or_else(|| found.clone());
-    // The kernel repeats such a look-up for a mount. Opening the file reports any error.
-    while gaps::compare_uploads(&fs.call(), &file.node).unwrap_or(false) {
-        file.node = fs.resolve(&file.path).unwrap_or(file.node);
-    }
+    let file = log.unwrap_or_else(|| found.clone());
     if !has_flags || file.node.is_dir() && !print.narrows() {
         return Some(file);
     }

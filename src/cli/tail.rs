@@ -8,7 +8,7 @@ use anyhow::ensure;
 
 use super::args::{Lines, PrintArgs, ProgramArgs, TailArgs, TailCount};
 use super::output::{self, Stdout};
-use super::paths::{Followed, Operands, file_to_print, open_for, paths_to_print, report_invalid_path};
+use super::paths::{Followed, Operands, open_for, part_to_print, paths_to_print, report_invalid_path};
 use super::pretty::{Look, Output};
 use super::status::report_path_error;
 use super::stream::Stream;
@@ -76,12 +76,12 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
     let (mut followed, mut hint) = (Vec::new(), None);
     let titled = found.len() > 1 && has_titles;
     for (index, found) in found.iter().enumerate() {
-        let Some(file) = file_to_print(&fs, found, print, &mut code) else { continue };
+        let last_of = |file: &ExistingPath| last_records(&fs, found, file, lines);
+        let Some((file, last)) = part_to_print(&fs, found, print, &mut code, last_of) else { continue };
         if titled {
             writeln!(Stdout, "{}==> {} <==", if index > 0 { "\n" } else { "" }, Printable(&file.path))?;
         }
-        let opened = last_records(&fs, found, &file, lines)
-            .and_then(|node| Ok((open_at_lines(&fs, &node, lines)?, node)));
+        let opened = last.and_then(|node| Ok((open_at_lines(&fs, &node, lines)?, node)));
         let (shown, mut opened) = match opened {
             Ok(((content, end), node)) => (
                 ExistingPath { path: file.path.clone(), node },

@@ -20,7 +20,8 @@ pub struct Scope {
     pub from_first_segment: bool,
     /// Reads fail at damage instead of skipping it.
     pub fail_on_damage: bool,
-    /// A live cluster is read to its end for the late records of a period, and no time index on a disk is used.
+    /// A live cluster is read to its end for the late records of a period, no time index on a disk is used, and a tiered store
+    /// is searched from its first segment.
     pub exact_periods: bool,
 }
 

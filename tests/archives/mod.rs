@@ -4,6 +4,7 @@ mod alike;
 mod buckets;
 mod encrypted;
 mod failures;
+mod large_stores;
 mod tars;
 
 use std::path::Path;

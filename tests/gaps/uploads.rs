@@ -79,6 +79,18 @@ fn check(seed: u64, store: Option<&Store>) {
         let is_silent = answer.status == 0 && answer.messages.is_empty();
         assert!(is_silent && answer.lines == expected, "seed {seed}, {reader}: {answer:?}, not {expected:?}");
     }
+    // These readers compare only the uploads that they need.
+    let from = Numbers::new(seed).below(expected.len());
+    let count = expected.len() - from;
+    for reader in [
+        format!("tail -n {count} $S t"),
+        format!("tail -n {count} $S t/0/log"),
+        format!("cat --from {from} $S t"),
+    ] {
+        let answer = source.run(&format!("topicfs {reader} -o $O,isolation=read_uncommitted"), "error");
+        let is_silent = answer.status == 0 && answer.messages.is_empty();
+        assert!(is_silent && answer.lines == expected[from..], "seed {seed}, {reader}: {answer:?}");
+    }
     let verified = source.run("topicfs verify -o $O $S", "skip");
     assert_eq!(verified.status, 0, "seed {seed}: {verified:#?}");
 }

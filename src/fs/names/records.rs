@@ -29,8 +29,10 @@ impl Fs {
         let call = self.call();
         call.retry_if_source_changed(|| {
             let snapshots = call.snapshots(key)?;
-            let starts = last_of(&snapshots, key.isolation, log.stamp, &ends_of(&snapshots)?, count.max(1))?;
-            let tail = AllRecords { kind: AllKind::Tail, starts, ..log.clone() };
+            // The search compares the uploads to a tiered store, so a second try may see other segments than the look-up did.
+            let stamp = merging::stamp(&snapshots)?;
+            let starts = last_of(&snapshots, key.isolation, stamp, &ends_of(&snapshots)?, count.max(1))?;
+            let tail = AllRecords { kind: AllKind::Tail, starts, stamp, ..log.clone() };
             Ok(Some(Node::OfAll(key.clone(), AllItem::Records(tail))))
         })
     }

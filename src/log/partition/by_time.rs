@@ -3,9 +3,12 @@
 //! A live cluster knows the answer. In a bucket, the time indexes lead to it, and they are trusted as a broker trusts them.
 //! On a disk, an index counts only if the log agrees with it. Otherwise the headers of all batches are read, see
 //! [`times`](crate::log::segment::times).
+//!
+//! Each index costs a request. So in a large tiered store, the times of the uploads rule out most segments first.
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use crate::format::batch::Decoder;
 use crate::format::index::{StoredTimeEntry, TIME_ENTRY_LEN};
@@ -15,6 +18,7 @@ use crate::log::batches::scan::Step;
 use crate::log::partition::Partition;
 use crate::log::segment::times::first_in;
 use crate::log::segment::{Segment, time_hint};
+use crate::log::source::local::uploads::CLOCK_SKEW;
 use crate::log::source::{TimeAnswer, TimeQuery};
 use crate::storage::files::memory;
 use crate::threads::side_by_side::Crew;
@@ -22,6 +26,8 @@ use crate::units::{Offset, Timestamp};
 
 /// A log of this size takes one request, just as its index does.
 const SMALL_LOG_BYTES: u64 = 256 * 1024;
+/// The indexes of this many old uploads are read in any case, since that takes one round trip.
+const FEW_UPLOADS: usize = 32;
 
 impl Partition {
     /// Returns the first record or marker at or after `time`, from the offset `start` on. A live cluster begins at its log's
@@ -57,6 +63,30 @@ impl Partition {
             }
         }
         Ok(Some(None))
+    }
+
+    /// Returns the offset before which a tiered store got its segments long before `time`, if those are many. A record among them
+    /// can only be as new as `time` if its timestamp was far in the future.
+    ///
+    /// # Errors
+    /// If the source doesn't answer.
+    pub(crate) fn end_of_old_uploads(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
+        if self.makes_segments() || !self.has_far_files() {
+            return Ok(None);
+        }
+        let since_1970 = Duration::from_millis(u64::try_from(time.0).unwrap_or(0)).saturating_sub(CLOCK_SKEW);
+        let is_old = |stored: SystemTime| {
+            stored.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|at| at < since_1970)
+        };
+        let segments = self.segments()?;
+        let old = segments
+            .iter()
+            .take_while(|segment| segment.is_tiered() && segment.modified().is_some_and(is_old));
+        let Some(last) = old.skip(FEW_UPLOADS).last() else { return Ok(None) };
+        // The last one shows whether the clocks of the producers and the store agree.
+        let is_older = indexed_largest(last).is_some_and(|largest| largest < time)
+            || first_in_segment(last, time, last.base)?.is_none();
+        Ok(is_older.then_some(last.base))
     }
 
     /// Returns offsets between which the log reaches a time, if its timestamps are in order. This is for estimates, and scans nothing.

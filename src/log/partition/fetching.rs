@@ -60,7 +60,10 @@ fn look_at_each(partitions: &mut dyn Iterator<Item = &Partition>, detail: Detail
     let far = partitions.filter(|partition| partition.has_far_files());
     match detail {
         Detail::Time(time) => {
-            side_by_side(far, |partition| partition.first_by_time(time, Offset(0)).map(drop));
+            side_by_side(far, |partition| {
+                let start = partition.end_of_old_uploads(time)?.unwrap_or(Offset(0));
+                partition.first_by_time(time, start).map(drop)
+            });
         }
         Detail::Offsets | Detail::Summary | Detail::Stable => {
             // A summary has the time of the last batch, and the last segment of a backup is always empty.

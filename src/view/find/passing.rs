@@ -168,7 +168,7 @@ impl Passing {
     /// Returns the first offset that may pass. A cluster or a bucket finds the first record of a period; `None` if it has none.
     pub(super) fn first_offset(&self) -> Result<Option<Offset>, LogError> {
         let Filter::Period(period) = self.filter else { return Ok(Some(self.range.start)) };
-        Ok(match self.view.partition.first_by_time(period.from, self.range.start)? {
+        Ok(match self.view.first_by_time_from(period.from, self.range.start)? {
             Some(found) => found.map(|(first, _)| first.max(self.range.start)),
             None => Some(self.range.start),
         })

@@ -28,7 +28,17 @@ impl Snapshot {
             let text = "records are missing or damaged before the start time. They matter if timestamps are out of order";
             Gap::at(&place, Cause::Unexplained, text)
         });
-        Ok(earlier.into_iter().chain(self.gaps_in(previous.next()..offset)?).collect())
+        let mut gaps = Vec::from_iter(earlier.into_iter().chain(self.unsearched_uploads(time)?));
+        gaps.extend(self.gaps_in(previous.next()..offset)?);
+        Ok(gaps)
+    }
+
+    /// The warning names only the topic, so that it is given once for a thousand partitions.
+    fn unsearched_uploads(&self, time: Timestamp) -> Result<Option<Gap>, LogError> {
+        const TEXT: &str = "segments that were uploaded over an hour before the start time were not searched. They matter if \
+            timestamps are in the future; -o by_time=exact searches them";
+        let topic = self.partition.name.topic.as_ref();
+        Ok(self.unsearched_below(time)?.map(|_| Gap::at(topic, Cause::Unexplained, TEXT)))
     }
 
     /// Like [`Self::first_at`], and obeys `on_damage` for the gaps that may hide an earlier answer.

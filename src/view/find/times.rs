@@ -12,6 +12,7 @@ use crate::log::sidecar::open_if_final;
 use crate::log::source::{TimeAnswer, TimeQuery};
 use crate::units::{Offset, Period, Timestamp};
 use crate::view::find::shown;
+use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::{CHEAP_BYTES, FETCH_COST};
 
@@ -22,6 +23,23 @@ const SMALL_SCAN_BYTES: u64 = 256 * 1024;
 
 /// Finds the first record of a time in one segment, from an offset on.
 type Search = fn(&Snapshot, &Segment, Timestamp, Offset) -> Result<Option<Offset>, LogError>;
+
+impl PartitionView {
+    /// See [`Partition::first_by_time`](crate::log::partition::Partition::first_by_time).
+    pub(super) fn first_by_time_from(
+        &self,
+        time: Timestamp,
+        start: Offset,
+    ) -> Result<Option<TimeAnswer>, LogError> {
+        let first_searched = self.unsearched_below(time)?.map_or(start, |end| end.max(start));
+        self.partition.first_by_time(time, first_searched)
+    }
+
+    /// Returns the offset below which a tiered store isn't searched for `time`.
+    pub(super) fn unsearched_below(&self, time: Timestamp) -> Result<Option<Offset>, LogError> {
+        if self.scope.exact_periods { Ok(None) } else { self.partition.end_of_old_uploads(time) }
+    }
+}
 
 impl Snapshot {
     /// Returns how many bytes [`Self::times`] would read; `FETCH_COST` if the segment has to be unpacked.
@@ -145,7 +163,7 @@ impl Snapshot {
     /// See [`Partition::first_by_time`](crate::log::partition::Partition::first_by_time).
     fn first_by_time(&self, time: Timestamp) -> Result<Option<TimeAnswer>, LogError> {
         let start = if self.partition.has_far_files() { self.start()? } else { Offset(0) };
-        self.partition.first_by_time(time, start)
+        self.view().first_by_time_from(time, start)
     }
 
     /// As [`Self::first_at`], but also returns records after the visible end.

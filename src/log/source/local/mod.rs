@@ -24,7 +24,7 @@ pub(crate) mod roots;
 pub(in crate::log) mod segments;
 mod swaps;
 pub mod tiered;
-mod uploads;
+pub(in crate::log) mod uploads;
 
 pub use roots::data_directories;
 pub use segments::segment_at;

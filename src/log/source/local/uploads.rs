@@ -24,7 +24,7 @@ use crate::units::{Offset, Position};
 /// The last batch is first searched in so many bytes. In a bucket, that costs less than the index.
 const FIRST_TAIL_BYTES: u64 = 32 << 10;
 /// How far the clock of a producer may be ahead of the store's.
-const CLOCK_SKEW: Duration = Duration::from_secs(3600);
+pub(in crate::log) const CLOCK_SKEW: Duration = Duration::from_secs(3600);
 
 /// The ends of the uploads that were examined. An upload never changes, but a local one may still be growing.
 #[derive(Debug, Default)]
