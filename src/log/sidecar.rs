@@ -23,6 +23,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use memmap2::Mmap;
@@ -32,9 +33,10 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::format::crc32c::crc32c;
 use crate::log::segment::{LogFile, Segment};
-use crate::log::source::{OpenFile, SegmentId};
+use crate::log::source::{FileState, OpenFile, SegmentId};
 use crate::storage::cache::{DiskCache, open_file};
-use crate::storage::files;
+use crate::storage::files::{self, ReadAt};
+use crate::units::Offset;
 
 const MAGIC: [u8; 8] = *b"topicfs\x02";
 /// Readers don't save their measurements of smaller local files, since reading one of these takes little time.
@@ -107,7 +109,38 @@ pub(crate) fn open_if_saved(segment: &Segment) -> Option<(LogFile, u64)> {
 /// Like [`open_if_saved`], but also opens a small segment.
 pub(crate) fn open_if_known(segment: &Segment) -> Option<(LogFile, u64)> {
     let opened = segment.is_local().then(|| segment.open().ok())?;
-    opened.filter(|(file, len)| *len > 0 && file.id().is_some())
+    let (file, len) = opened.filter(|(file, len)| *len > 0 && file.id().is_some())?;
+    Some((with_saved_id(segment, file), len))
+}
+
+/// Gives the open log of a segment the id under which its measurements are saved.
+pub(crate) fn with_saved_id(segment: &Segment, file: LogFile) -> LogFile {
+    if segment.is_tiered() { Arc::new(Upload { file, end: segment.next_segment_offset() }) } else { file }
+}
+
+/// A segment of a tiered store. It is read only up to the next upload, which may turn out to be superseded. So each end has its own
+/// id, and its own entries.
+#[derive(Debug)]
+struct Upload {
+    file: LogFile,
+    end: Offset,
+}
+
+impl ReadAt for Upload {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.read_at(buffer, position)
+    }
+}
+
+impl OpenFile for Upload {
+    fn state(&self) -> io::Result<FileState> {
+        self.file.state()
+    }
+
+    fn id(&self) -> Option<SegmentId> {
+        let hash = Sha256::new().chain_update(self.file.id()?.0).chain_update(self.end.0.to_be_bytes());
+        hash.finalize().first_chunk().copied().map(SegmentId)
+    }
 }
 
 /// Like [`open_if_saved`], for measurements that aren't saved while a segment grows. A fetched file with an id never does.

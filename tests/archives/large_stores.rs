@@ -285,3 +285,26 @@ fn a_timestamp_in_the_future_is_found_or_the_reader_is_told() {
         }
     }
 }
+
+/// The first measurement of the enclosing upload ends where the other one begins.
+#[test]
+fn an_upload_is_read_to_its_end_once_the_one_within_it_is_superseded() {
+    let mut bucket = Bucket::default();
+    let directory = LAYOUTS[0].0("t", 0);
+    for offsets in [0..4, 1..2] {
+        let key = format!("{directory}/{:020}-{ID}.log", offsets.start);
+        let batches =
+            offsets.map(|offset| plain_batch([ShownRecord::new(offset, FIRST_MS, offset.to_string())]));
+        bucket.objects.insert(key, (batches.flatten().collect(), FIRST_MS));
+    }
+    let server = bucket.serve();
+    for command in [
+        "tail -n 3 s3://logs/store t",
+        "tail -n 3 s3://logs/store t/0/log",
+        "cat s3://logs/store t/0/tail-3",
+        "cat s3://logs/store t/0/by-offset/last-3...txt",
+    ] {
+        let answer = server.ask(command);
+        assert_eq!((answer.status, &*answer.output, &*answer.messages), (0, "1\n2\n3\n", ""), "{command}");
+    }
+}

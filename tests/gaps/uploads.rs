@@ -85,6 +85,7 @@ fn check(seed: u64, store: Option<&Store>) {
     for reader in [
         format!("tail -n {count} $S t"),
         format!("tail -n {count} $S t/0/log"),
+        format!("cat $S t/0/tail-{count}"),
         format!("cat --from {from} $S t"),
     ] {
         let answer = source.run(&format!("topicfs {reader} -o $O,isolation=read_uncommitted"), "error");

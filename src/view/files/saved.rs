@@ -11,7 +11,7 @@ use crate::decode::places::without_waiting;
 use crate::format::crc32c::crc32c;
 use crate::log::LogError;
 use crate::log::batches::scan::Start;
-use crate::log::sidecar::{open_if_known, open_if_saved};
+use crate::log::sidecar::{open_if_known, open_if_saved, with_saved_id};
 use crate::units::{Offset, Position};
 use crate::view::caches::layout::{Block, Layout};
 use crate::view::caches::segment_map::{MeasuredBlocks, MeasuredEnd, SegmentMap};
@@ -122,6 +122,7 @@ impl SegmentMap {
             return Ok(());
         }
         let (file, len) = self.segment.open()?;
+        let file = with_saved_id(&self.segment, file);
         let kind = format!("decoded-{}", self.kind(snapshot)?);
         let payload = snapshot.shared.sidecars.as_ref().and_then(|sidecars| sidecars.load(&file, &kind));
         let (ids, layout) =
