@@ -138,6 +138,9 @@ impl Wanted {
         if let Some(Bound::Time(time)) = self.from.filter(|_| from > start) {
             gaps.extend(snapshot.gaps_skipped_by_time(time, from)?);
         }
+        if let Some(Bound::Time(time)) = self.to {
+            gaps.extend(snapshot.unsearched_uploads(time)?);
+        }
         if offsets.is_empty() && !wanted.is_empty() {
             gaps.extend(snapshot.gaps_after(&wanted)?);
         }

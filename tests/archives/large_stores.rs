@@ -283,6 +283,9 @@ fn a_timestamp_in_the_future_is_found_or_the_reader_is_told() {
             let exact = server.ask(&format!("{command} -o by_time=exact"));
             assert_eq!((exact.output.lines().next(), &*exact.messages), (Some("future"), ""), "{command}");
         }
+        let before = server.ask(&format!("cat --to @{time} s3://logs/store t"));
+        assert_eq!(before.output.contains("future"), !is_found, "{}", before.output);
+        assert_eq!(before.messages.contains("-o by_time=exact searches them"), !is_found);
     }
 }
 

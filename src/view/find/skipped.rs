@@ -34,8 +34,8 @@ impl Snapshot {
     }
 
     /// The warning names only the topic, so that it is given once for a thousand partitions.
-    fn unsearched_uploads(&self, time: Timestamp) -> Result<Option<Gap>, LogError> {
-        const TEXT: &str = "segments that were uploaded over an hour before the start time were not searched. They matter if \
+    pub(crate) fn unsearched_uploads(&self, time: Timestamp) -> Result<Option<Gap>, LogError> {
+        const TEXT: &str = "segments that were uploaded over an hour before the wanted time were not searched for it. They matter if \
             timestamps are in the future; -o by_time=exact searches them";
         let topic = self.partition.name.topic.as_ref();
         Ok(self.unsearched_below(time)?.map(|_| Gap::at(topic, Cause::Unexplained, TEXT)))
