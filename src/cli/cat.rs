@@ -1,16 +1,19 @@
 //! `topicfs cat`: prints files without a mount.
 
+use std::collections::VecDeque;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-use super::args::CatArgs;
+use super::args::{CatArgs, PrintArgs};
 use super::output;
 use super::paths::{file_to_print, open_for, paths_to_print, report_invalid_path};
 use super::pretty::Look;
-use super::stream::Stream;
+use super::status::FOUND_WRONG;
+use super::stream::{Stream, print_whole};
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::{ExistingPath, ReadError, are_apart};
-use crate::fs::narrowing;
+use crate::fs::{gaps, narrowing};
+use crate::log::gap::Deletions;
 use crate::log::source::on_demand::Reads;
 use crate::threads::progress::{self, Step};
 use crate::units::printable::Printable;
@@ -38,18 +41,58 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
         .run(config);
     }
     let fs = open_for(&source, &config, paths)?;
-    let (look, mut code, mut hint) = (Look::of(print), ExitCode::SUCCESS, None);
-    let is_terminal = std::io::stdout().is_terminal();
-    let mut has_header = false;
+    let mut cat = Cat {
+        fs: &fs,
+        print,
+        look: Look::of(print),
+        code: ExitCode::SUCCESS,
+        hint: None,
+        has_header: false,
+        deleted: Deletions::default(),
+    };
     for (index, pattern) in paths.iter().enumerate() {
-        let matches = paths_to_print(&fs, pattern, &mut code);
-        let is_last_read = are_apart(&matches, &paths[index + 1..]);
-        let _step = begin_step(&fs, pattern, &matches);
-        for found in matches {
-            let Some(file) = file_to_print(&fs, &found, print, &mut code) else { continue };
+        let printed = cat.print_matches(pattern, &paths[index + 1..]);
+        if let Some(message) = std::mem::take(&mut cat.deleted).message("read") {
+            eprintln!("topicfs: {message}");
+            cat.code = ExitCode::from(FOUND_WRONG);
+        }
+        printed?;
+    }
+    // Before the records, it would scroll out of sight.
+    cat.hint.inspect(|hint| eprintln!("topicfs: {}", Printable(hint)));
+    Ok(cat.code)
+}
+
+/// A command that prints whole files, one after the other.
+struct Cat<'a> {
+    fs: &'a Fs,
+    print: &'a PrintArgs,
+    look: Look,
+    code: ExitCode,
+    hint: Option<String>,
+    has_header: bool,
+    /// The beginnings of logs that have expired while earlier files were printed.
+    deleted: Deletions,
+}
+
+impl Cat<'_> {
+    fn print_matches(&mut self, pattern: &str, later_patterns: &[String]) -> anyhow::Result<()> {
+        let fs = self.fs;
+        let matches = paths_to_print(fs, pattern, &mut self.code);
+        let are_tables = matches.iter().all(|found| found.node.is_table());
+        if are_tables && matches.iter().any(|found| gaps::is_changing_table(&fs.call(), &found.node)) {
+            let files =
+                matches.iter().filter_map(|found| file_to_print(fs, found, self.print, &mut self.code));
+            let files = Vec::from_iter(files);
+            return self.print_tables(&files);
+        }
+        let is_last_read = are_apart(&matches, later_patterns);
+        let _step = begin_step(fs, pattern, &matches);
+        let mut matches = VecDeque::from(matches);
+        while let Some(found) = matches.pop_front() {
+            let Some(file) = file_to_print(fs, &found, self.print, &mut self.code) else { continue };
             // The log of a topic or a partition is only looked up when its turn has come.
-            let _step =
-                found.node.is_dir().then(|| begin_step(&fs, &found.path, std::slice::from_ref(&file)));
+            let _step = found.node.is_dir().then(|| begin_step(fs, &found.path, std::slice::from_ref(&file)));
             if is_last_read && file.node.takes_one_pass() {
                 fs.source.expect_reads(Reads::Once);
             }
@@ -57,30 +100,81 @@ pub fn run(args: &CatArgs) -> anyhow::Result<ExitCode> {
                 progress::end_all();
                 output::end_with_reader()?;
             }
-            let (mut is_empty, mut out) = (true, look.output(&fs.options));
-            let header =
-                if has_header && print.is_one_table(fs.formats()) { Format::Csv.header() } else { b"" };
-            let read = fs.read_whole(&file.node, |piece| {
-                let rows = piece.strip_prefix(header).filter(|_| is_empty).unwrap_or(piece);
-                is_empty &= piece.is_empty();
-                has_header |= !is_empty;
-                out.write_all(rows)
-            });
-            fs.source.expect_reads(Reads::Repeated);
-            match read {
-                Ok(()) if is_empty => {
-                    fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));
-                }
-                Ok(()) if is_terminal && hint.is_none() => hint = look.schema_hint(&fs, &file),
-                Ok(()) => {}
-                Err(ReadError::Fs(error)) => code = report_invalid_path(&fs, &file.path, &error),
-                Err(ReadError::Write(error)) => return Err(error.into()),
+            if let Some(renewed) = self.print_file(&file)? {
+                matches.push_front(renewed);
             }
         }
+        Ok(())
     }
-    // Before the records, it would scroll out of sight.
-    hint.inspect(|hint| eprintln!("topicfs: {}", Printable(hint)));
-    Ok(code)
+
+    /// A stream goes on after retention and compaction, where the file of a table would fail.
+    fn print_tables(&mut self, files: &[ExistingPath]) -> anyhow::Result<()> {
+        let Self { fs, print, .. } = *self;
+        let mut out = self.look.output(&fs.options);
+        let mut lens = Vec::new();
+        let mut sink = |file: usize, bytes: &[u8]| {
+            let is_header = file == lens.len();
+            lens.extend(is_header.then_some(0));
+            fs.not_text.check(&fs.call(), &files[file].node, None, lens[file], std::iter::once(bytes));
+            lens[file] += bytes.len() as u64;
+            let is_repeated = is_header && self.has_header && print.is_one_table(fs.formats());
+            self.has_header |= !bytes.is_empty();
+            if is_repeated { Ok(()) } else { out.write_all(bytes) }
+        };
+        if !print_whole(fs, files, print, &mut sink)? {
+            self.code = ExitCode::from(FOUND_WRONG);
+            return Ok(());
+        }
+        for (file, len) in files.iter().zip(lens) {
+            if len == 0 { self.explain_empty(file) } else { self.note_hint(file) }
+        }
+        Ok(())
+    }
+
+    /// Returns the file that has to be printed in this one's place, if any.
+    fn print_file(&mut self, file: &ExistingPath) -> anyhow::Result<Option<ExistingPath>> {
+        let Self { fs, print, .. } = *self;
+        let (mut is_empty, mut out) = (true, self.look.output(&fs.options));
+        let header =
+            if self.has_header && print.is_one_table(fs.formats()) { Format::Csv.header() } else { b"" };
+        let read = fs.read_whole(&file.node, |piece| {
+            let rows = piece.strip_prefix(header).filter(|_| is_empty).unwrap_or(piece);
+            is_empty &= piece.is_empty();
+            self.has_header |= !is_empty;
+            out.write_all(rows)
+        });
+        fs.source.expect_reads(Reads::Repeated);
+        match read {
+            Ok(()) if is_empty => self.explain_empty(file),
+            Ok(()) => self.note_hint(file),
+            Err(ReadError::Fs(error)) => match is_empty.then(|| self.after_retention(file)).flatten() {
+                Some(renewed) => return Ok(Some(renewed)),
+                None => self.code = report_invalid_path(fs, &file.path, &error),
+            },
+            Err(ReadError::Write(error)) => return Err(error.into()),
+        }
+        Ok(None)
+    }
+
+    fn explain_empty(&self, file: &ExistingPath) {
+        self.fs.why_empty(&file.node).inspect(|cause| eprintln!("topicfs: {}: {cause}", file.path));
+    }
+
+    fn note_hint(&mut self, file: &ExistingPath) {
+        if self.hint.is_none() && std::io::stdout().is_terminal() {
+            self.hint = self.look.schema_hint(self.fs, file);
+        }
+    }
+
+    /// Looks a log up again. `None` unless retention has moved its start.
+    fn after_retention(&mut self, file: &ExistingPath) -> Option<ExistingPath> {
+        let node = file.node.is_log().then(|| self.fs.resolve(&file.path).ok())??;
+        let expired = gaps::expired_between(&self.fs.call(), &file.node, &node);
+        for (partition, offsets) in &expired {
+            self.deleted.add(partition, offsets.clone());
+        }
+        (!expired.is_empty()).then(|| ExistingPath { path: file.path.clone(), node })
+    }
 }
 
 fn begin_step(fs: &Fs, label: &str, files: &[ExistingPath]) -> Step {

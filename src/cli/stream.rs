@@ -19,6 +19,7 @@ use crate::config::{self, Config};
 use crate::decode::Part;
 use crate::fs::mounted::Fs;
 use crate::fs::names::grammar::ViewName;
+use crate::fs::names::walk::ExistingPath;
 use crate::jobs::bookmark::{Bookmark, Purpose};
 use crate::jobs::splits::Split;
 use crate::jobs::stream::{self, Lanes, Request, Start};
@@ -167,8 +168,13 @@ impl<'a> Stream<'a> {
             }
             if is_one_table && is_header && file > 0 { Ok(()) } else { out.write_all(bytes) }
         };
-        let outcome =
-            stream::run(fs, &Request { new_files, ..*request }, Lanes::of(fs, files), bookmark, &mut sink)?;
+        let outcome = stream::run(
+            fs,
+            &Request { new_files, ..*request },
+            Lanes::of_request(fs, request),
+            bookmark,
+            &mut sink,
+        )?;
         let is_judged = report_filter(request.condition);
         // A user whose filter sees fields expects them in a pipe too.
         let wants_fields = io::stdout().is_terminal() || request.condition.parts().contains(&Part::Value);
@@ -185,9 +191,32 @@ impl<'a> Stream<'a> {
     }
 }
 
+/// Gives all records of the files to the sink. Returns whether there was no fault.
+pub(super) fn print_whole(
+    fs: &Fs,
+    files: &[ExistingPath],
+    print: &PrintArgs,
+    sink: stream::Sink<'_>,
+) -> anyhow::Result<bool> {
+    let request = Request {
+        files,
+        bounds: &Bounds::parse([None, None], &fs.options)?,
+        condition: &*print.choice.condition()?,
+        start: Start::After(0),
+        limit: u64::MAX,
+        only_counts: false,
+        new_files: &Vec::new,
+        follows: false,
+        types: None,
+        split: None,
+        on_fault: &|text| eprintln!("topicfs: {text}"),
+    };
+    Ok(stream::run(fs, &request, Lanes::of_request(fs, &request), None, sink)?.is_whole)
+}
+
 /// Returns whether there was no fault.
 fn print_count(fs: &Fs, request: &Request<'_>) -> anyhow::Result<bool> {
-    let outcome = stream::run(fs, request, Lanes::of(fs, request.files), None, &mut |_, _| Ok(()))?;
+    let outcome = stream::run(fs, request, Lanes::of_request(fs, request), None, &mut |_, _| Ok(()))?;
     println!("{}", outcome.records);
     Ok(report_filter(request.condition) && outcome.is_whole)
 }

@@ -147,7 +147,7 @@ impl OpenFile<'_> {
             fs.not_text.check(
                 &fs.call(),
                 &self.file.node,
-                &self.content,
+                Some(&self.content),
                 self.end,
                 std::iter::once(&piece[..]),
             );

@@ -17,7 +17,7 @@ use crate::log::backup::opening::OpenRun;
 use crate::log::gap::{Cause, Gap};
 use crate::log::metadata::Cluster;
 use crate::log::partition::ALL_OFFSETS;
-use crate::units::{Offset, PartitionId, Period, Timestamp};
+use crate::units::{Offset, PartitionId, Period, Timestamp, TopicPartition};
 use crate::view::records::snapshot::Snapshot;
 
 /// The most ranges of absent partitions that a message names.
@@ -136,6 +136,27 @@ pub(crate) fn compare_uploads(call: &Call<'_>, node: &Node) -> Result<bool, FsEr
         has_changed |= snapshot.partition.compare_uploads(offsets)?;
     }
     Ok(has_changed)
+}
+
+/// Whether a node is a table whose logs retention and the cleaner may change while it is read.
+pub(crate) fn is_changing_table(call: &Call<'_>, node: &Node) -> bool {
+    let may_change =
+        |key: &PartitionKey| call.view(key).is_ok_and(|view| view.partition.has_running_broker());
+    node.is_table() && call.partitions_in(node).iter().any(may_change)
+}
+
+/// Returns the offsets that a running broker has deleted between two look-ups of a log.
+pub(crate) fn expired_between(
+    call: &Call<'_>,
+    old: &Node,
+    new: &Node,
+) -> Vec<(TopicPartition, Range<Offset>)> {
+    let expired = |(old, new): (Share, Share)| {
+        let partition = &call.view(&old.key).ok()?.partition;
+        let offsets = old.offsets.start..new.offsets.start;
+        (!offsets.is_empty() && partition.has_running_broker()).then(|| (partition.name.clone(), offsets))
+    };
+    shares(call, old).into_iter().zip(shares(call, new)).filter_map(expired).collect()
 }
 
 /// Whether a node is a file that shows records.

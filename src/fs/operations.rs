@@ -257,7 +257,7 @@ impl Fs {
                 Err(_) => {}
             }
         }
-        self.not_text.check(&waiting.call, &handle.node, &handle.content, at, out.iter());
+        self.not_text.check(&waiting.call, &handle.node, Some(&handle.content), at, out.iter());
         handle.counts.read_bytes.add(out.len() as u64);
         handle.reader.furthest.fetch_max(at + out.len() as u64, Ordering::Relaxed);
         if handle.read_mode == ReadMode::Cached {

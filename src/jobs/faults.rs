@@ -1,10 +1,14 @@
 //! Warns of the gaps of a job that prints as it goes, or counts them as faults.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
+use std::mem::take;
+use std::ops::Range;
 
-use crate::jobs::observer::counted;
+use crate::jobs::observer::{counted, path_of};
+use crate::jobs::selection::some_of;
 use crate::jobs::status::{self, Reading};
-use crate::log::gap::Gap;
+use crate::log::gap::{Deletions, Gap};
+use crate::units::{Offset, TopicPartition};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::Scope;
 
@@ -15,15 +19,32 @@ pub(super) struct Faults<'a> {
     command: fn(Scope) -> Reading,
     on_fault: &'a (dyn Fn(&str) + Sync),
     texts: HashSet<String>,
+    /// This and the next two wait for [`Self::flush`], since retention and the cleaner work on many partitions.
+    deleted: Deletions,
+    /// The beginnings of tables that are whole without them. They are no fault.
+    expired: Deletions,
+    /// The partitions whose tables have lost rows.
+    thinned: BTreeSet<TopicPartition>,
 }
 
 impl<'a> Faults<'a> {
     pub(super) fn new(command: fn(Scope) -> Reading, on_fault: &'a (dyn Fn(&str) + Sync)) -> Self {
-        Self { command, on_fault, texts: HashSet::new() }
+        Self {
+            command,
+            on_fault,
+            texts: HashSet::new(),
+            deleted: Deletions::default(),
+            expired: Deletions::default(),
+            thinned: BTreeSet::new(),
+        }
     }
 
     pub(super) fn add_gaps(&mut self, view: &PartitionView, gaps: &[Gap]) {
         for gap in gaps {
+            if let Some(offsets) = gap.deleted_offsets() {
+                self.add_deleted(&view.partition.name, offsets);
+                continue;
+            }
             let is_harmless = gap.is_torn_end() || status::of_gap((self.command)(view.scope), gap) == 0;
             if !is_harmless || view.scope.check(vec![gap.clone()], &view.shared.warnings).is_err() {
                 self.add(gap.to_string());
@@ -38,15 +59,50 @@ impl<'a> Faults<'a> {
         self.texts.insert(text);
     }
 
+    pub(super) fn add_deleted(&mut self, partition: &TopicPartition, offsets: Range<Offset>) {
+        self.deleted.add(partition, offsets);
+    }
+
+    pub(super) fn add_expired_rows(&mut self, partition: &TopicPartition, offsets: Range<Offset>) {
+        self.expired.add(partition, offsets);
+    }
+
+    pub(super) fn add_removed_rows(&mut self, partition: &TopicPartition) {
+        self.thinned.insert(partition.clone());
+    }
+
+    /// Gives the messages that have waited for other partitions.
+    pub(super) fn flush(&mut self) {
+        if let Some(text) = take(&mut self.expired).message("read") {
+            tracing::warn!("{text}. The table has the keys of the records after them");
+        }
+        if let Some(text) = take(&mut self.deleted).message("read") {
+            self.add(text);
+        }
+        let paths = Vec::from_iter(take(&mut self.thinned).iter().map(path_of));
+        if !paths.is_empty() {
+            let paths = some_of(&Vec::from_iter(paths.iter().map(String::as_str)));
+            self.add(format!("{paths}: records of the table were removed while it was read"));
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.texts.is_empty()
+        self.texts.is_empty() && self.deleted.is_empty() && self.thinned.is_empty()
     }
 
     /// Returns whether there was no fault.
-    pub(super) fn finish(self) -> bool {
+    pub(super) fn finish(mut self) -> bool {
+        self.flush();
         if let more @ 1.. = self.texts.len().saturating_sub(MAX_MESSAGES) {
             (self.on_fault)(&format!("{} not shown", counted(more, "more message")));
         }
         self.is_empty()
+    }
+}
+
+/// A job may end early, as when `head` closes its pipe. The output up to there may have a hole too.
+impl Drop for Faults<'_> {
+    fn drop(&mut self) {
+        self.flush();
     }
 }

@@ -1,5 +1,7 @@
 //! A place at which an answer lacks records, or may differ from Kafka's.
 
+mod deletions;
+
 use std::collections::HashSet;
 use std::fmt;
 use std::ops::Range;
@@ -9,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::log::problem::{Kind, Problem, Severity};
 use crate::units::Offset;
+pub(crate) use deletions::Deletions;
 
 /// After so many warnings, a mount forgets them and may repeat one.
 const MAX_REMEMBERED: usize = 10_000;
@@ -98,6 +101,11 @@ impl Gap {
     /// Returns the offsets, if both ends are known.
     pub fn offsets(&self) -> Option<Range<i64>> {
         Some(self.problem.offset?.0..self.end?.0)
+    }
+
+    /// Returns the offsets, if retention has deleted them before their turn.
+    pub(crate) fn deleted_offsets(&self) -> Option<Range<Offset>> {
+        Some(self.problem.offset?..self.end?).filter(|_| self.cause == Cause::Deleted)
     }
 
     /// Whether the answer can't be trusted. The other gaps are warnings.

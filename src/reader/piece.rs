@@ -245,20 +245,17 @@ impl Piece {
         self.snapshot.listed_anew().gaps_after(&(self.start..self.limit))
     }
 
-    /// Goes on behind records that retention has deleted. Any other failure ends the piece.
+    /// Goes on after retention or compaction. Any other failure ends the piece.
     fn recover(&mut self, error: &ViewError, done: &str) -> Option<Gap> {
         let Range { start: next, end } = self.offsets();
-        let start = match error {
-            ViewError::Log(LogError::Stale { .. }) => self.snapshot.partition.log_start().ok(),
-            ViewError::Log(LogError::Io { source, .. })
-                if end == NO_END && source.kind() == io::ErrorKind::TimedOut =>
-            {
-                self.progress = Progress::Unanswered;
-                return None;
-            }
-            _ => None,
-        };
-        let Some(start) = start.filter(|start| *start > next && next < end) else {
+        if let ViewError::Log(LogError::Io { source, .. }) = error
+            && end == NO_END
+            && source.kind() == io::ErrorKind::TimedOut
+        {
+            self.progress = Progress::Unanswered;
+            return None;
+        }
+        let Some(deleted) = self.cursor.recover(error) else {
             self.progress = Progress::Failed;
             return Some(self.gap(
                 Cause::Unreadable,
@@ -266,9 +263,10 @@ impl Piece {
                 format!("not {done} from offset {next}: {error}"),
             ));
         };
-        self.cursor = Cursor::new(self.snapshot.view().clone(), start..end);
-        self.progress = if start < end { Progress::Open } else { Progress::Done };
-        let deleted = next..start.min(end);
+        self.progress = if deleted.end < end { Progress::Open } else { Progress::Done };
+        if deleted.is_empty() {
+            return None;
+        }
         let text =
             format!("retention has deleted the offsets {next}..{} before they were {done}", deleted.end);
         Some(self.gap(Cause::Deleted, deleted, text))

@@ -19,6 +19,7 @@ mod oldest;
 mod produce;
 mod recover;
 mod replicas;
+mod retention;
 mod salvage;
 mod stuck_groups;
 pub mod topics;

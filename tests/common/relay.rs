@@ -33,7 +33,7 @@ struct Shared {
     released: Condvar,
     answers_to_lose: Mutex<usize>,
     rewriting: Mutex<Rewriting>,
-    has_held: Mutex<bool>,
+    held_count: Mutex<usize>,
     delay: Mutex<Duration>,
 }
 
@@ -48,7 +48,7 @@ impl Relay {
             released: Condvar::new(),
             answers_to_lose: Mutex::new(0),
             rewriting: Mutex::new(Box::new(|_, answer| answer)),
-            has_held: Mutex::new(false),
+            held_count: Mutex::new(0),
             delay: Mutex::default(),
         });
         let serving = shared.clone();
@@ -79,7 +79,12 @@ impl Relay {
 
     /// Whether a request or an answer has ever had to wait.
     pub fn has_held(&self) -> bool {
-        *self.shared.has_held.lock()
+        self.held_count() > 0
+    }
+
+    /// Counts the requests and answers that have ever had to wait.
+    pub fn held_count(&self) -> usize {
+        *self.shared.held_count.lock()
     }
 
     /// Makes the broker list no groups from now on, as in the middle of a handover.
@@ -137,7 +142,7 @@ impl Shared {
     fn wait_while_held(&self, request: &[u8]) {
         let is_fetch = has_key(request, ApiKey::Fetch);
         let is_held = |held: &mut Held| *held == Held::Everything || *held == Held::Fetches && is_fetch;
-        *self.has_held.lock() |= is_held(&mut self.held.lock());
+        *self.held_count.lock() += usize::from(is_held(&mut self.held.lock()));
         self.released.wait_while(&mut self.held.lock(), is_held);
     }
 }

@@ -7,6 +7,7 @@ mod history;
 mod lasting;
 mod model;
 mod reader;
+mod retention;
 mod search;
 mod second_mount;
 

@@ -83,7 +83,8 @@ fn check_scan(terabytes: i64, command: &str, advice: &str) {
     let script = script(&cluster, &format!("{command} -o max_rate=4M > /dev/null"));
     let mut running = Running::on_terminal(&script);
     let shown = running.wait_for(" left");
-    let size = (terabytes * TERABYTE) as f64 * LINE_BYTES as f64;
+    let passes = if command.contains("table") { 2 } else { 1 };
+    let size = (passes * terabytes * TERABYTE) as f64 * LINE_BYTES as f64;
     let total = size_after(" of about ", &shown);
     assert!((0.9..1.1).contains(&(total / size)), "{command}: {shown}");
     if !advice.is_empty() {

@@ -58,10 +58,12 @@ pub(super) fn run(args: &GrepArgs, level: Option<logging::Level>) -> anyhow::Res
     let total = Total::ScannedOffsets(report.lock().all_offsets);
     let _step = Step::begin("searching", total)
         .advising(narrowing::of_search(&fs.options, &request.search.query.condition));
-    match args.newest_first {
-        true => newest_first::run(&mut session, pieces)?,
-        false => oldest_first::run(&mut session, pieces)?,
-    }
+    let searched = match args.newest_first {
+        true => newest_first::run(&mut session, pieces).map_err(anyhow::Error::from),
+        false => oldest_first::run(&mut session, pieces),
+    };
+    report.lock().name_deleted();
+    searched?;
     let hits = session.finish()?;
     if let Some(history) = fs.source.backup().filter(|run| run.is_history()) {
         report.lock().name_skipped_topics(history, &Pattern::parse_all(&request.names)?);

@@ -53,6 +53,7 @@ impl Receiver<Findings> for Session<'_> {
 
 impl Follower<Findings> for Session<'_> {
     fn new_pieces(&mut self) -> anyhow::Result<Vec<Piece>> {
+        self.report.lock().name_deleted();
         self.bookmark.as_mut().map(Bookmark::save_if_due).transpose()?;
         self.add_partitions()
     }

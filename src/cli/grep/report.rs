@@ -13,7 +13,7 @@ use crate::cli::messages::counted;
 use crate::cli::status::{self, Reading};
 use crate::decode::{Effect, Note, Part};
 use crate::log::backup::opening::OpenRun;
-use crate::log::gap::{Cause, Gap};
+use crate::log::gap::{Cause, Deletions, Gap};
 use crate::log::partition::Partition;
 use crate::log::pattern::Pattern;
 use crate::threads::progress;
@@ -39,6 +39,8 @@ pub(super) struct Report {
     /// The numbers of messages, by topic or by place.
     counts: BTreeMap<String, usize>,
     messages: HashSet<String>,
+    /// The offsets that wait for [`Self::name_deleted`].
+    deleted: Deletions,
     pub(super) is_complete: bool,
     may_have_binary_data: bool,
     pub(super) all_offsets: u64,
@@ -65,6 +67,7 @@ impl Report {
             lanes: Vec::new(),
             counts: BTreeMap::new(),
             messages: HashSet::new(),
+            deleted: Deletions::default(),
             is_complete: true,
             may_have_binary_data: false,
             all_offsets: 0,
@@ -92,6 +95,10 @@ impl Report {
     pub(super) fn add_gap(&mut self, lane: Option<usize>, gap: &Gap) {
         let is_miss = status::of_gap(Reading::Grep, gap) != 0;
         self.is_complete &= !is_miss;
+        if let Some((lane, offsets)) = lane.zip(gap.deleted_offsets()) {
+            self.lanes[lane].has_missed = true;
+            return self.deleted.add(&self.lanes[lane].view.partition.name, offsets);
+        }
         let place = gap.place().display();
         match lane {
             // Warnings are counted apart, so that they never push a miss out.
@@ -104,6 +111,13 @@ impl Report {
                 self.miss(lane, &gap.problem.cause);
             }
             Some(lane) => self.miss(lane, gap),
+        }
+    }
+
+    /// Names the offsets that retention has deleted since the last call, in one message.
+    pub(super) fn name_deleted(&mut self) {
+        if let Some(message) = std::mem::take(&mut self.deleted).message("searched") {
+            self.say("retention".to_owned(), message);
         }
     }
 
@@ -183,6 +197,7 @@ impl Report {
     /// Names the partitions with misses. Returns whether the search is complete.
     pub(super) fn finish(&mut self) -> bool {
         progress::end_all();
+        self.name_deleted();
         (0..self.lanes.len()).for_each(|lane| self.check_schemas(lane));
         for (topic, misses) in self.counts.iter().filter(|(_, misses)| **misses > MAX_MESSAGES) {
             eprintln!("topicfs: {topic}: {} not shown", counted(misses - MAX_MESSAGES, "more message"));

@@ -40,12 +40,13 @@ impl NotText {
         self.0.lock().iter().rev().map(|(_, note)| note.clone()).collect()
     }
 
-    /// Checks the bytes that were read at position `at` of a file. Warns of the first record that is no text.
+    /// Checks the bytes that were read at position `at` of a file. Warns of the first record that is no text. Without
+    /// `content`, each piece must begin with a record.
     pub(crate) fn check<'a>(
         &self,
         call: &Call<'_>,
         node: &Node,
-        content: &Content,
+        content: Option<&Content>,
         at: u64,
         pieces: impl Iterator<Item = &'a [u8]>,
     ) {
@@ -89,11 +90,17 @@ impl NotText {
 }
 
 /// Returns the field in which `piece` ends. It was read at position `at`.
-fn field_at(call: &Call<'_>, content: &Content, format: Format, at: u64, piece: &[u8]) -> Option<Field> {
+fn field_at(
+    call: &Call<'_>,
+    content: Option<&Content>,
+    format: Format,
+    at: u64,
+    piece: &[u8],
+) -> Option<Field> {
     // A stream can't be read again, and its reads begin with a record.
-    if matches!(content, Content::Follow(_)) {
+    let Some(content) = content.filter(|content| !matches!(content, Content::Follow(_))) else {
         return table_text::last_field(format, piece, true);
-    }
+    };
     LOOK_BACK.into_iter().find_map(|distance| {
         let from = at.saturating_sub(distance);
         let before = content.read(call, from, usize::try_from(at - from).ok()?).ok()?;

@@ -154,7 +154,7 @@ impl Fs {
             if let Content::RecordFile(record_file, _) = &content {
                 record_file.read_ahead(&reader, at, len);
             }
-            self.not_text.check(&self.call(), node, &content, at, read.iter());
+            self.not_text.check(&self.call(), node, Some(&content), at, read.iter());
             read.iter().try_for_each(&mut write).map_err(ReadError::Write)?;
             if len == 0 || matches!(content, Content::Bytes(_)) && len < PIECE {
                 return Ok(self.check_gaps(node, Moment::End)?);

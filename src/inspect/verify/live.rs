@@ -1,17 +1,23 @@
 //! Fetches a partition of a live cluster for its check, and says where consumers can go on behind damage.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::catalog::past_damage::first_served;
 use crate::client::Cluster;
 use crate::format::batch::Limits;
+use crate::format::uuid::Uuid;
 use crate::inspect::verify::report::Report;
 use crate::inspect::verify::segment::SegmentReport;
 use crate::log::LogError;
+use crate::log::gap::Deletions;
 use crate::log::partition::Partition;
-use crate::log::problem::{Problem, Severity};
+use crate::log::problem::{Kind, Problem, Severity};
 use crate::log::segment::Segment;
 use crate::threads::progress;
 use crate::units::Offset;
@@ -19,10 +25,30 @@ use crate::units::Offset;
 /// So many damaged places of a partition get advice. Each costs some round trips.
 const MAX_ADVISED: usize = 16;
 
+/// The records that the cluster has deleted before their turn, in all partitions.
+#[derive(Default)]
+pub(super) struct Unchecked {
+    offsets: Mutex<Deletions>,
+    topics: Mutex<BTreeSet<String>>,
+}
+
+impl Unchecked {
+    /// Returns one note for retention, and one for each topic that is gone.
+    pub(super) fn into_report(self, cluster: &Path) -> Report {
+        let of_retention = self.offsets.into_inner().message("checked");
+        let of_topics = self.topics.into_inner().into_iter().map(|topic| {
+            format!("the topic {topic} was deleted or hidden during the check, so some of it is not checked")
+        });
+        let causes = of_retention.into_iter().chain(of_topics);
+        Report::of(causes.map(|cause| Problem::of_file(cluster, Kind::Unread, cause)))
+    }
+}
+
 /// The check of one partition.
 pub(super) struct Check<'a> {
     partition: &'a Partition,
     cluster: Option<&'a Cluster>,
+    unchecked: &'a Unchecked,
     limits: Limits,
     /// The end of the log when the check began.
     end: Option<Offset>,
@@ -32,8 +58,21 @@ pub(super) struct Check<'a> {
 }
 
 impl<'a> Check<'a> {
-    pub(super) const fn new(partition: &'a Partition, cluster: Option<&'a Cluster>, limits: Limits) -> Self {
-        Self { partition, cluster, limits, end: None, last_damage: None, failed_fetches: Vec::new() }
+    pub(super) const fn new(
+        partition: &'a Partition,
+        cluster: Option<&'a Cluster>,
+        unchecked: &'a Unchecked,
+        limits: Limits,
+    ) -> Self {
+        Self {
+            partition,
+            cluster,
+            unchecked,
+            limits,
+            end: None,
+            last_damage: None,
+            failed_fetches: Vec::new(),
+        }
     }
 
     /// Checks each segment as soon as it has arrived. Continues behind records that retention deletes meanwhile, and behind
@@ -50,8 +89,12 @@ impl<'a> Check<'a> {
                 let end = *self.end.get_or_insert(self.partition.log_end_of(listed)?);
                 for segment in self.partition.segments_in(listed.clone(), next.min(end)..end)? {
                     let segment = segment?;
-                    next = segment.next_segment_offset();
+                    let segment_end = segment.next_segment_offset();
                     let report = check(&segment);
+                    if report.is_gone && self.partition.log_start()? > next {
+                        return Err(segment.stale());
+                    }
+                    next = segment_end;
                     self.last_damage = report.ends_damaged.then(|| report.next.unwrap_or(segment.base));
                     progress::count_batches(0, next.min(end).0.abs_diff(segment.base.0));
                     reports.push(report);
@@ -70,12 +113,19 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Notes why the fetch at `offset` has failed, unless retention was faster. Returns the offset to continue at.
+    /// Notes why the fetch at `offset` has failed. Returns the offset to continue at.
     fn behind_failure(&mut self, offset: Offset, error: &LogError) -> Option<Offset> {
         if matches!(error, LogError::Stale { .. }) {
             let start = self.partition.renew_end().and_then(|()| self.partition.log_start());
             if let Some(start) = start.ok().filter(|start| *start > offset) {
+                let end = self.end.map_or(start, |end| end.min(start));
+                self.unchecked.offsets.lock().add(&self.partition.name, offset..end);
+                self.last_damage = None;
                 return Some(start);
+            }
+            if self.is_topic_gone() {
+                self.unchecked.topics.lock().insert(self.partition.name.topic.clone());
+                return None;
             }
         }
         let damage = self.last_damage.take().unwrap_or(offset);
@@ -83,6 +133,15 @@ impl<'a> Check<'a> {
         let problem = Problem::unreadable(self.partition.origin.path(), error);
         self.failed_fetches.push(Problem { offset: later.map(|_| offset), ..problem });
         later
+    }
+
+    /// Whether the cluster no longer lists the topic, or has another one of its name.
+    fn is_topic_gone(&self) -> bool {
+        let Some(Ok(metadata)) = self.cluster.map(Cluster::metadata) else { return false };
+        let own_id = self.partition.id.map(|id| Uuid(id.0));
+        metadata
+            .topic(&self.partition.name.topic)
+            .is_none_or(|topic| topic.error.is_none() && topic.id != own_id)
     }
 
     fn behind_damage(&self, offset: Offset) -> Option<Offset> {

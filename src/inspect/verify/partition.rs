@@ -66,11 +66,16 @@ impl Job {
     }
 
     /// Checks a partition of a live cluster, each segment as soon as it has arrived.
-    pub(super) fn fetch_and_check(&self, cluster: Option<&Cluster>, progress: Progress<'_>) -> Report {
+    pub(super) fn fetch_and_check(
+        &self,
+        cluster: Option<&Cluster>,
+        unchecked: &live::Unchecked,
+        progress: Progress<'_>,
+    ) -> Report {
         if self.unlisted.is_some() {
             return self.conclude(Vec::new());
         }
-        let mut check = live::Check::new(&self.partition, cluster, self.limits);
+        let mut check = live::Check::new(&self.partition, cluster, unchecked, self.limits);
         let (segments, reports) =
             check.fetch(&self.segments, |segment| segment::check(segment, self.context, progress));
         let (partition, data_directory) = (self.partition.clone(), self.data_directory.clone());

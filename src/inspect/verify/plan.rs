@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use crate::catalog::Catalog;
 use crate::client::Cluster;
 use crate::inspect::verify::data_directory::{self, DataDirectory};
+use crate::inspect::verify::live::Unchecked;
 use crate::inspect::verify::partition::Job;
 use crate::inspect::verify::report::{Progress, Report};
 use crate::inspect::verify::segment::{self, SegmentReport};
@@ -36,6 +37,7 @@ pub struct Plan {
     work: Vec<(usize, Option<usize>)>,
     backups: Vec<Arc<OpenRun>>,
     cluster: Option<Cluster>,
+    unchecked: Unchecked,
 }
 
 impl Plan {
@@ -82,7 +84,14 @@ impl Plan {
             }
         }
         let cluster = source.services().brokers.cloned();
-        Self { top, jobs, work, backups: source.archives.backups.clone(), cluster }
+        Self {
+            top,
+            jobs,
+            work,
+            backups: source.archives.backups.clone(),
+            cluster,
+            unchecked: Unchecked::default(),
+        }
     }
 
     /// Bytes of logs to read.
@@ -114,6 +123,9 @@ impl Plan {
             report.into_iter().for_each(&mut *emit);
             Ok(())
         });
+        if let Some(job) = self.jobs.iter().find(|job| job.partition.makes_segments()) {
+            emit(self.unchecked.into_report(job.partition.source_name()));
+        }
     }
 
     /// The size of a live cluster's logs is only known in offsets.
@@ -135,7 +147,7 @@ impl Plan {
     ) -> Option<Report> {
         let job = &self.jobs[job];
         if job.partition.makes_segments() {
-            return Some(job.fetch_and_check(self.cluster.as_ref(), progress));
+            return Some(job.fetch_and_check(self.cluster.as_ref(), &self.unchecked, progress));
         }
         if let Some(number) = segment {
             let report = segment::check(&job.segments[number], job.context, progress);

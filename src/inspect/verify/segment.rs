@@ -63,6 +63,8 @@ pub(super) struct SegmentReport {
     pub(super) ends_damaged: bool,
     /// Whether a problem says that the end of the segment is lost or damaged.
     pub(super) has_lost_end: bool,
+    /// Whether the segment was deleted or replaced during its check.
+    pub(super) is_gone: bool,
     pub(super) epochs: Vec<EpochRun>,
     pub(super) carried: CarriedTxns,
 }
@@ -138,6 +140,7 @@ pub(super) fn check(
                 has_damage,
                 begins_damaged,
                 ends_damaged,
+                is_gone: kind == Kind::Unread,
                 ..SegmentReport::default()
             }
         }

@@ -12,11 +12,10 @@ use super::leftovers::Leftovers;
 use super::segment::{OpenSegment, Publisher};
 use crate::jobs::continuity::{Evidence, is_replaced};
 use crate::jobs::cut::trail::Trail;
-use crate::jobs::observer::path_of;
 use crate::log::LogError;
 use crate::log::backup::inventory::{LogId, SavedSegment};
 use crate::log::backup::topics::{Log, Succession, Topic};
-use crate::log::gap::{Cause, Gap};
+use crate::log::gap::{Cause, Deletions, Gap};
 use crate::log::notes::Loss;
 use crate::reader::piece::NO_END;
 use crate::units::{Offset, TopicPartition};
@@ -88,6 +87,9 @@ pub(super) struct Choice {
 pub(super) struct Shortfall {
     /// The source has deleted these offsets before the log's start.
     pub(super) deleted: Option<Range<Offset>>,
+    /// The source has deleted these offsets behind records that the run has saved.
+    pub(super) holes: Vec<Range<Offset>>,
+    /// All other losses.
     pub(super) losses: Vec<String>,
 }
 
@@ -372,16 +374,19 @@ impl Lane {
         } else {
             saved.readable_run.filter(|_| !log.losses.is_empty())
         };
+        let is_hole = |loss: &&Loss| loss.cause == deleted_unsaved(&self.view.partition.name, &loss.offsets);
+        let (holes, others): (Vec<_>, Vec<_>) = new_losses.into_iter().partition(is_hole);
         Shortfall {
             deleted: self.first_unsaved.map(|first| first..log.start).filter(|offsets| !offsets.is_empty()),
-            losses: new_losses.into_iter().map(|loss| loss.cause.clone()).collect(),
+            holes: holes.into_iter().map(|loss| loss.offsets.clone()).collect(),
+            losses: others.into_iter().map(|loss| loss.cause.clone()).collect(),
         }
     }
 }
 
 /// Returns the message for offsets that retention or `DeleteRecords` has taken from a run.
-pub(super) fn deleted_unsaved(name: &TopicPartition, Range { start, end }: &Range<Offset>) -> String {
-    format!("{}: retention has deleted the offsets {start}..{end} before they were saved", path_of(name))
+pub(super) fn deleted_unsaved(name: &TopicPartition, offsets: &Range<Offset>) -> String {
+    Deletions::message_for(name, offsets, "saved")
 }
 
 impl Attempt {

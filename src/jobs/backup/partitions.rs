@@ -14,6 +14,7 @@ use crate::jobs::observer::path_of;
 use crate::jobs::selection::some_of;
 use crate::log::backup::names::link_of;
 use crate::log::backup::topics::{DEFAULT_TOMBSTONE_TIME, Log, Succession};
+use crate::log::gap::Deletions;
 
 /// A segment has no offset index, so a look-up may read all of it.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -35,10 +36,11 @@ impl<'a> DraftRun<'a> {
         self.read_in_rounds(topics, &mut lanes, watch, leftovers)?;
         self.report_renewals(&lanes);
         let mut all_deleted = Vec::new();
+        let mut all_holes = Deletions::default();
         let mut shrunk = Vec::new();
         for mut lane in lanes {
             let saved = lane.saved.clone();
-            let Shortfall { deleted, losses } = lane.conclude();
+            let Shortfall { deleted, holes, losses } = lane.conclude();
             if saved
                 .as_ref()
                 .is_some_and(|saved| saved.start == saved.end && lane.attempt.log.start < saved.end)
@@ -50,9 +52,11 @@ impl<'a> DraftRun<'a> {
             }
             shrunk.extend(saved.and_then(|saved| ShrunkLog::of(&lane, saved)));
             all_deleted.extend(deleted.map(|offsets| (lane.name().clone(), offsets)));
-            if let Some(known) = lane.attempt.log.losses.first().filter(|_| losses.is_empty()) {
+            let has_new_loss = !losses.is_empty() || !holes.is_empty();
+            if let Some(known) = lane.attempt.log.losses.first().filter(|_| !has_new_loss) {
                 self.observer.warn(format!("{} still lacks records: {}", path_of(lane.name()), known.cause));
             }
+            holes.into_iter().for_each(|offsets| all_holes.add(lane.name(), offsets));
             self.losses.extend(losses);
             self.faults.extend_from_slice(&lane.attempt.log.faults);
             let id = lane.id();
@@ -60,7 +64,7 @@ impl<'a> DraftRun<'a> {
             let topic = self.topics.current.entry(lane.name().topic.clone()).or_default();
             topic.logs.insert(lane.name().partition, lane.attempt.log);
         }
-        self.judge_deleted(all_deleted);
+        self.judge_deleted(all_deleted, all_holes);
         self.qualify_verdict(topics);
         Ok(shrunk)
     }

@@ -10,6 +10,7 @@ use super::draft::DraftRun;
 use super::lane::deleted_unsaved;
 use crate::jobs::handover;
 use crate::log::backup::topics::{Commit, Commits};
+use crate::log::gap::Deletions;
 use crate::net::retry::Pauses;
 use crate::units::{Offset, TopicPartition};
 
@@ -36,10 +37,29 @@ pub(in crate::jobs) fn is_repartition_topic(name: &str) -> bool {
 }
 
 impl DraftRun<'_> {
-    /// Notes each deletion as a purge or as a loss.
-    pub(super) fn judge_deleted(&mut self, deleted: Vec<Deleted>) {
-        let (mut doubtful, lost): (Vec<_>, Vec<_>) =
+    /// Notes the offsets that the source has deleted before the start of each log. `lost` has those behind the starts.
+    pub(super) fn judge_deleted(&mut self, deleted: Vec<Deleted>, mut lost: Deletions) {
+        let (doubtful, others): (Vec<_>, Vec<_>) =
             deleted.into_iter().partition(|(name, _)| is_repartition_topic(&name.topic));
+        let mut expired = Deletions::default();
+        for (name, offsets) in others {
+            // The first run continues no other. It would have the same log if it had begun a little later.
+            if self.number == 1 {
+                expired.add(&name, offsets);
+            } else {
+                lost.add(&name, offsets.clone());
+                self.note_missed(name, offsets);
+            }
+        }
+        if let Some(text) = expired.message("saved") {
+            self.observer.warn(format!("{text}. The backup begins after them"));
+        }
+        self.losses.extend(lost.message("saved"));
+        self.judge_purges(doubtful);
+    }
+
+    /// Notes each deletion in a repartition topic as a purge or as a loss.
+    fn judge_purges(&mut self, mut doubtful: Vec<Deleted>) {
         doubtful.retain(|deleted| !self.accept_purge(deleted, &BTreeMap::new()));
         // Streams may have committed and purged since the run has read the groups.
         let deadline = Instant::now() + MARKER_TIME;
@@ -54,15 +74,18 @@ impl DraftRun<'_> {
                 break;
             }
         }
-        for (name, offsets) in lost.into_iter().chain(doubtful) {
-            let mut text = deleted_unsaved(&name, &offsets);
-            if is_repartition_topic(&name.topic) {
-                text += ", and no commit shows that Kafka Streams had processed them. Reading its commits takes DESCRIBE on its group";
-            }
-            self.losses.push(text);
-            let topic = self.topics.current.entry(name.topic).or_default();
-            topic.logs.entry(name.partition).or_default().missed = Some(offsets);
+        for (name, offsets) in doubtful {
+            self.losses.push(format!(
+                "{}, and no commit shows that Kafka Streams had processed them. Reading its commits takes DESCRIBE on its group",
+                deleted_unsaved(&name, &offsets)
+            ));
+            self.note_missed(name, offsets);
         }
+    }
+
+    fn note_missed(&mut self, name: TopicPartition, offsets: Range<Offset>) {
+        let topic = self.topics.current.entry(name.topic).or_default();
+        topic.logs.entry(name.partition).or_default().missed = Some(offsets);
     }
 
     /// Notes a purge, if the saved commit or a `later` one has passed the offsets. Returns whether one has.

@@ -5,11 +5,11 @@ use anyhow::bail;
 use super::continuity;
 use super::state::{OpenRequests, Place, State};
 use super::writing::Transfer;
-use crate::log::gap::Gap;
+use crate::log::gap::{Deletions, Gap};
 use crate::reader::bounds::Bound;
 use crate::reader::piece::Piece;
 use crate::reader::plan::count;
-use crate::units::{Offset, PartitionId};
+use crate::units::{Offset, PartitionId, TopicPartition};
 use crate::view::records::partition_view::PartitionView;
 use crate::view::records::snapshot::Snapshot;
 use crate::view::scope::Isolation;
@@ -114,6 +114,10 @@ impl Transfer<'_> {
 
     pub(super) fn note_gaps(&self, id: Option<PartitionId>, gaps: &[Gap], state: &mut State) {
         for gap in gaps {
+            if let Some((partition, offsets)) = id.zip(gap.deleted_offsets()) {
+                state.add_deleted(&TopicPartition { topic: self.source.topic.clone(), partition }, offsets);
+                continue;
+            }
             match self.source.status_of(gap) {
                 0 if gap.is_logged => {}
                 0 => state.run.warn(&gap.to_string(), self.observer),
@@ -146,22 +150,20 @@ impl Transfer<'_> {
         continuity::check_not_truncated(source, &plans, state, self.observer)?;
         let mut pieces = Vec::new();
         let mut offsets = 0;
+        let mut expired = Deletions::default();
         for (lane, plan) in plans.into_iter().enumerate() {
             let id = plan.snapshot.partition.name.partition;
             let start = plan.offsets.start;
             let place = state.partitions.entry(id).or_default();
             if place.next < start.min(plan.limit).0 {
-                let note = format!(
-                    "{}/{id}: retention has deleted the offsets {}..{start} first",
-                    source.topic, place.next
-                );
+                let deleted = Offset(place.next)..start;
+                place.next = start.0;
                 // A running source goes on deleting between the plan of a restore and its first record.
                 if self.restoring.is_some() && place.records == 0 {
-                    self.observer.warn(note);
+                    expired.add(&plan.snapshot.partition.name, deleted);
                 } else {
-                    state.left_out.insert(note);
+                    state.add_deleted(&plan.snapshot.partition.name, deleted);
                 }
-                place.next = start.0;
             }
             self.note_gaps(Some(id), &plan.gaps, state);
             self.note_open_transaction(&plan.snapshot, plan.limit, state)?;
@@ -171,6 +173,9 @@ impl Transfer<'_> {
             } else {
                 plan.into_piece(lane)
             });
+        }
+        if let Some(warning) = expired.message("copied") {
+            self.observer.warn(warning);
         }
         Ok((pieces, offsets))
     }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
 use std::hash::Hasher as _;
 use std::io;
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -17,9 +18,9 @@ use siphasher::sip::SipHasher13;
 
 use crate::jobs::observer::Observer;
 use crate::log::backup::topics::LastBatch;
-use crate::log::gap::Gap;
+use crate::log::gap::{Deletions, Gap};
 use crate::storage::files::disk::{self, SystemDisk};
-use crate::units::{Offset, PartitionId, ProducerId, Timestamp};
+use crate::units::{Offset, PartitionId, ProducerId, Timestamp, TopicPartition};
 
 /// The state of a copy.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -90,6 +91,8 @@ pub(crate) struct Run {
     /// Describes records that this run can't copy, but a later one may. They are left out for good when the copy passes
     /// their offset.
     pub(crate) unavailable: BTreeMap<String, Option<(PartitionId, Offset)>>,
+    /// The offsets that retention has taken from this run. They share one entry of `left_out`.
+    deleted: Deletions,
     /// The warnings that were given. Each attempt finds their reasons again.
     warnings: BTreeSet<String>,
     /// The oldest timestamp of the batches that were sent.
@@ -151,6 +154,15 @@ impl State {
         let unbegun = id.and_then(|id| self.partitions.get(&id)).filter(|place| place.next == place.first);
         let offset = gap.problem.offset.or(unbegun.map(|place| Offset(place.first)));
         self.run.unavailable.entry(gap.to_string()).or_insert(id.zip(offset));
+    }
+
+    /// Notes offsets that retention has deleted. No later run can copy them.
+    pub(super) fn add_deleted(&mut self, partition: &TopicPartition, offsets: Range<Offset>) {
+        if let Some(outdated) = self.run.deleted.message("copied") {
+            self.left_out.remove(&outdated);
+        }
+        self.run.deleted.add(partition, offsets);
+        self.left_out.extend(self.run.deleted.message("copied"));
     }
 
     /// Keeps the gaps that the copy has passed, since no later run will meet them.

@@ -1,6 +1,6 @@
 //! The partitions of a stream's files, and the offsets that are wanted of each.
 
-use super::request::Request;
+use super::request::{Request, Start};
 use crate::fs::error::FsError;
 use crate::fs::mounted::Fs;
 use crate::fs::names::walk::ExistingPath;
@@ -8,6 +8,7 @@ use crate::reader::bounds::Bound;
 use crate::reader::plan::{Plan, Wanted};
 use crate::units::{PartitionId, Period};
 use crate::view::find::passing::{Filter, Passing};
+use crate::view::find::table::Rows;
 use crate::view::formats::format::Format;
 
 /// The partitions of all files. They are taken before any record is read, since reading a cluster outdates the nodes of its files.
@@ -35,11 +36,21 @@ pub(super) struct Section {
 impl Lanes {
     /// This scans the log of each table.
     pub(crate) fn of(fs: &Fs, files: &[ExistingPath]) -> Self {
+        Self::scanning(fs, files, |_| true)
+    }
+
+    /// Like [`Self::of`]. But if all records are read in one go, the tables of a live cluster are scanned on the way.
+    pub(crate) fn of_request(fs: &Fs, request: &Request<'_>) -> Self {
+        let reads_all = matches!(request.start, Start::After(_)) && request.limit == u64::MAX;
+        Self::scanning(fs, request.files, |rows| !(reads_all && rows.can_wait()))
+    }
+
+    fn scanning(fs: &Fs, files: &[ExistingPath], is_due: impl Fn(&Rows) -> bool) -> Self {
         let of_files = Vec::from_iter(files.iter().map(|found| fs.records_in(&found.node)));
         let mut lanes = Self::default();
         for (file, (found, partitions)) in files.iter().zip(of_files).enumerate() {
             let lane = |records| Lane { file, records, format: format_of(found) };
-            match partitions.and_then(prepared) {
+            match partitions.and_then(|partitions| prepared(partitions, &is_due)) {
                 Ok(partitions) => lanes.all.extend(partitions.into_iter().map(lane)),
                 Err(error) => lanes.failures.push(format!("{}: {error}", found.path)),
             }
@@ -48,9 +59,13 @@ impl Lanes {
     }
 }
 
-fn prepared(partitions: Vec<Passing>) -> Result<Vec<Passing>, FsError> {
-    for records in &partitions {
-        records.filter.prepare(u64::MAX)?;
+fn prepared(partitions: Vec<Passing>, is_due: impl Fn(&Rows) -> bool) -> Result<Vec<Passing>, FsError> {
+    // The last partition of a table has all of them scanned together.
+    for records in partitions.iter().rev() {
+        match &records.filter {
+            Filter::Table(rows) if is_due(rows) => rows.find_current()?,
+            _ => {}
+        }
     }
     Ok(partitions)
 }
@@ -60,9 +75,16 @@ pub(super) fn format_of(file: &ExistingPath) -> Format {
 }
 
 impl Lane {
+    /// `None` unless the file is a table.
+    pub(super) const fn rows(&self) -> Option<&Rows> {
+        if let Filter::Table(rows) = &self.records.filter { Some(rows) } else { None }
+    }
+
     pub(super) fn section(&self) -> Section {
-        let is_table = matches!(self.records.filter, Filter::Table(_));
-        Section { file: self.file, partition: is_table.then(|| self.records.view.partition.name.partition) }
+        Section {
+            file: self.file,
+            partition: self.rows().map(|_| self.records.view.partition.name.partition),
+        }
     }
 
     pub(super) fn wanted(&self, fs: &Fs, request: &Request<'_>) -> anyhow::Result<Wanted> {
@@ -84,7 +106,7 @@ impl Lane {
 
     /// Leaves out the offsets that the file doesn't have.
     pub(super) fn narrow(&self, plan: &mut Plan) {
-        let in_file = &self.records.range;
+        let in_file = self.rows().map_or_else(|| self.records.range.clone(), Rows::offsets);
         plan.offsets.start = plan.offsets.start.max(in_file.start);
         if in_file.end < plan.offsets.end {
             plan.offsets.end = in_file.end;

@@ -16,7 +16,7 @@ use crate::units::Timestamp;
 const WRITE_BYTES: usize = 256 << 10;
 
 /// Takes the number of a file, and whole records of it. Its first call for each file has the header, which may be empty.
-pub(super) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + Send);
+pub(crate) type Sink<'a> = &'a mut (dyn FnMut(usize, &[u8]) -> io::Result<()> + Send);
 
 /// The section, the time and the lane.
 type Rank = (Section, Timestamp, usize);

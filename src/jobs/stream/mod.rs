@@ -9,9 +9,10 @@
 //! | `merge` | puts the records of all partitions in order |
 //! | `last` | finds the last chosen records, for `tail -n` |
 //! | `verdict` | finds the faults of each turn |
+//! | `tables` | judges the rows of tables whose logs change |
 //!
 //! `fs` says which records a file has, and `reader` reads them. Without these flags, `cat` and `tail` read the files of `fs`
-//! instead.
+//! instead. The exception is `cat` of a table that a running broker may change.
 //!
 //! Arrow is a stream like the others. The schemas that count for its columns are found before the first record is written.
 
@@ -22,8 +23,10 @@ mod merge;
 mod rendering;
 mod request;
 mod session;
+mod tables;
 mod verdict;
 
 pub(crate) use lanes::Lanes;
+pub(crate) use merge::Sink;
 pub(crate) use request::{Request, Start};
 pub(crate) use session::run;

@@ -11,6 +11,7 @@ use super::merge::{File, Merge, Sink};
 use super::rendering::{Rendered, Rendering, Shape};
 use super::request::{Request, Start};
 use super::verdict::Verdict;
+use crate::fs::error::FsError;
 use crate::fs::gaps;
 use crate::fs::mounted::Fs;
 use crate::fs::names::node::Node;
@@ -29,6 +30,7 @@ use crate::reader::work::Order;
 use crate::threads::progress::{self, Total};
 use crate::units::{Offset, TopicPartition};
 use crate::view::find::passing::Passing;
+use crate::view::find::table;
 
 /// Partitions that are printed one after the other are read in waves of about this many offsets, which share their round trips.
 const WAVE_OFFSETS: u64 = 1 << 16;
@@ -46,6 +48,8 @@ struct Session<'a> {
     failed: HashSet<usize>,
     /// The partitions that can't have the wanted key.
     ruled_out: HashSet<TopicPartition>,
+    /// The numbers of the files whose scan has failed.
+    failed_tables: HashSet<usize>,
     has_caught_up: bool,
 }
 
@@ -81,7 +85,10 @@ pub(crate) fn run(
     if bookmark.is_some() && !verdict.faults.is_empty() {
         return Ok(Outcome { is_whole: verdict.faults.finish(), records: 0 });
     }
-    fs.source.begin_scan();
+    // A table reads its records twice, so it needs more of the cache than a scan gets.
+    if !lanes.iter().any(|lane| lane.rows().is_some()) {
+        fs.source.begin_scan();
+    }
     // The search for the last records reads them twice. A table for a program is filled faster from large fetches.
     let takes_one_pass =
         matches!((files, request.start), ([file], Start::After(_)) if file.node.takes_one_pass());
@@ -110,15 +117,18 @@ pub(crate) fn run(
         bookmark,
         failed: HashSet::new(),
         ruled_out,
+        failed_tables: HashSet::new(),
         has_caught_up: false,
     };
     session.add_files(files, if let Start::After(count) = request.start { count } else { 0 });
     let pieces = session.add_lanes(lanes)?;
     session.check_topics();
-    let _step = session.begin_step(pieces.iter().map(offsets_left).fold(0, u64::saturating_add));
+    let _step = session.begin_step(session.offsets_to_read(&pieces));
     let endless = session.catch_up(pieces)?;
     following::follow(fs, &work, endless, &mut session)?;
     session.write_due()?;
+    session.verdict.tables.warn_of_tombstones(fs);
+    session.verdict.faults.flush();
     session.bookmark.as_mut().map(Bookmark::save).transpose()?;
     Ok(Outcome { records: session.merge.records(), is_whole: session.verdict.faults.finish() })
 }
@@ -138,10 +148,25 @@ impl Session<'_> {
         let step =
             progress::Step::begin("reading", Total::ScannedOffsets(if may_read_all { offsets } else { 0 }));
         if self.request.is_for_program() {
-            step
-        } else {
-            step.advising(narrowing::of_search(&self.fs.options, condition))
+            return step;
         }
+        let has_table = self.work.lanes.read().iter().any(|lane| lane.rows().is_some());
+        step.advising(if has_table {
+            table::ADVICE
+        } else {
+            narrowing::of_search(&self.fs.options, condition)
+        })
+    }
+
+    /// A table whose rows are not known yet reads its offsets twice.
+    fn offsets_to_read(&self, pieces: &[Piece]) -> u64 {
+        let lanes = self.work.lanes.read();
+        let passes =
+            |piece: &Piece| if lanes[piece.lane].rows().is_some_and(|rows| !rows.is_known()) { 2 } else { 1 };
+        pieces
+            .iter()
+            .map(|piece| offsets_left(piece).saturating_mul(passes(piece)))
+            .fold(0, u64::saturating_add)
     }
 
     fn add_files(&mut self, files: &[ExistingPath], skip: u64) {
@@ -241,10 +266,62 @@ impl Session<'_> {
         pieces.iter().for_each(|piece| self.merge.open(piece.lane));
         let mut endless = Vec::new();
         for wave in self.waves_of(pieces) {
+            let wave = self.with_scanned_tables(wave)?;
             endless.extend(self.read_wave(wave)?);
         }
+        // The warnings about a table come with the scan of its last partition, which may have no piece.
+        let lanes = self.work.lanes.read().len();
+        self.scan_tables(0..lanes);
         self.has_caught_up = true;
         Ok(endless)
+    }
+
+    /// Scans the tables of a wave that have waited for it, and gives their pieces the offsets that were scanned.
+    fn with_scanned_tables(&mut self, wave: Vec<Piece>) -> anyhow::Result<Vec<Piece>> {
+        let lanes = self.work.lanes.read();
+        let waiting = |piece: &Piece| lanes[piece.lane].rows().filter(|rows| !rows.is_known());
+        let tables = Vec::from_iter(wave.iter().map(waiting));
+        self.scan_tables(wave.iter().map(|piece| piece.lane));
+        let mut pieces = Vec::new();
+        for (piece, rows) in wave.into_iter().zip(tables) {
+            let Some(rows) = rows else {
+                pieces.push(piece);
+                continue;
+            };
+            let scanned = rows.offsets();
+            let offsets = scanned.start.max(piece.offsets().start)..scanned.end;
+            if rows.is_known() {
+                self.verdict.tables.add_log(&piece.snapshot.listed_anew(), rows, &mut self.verdict.faults)?;
+            }
+            if !rows.is_known() || offsets.is_empty() {
+                self.merge.close(piece.lane);
+            } else if offsets == piece.offsets() {
+                pieces.push(piece);
+            } else {
+                pieces.push(piece.window(offsets).renewed());
+            }
+        }
+        Ok(pieces)
+    }
+
+    /// A table whose scan has failed gets no further rows.
+    fn scan_tables(&mut self, numbers: impl Iterator<Item = usize>) {
+        let lanes = self.work.lanes.read();
+        let chosen = Vec::from_iter(numbers.map(|number| &lanes[number]));
+        // The last partition of a file has those before it scanned too, so that they share their round trips.
+        for lane in chosen.chunk_by(|one, next| one.file == next.file).filter_map(<[_]>::last) {
+            let Some(rows) = lane.rows().filter(|_| !self.failed_tables.contains(&lane.file)) else {
+                continue;
+            };
+            if let Err(error) = rows.find_current() {
+                self.verdict.faults.add(format!(
+                    "{}: {}",
+                    self.request.files[lane.file].path,
+                    FsError::from(error)
+                ));
+                self.failed_tables.insert(lane.file);
+            }
+        }
     }
 
     fn waves_of(&self, pieces: Vec<Piece>) -> Vec<Vec<Piece>> {
@@ -293,6 +370,10 @@ impl Session<'_> {
 
     /// Only a command without an end saves its bookmark on the way.
     fn write_due(&mut self) -> anyhow::Result<()> {
+        // A command without an end can't keep its messages until then.
+        if self.request.follows {
+            self.verdict.faults.flush();
+        }
         let steps = self.merge.write_due()?;
         let Some(bookmark) = &mut self.bookmark else { return Ok(()) };
         steps.into_iter().for_each(|step| bookmark.advance(step));

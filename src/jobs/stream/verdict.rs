@@ -2,14 +2,14 @@
 
 use super::rendering::Rendered;
 use super::request::Request;
+use super::tables::Tables;
 use crate::decode::Part;
 use crate::jobs::faults::Faults;
 use crate::jobs::observer::path_of;
 use crate::jobs::splits::Watch;
 use crate::log::LogError;
-use crate::reader::piece::{NO_END, Piece, Progress, Turn};
+use crate::reader::piece::{Piece, Progress, Turn};
 use crate::reader::plan::Plan;
-use crate::units::{Offset, TopicPartition};
 use crate::view::columns::Types;
 use crate::view::condition::Condition;
 use crate::view::find::passing::Filter;
@@ -18,6 +18,7 @@ use crate::view::records::partition_view::PartitionView;
 
 pub(super) struct Verdict<'a> {
     pub(super) faults: Faults<'a>,
+    pub(super) tables: Tables,
     condition: &'a Condition,
     /// The parts that are wrong without their schemas.
     decoded: Vec<Part>,
@@ -30,17 +31,14 @@ impl<'a> Verdict<'a> {
         let typed = types.map(Types::decoded_parts).unwrap_or_default();
         let is_decoded = |part: &Part| typed.contains(part) || condition.parts().contains(part);
         let decoded = Part::BOTH.into_iter().filter(is_decoded).collect();
-        Self { faults, condition, decoded, split: split.map(Watch::new) }
+        Self { faults, tables: Tables::default(), condition, decoded, split: split.map(Watch::new) }
     }
 
-    /// Retention or a truncation may have removed rows since a table's scan. No turn would reach their offsets.
     pub(super) fn add_plan(&mut self, plan: &Plan, filter: &Filter) -> Result<(), LogError> {
         let Plan { snapshot, gaps, .. } = plan;
         self.faults.add_gaps(snapshot, gaps);
-        if let Filter::Table(rows) = filter
-            && rows.count(&(snapshot.start()?..snapshot.end()?)) != rows.count(&(Offset(0)..NO_END))
-        {
-            self.add_removed_rows(&snapshot.partition.name);
+        if let Filter::Table(rows) = filter {
+            self.tables.add_log(snapshot, rows, &mut self.faults)?;
         }
         Ok(())
     }
@@ -51,12 +49,15 @@ impl<'a> Verdict<'a> {
         let (passed, fatal) = turn
             .gaps
             .split_at(turn.gaps.len().saturating_sub(usize::from(piece.progress == Progress::Failed)));
-        self.faults.add_gaps(view, passed);
+        if let Filter::Table(rows) = filter {
+            self.tables.add_turn(piece, rows, turn, &mut self.faults);
+            let others = passed.iter().filter(|gap| gap.deleted_offsets().is_none());
+            self.faults.add_gaps(view, &Vec::from_iter(others.cloned()));
+        } else {
+            self.faults.add_gaps(view, passed);
+        }
         fatal.iter().for_each(|gap| self.faults.add(gap.to_string()));
         let name = || path_of(&view.partition.name);
-        if matches!(filter, Filter::Table(rows) if rows.count(&turn.offsets) != turn.output.records) {
-            self.add_removed_rows(&view.partition.name);
-        }
         if let Some(split) = &mut self.split {
             split.add_turn(piece, turn, &turn.output.transactions, &mut self.faults);
         }
@@ -70,10 +71,5 @@ impl<'a> Verdict<'a> {
         undecoded
             .inspect(|cause| self.faults.add(format!("{}: {cause}", path_of(&view.partition.name))))
             .is_none()
-    }
-
-    fn add_removed_rows(&mut self, partition: &TopicPartition) {
-        self.faults
-            .add(format!("{}: records of the table were removed while it was read", path_of(partition)));
     }
 }

@@ -9,6 +9,7 @@
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -37,8 +38,9 @@ pub(crate) struct Update {
 }
 
 /// Collects updates in any order.
-pub(crate) struct Updates<'a> {
-    space: &'a KeySpace,
+#[derive(Debug)]
+pub(crate) struct Updates {
+    space: Arc<KeySpace>,
     buckets: Vec<Bucket>,
     bucket_len: usize,
     latest: HashTable<Update>,
@@ -46,7 +48,7 @@ pub(crate) struct Updates<'a> {
     file_len: u64,
 }
 
-#[derive(Default, Clone)]
+#[derive(Debug, Default, Clone)]
 struct Bucket {
     recent: Vec<Update>,
     /// The position and the number of the updates in each part of the file.
@@ -65,7 +67,7 @@ impl Update {
         Offset((self.place >> 1).cast_signed())
     }
 
-    const fn has_value(self) -> bool {
+    pub(crate) const fn has_value(self) -> bool {
         self.place & 1 == 1
     }
 
@@ -74,8 +76,8 @@ impl Update {
     }
 }
 
-impl<'a> Updates<'a> {
-    pub(crate) fn new(space: &'a KeySpace) -> Self {
+impl Updates {
+    pub(crate) fn new(space: Arc<KeySpace>) -> Self {
         let fitting = space.max_memory() / (BUCKETS * size_of::<Update>()) as u64;
         let bucket_len = fitting.clamp(MIN_BUCKET_LEN, MAX_BUCKET_LEN) as usize;
         Self {
@@ -95,9 +97,12 @@ impl<'a> Updates<'a> {
         if self.buckets[index].recent.len() < self.bucket_len { Ok(()) } else { self.make_room(index) }
     }
 
-    /// Calls `visit` with the latest update of each key in each partition, unless it is a tombstone. Its second argument says whether
-    /// another partition has that key too.
-    pub(crate) fn for_each_value(mut self, mut visit: impl FnMut(Update, bool)) -> io::Result<()> {
+    /// Calls `visit` with the latest update of each key in each partition. Its second argument says whether the update has a
+    /// value, and another partition has that key too.
+    pub(crate) fn for_each_latest(
+        mut self,
+        mut visit: impl FnMut(Update, bool) -> io::Result<()>,
+    ) -> io::Result<()> {
         for Bucket { mut recent, stored } in self.buckets {
             keep_latest(&mut self.latest, &recent);
             for (file, (position, len)) in self.file.iter().cycle().zip(stored) {
@@ -105,9 +110,9 @@ impl<'a> Updates<'a> {
                 file.read_exact_at(recent.as_mut_bytes(), position)?;
                 keep_latest(&mut self.latest, &recent);
             }
-            for update in self.latest.iter().filter(|update| update.has_value()) {
+            for update in &self.latest {
                 let is_elsewhere = |other: &Update| other.lane != update.lane && other.has_key_of(*update);
-                visit(*update, self.latest.find(update.hash, is_elsewhere).is_some());
+                visit(*update, update.has_value() && self.latest.find(update.hash, is_elsewhere).is_some())?;
             }
             self.latest.clear();
         }

@@ -336,6 +336,11 @@ impl Partition {
         directory.or_else(|| self.origin.path().parent()).is_some_and(files::is_locked)
     }
 
+    /// Whether a broker may apply retention and compaction to the log at any time.
+    pub(crate) fn has_running_broker(&self) -> bool {
+        self.makes_segments() || self.is_in_use()
+    }
+
     fn may_be_renaming(&self) -> bool {
         self.is_busy(self.origin.path(), RENAMING_TIME)
     }

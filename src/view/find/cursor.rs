@@ -41,6 +41,8 @@ pub(crate) struct Cursor {
     previous: Option<Start>,
     last: Option<LastBatch>,
     continuity: Continuity,
+    /// The offset from which a live cluster was last fetched a second time.
+    refetched: Option<Offset>,
 }
 
 /// The position at which the next batch begins.
@@ -95,7 +97,36 @@ impl Cursor {
             previous: None,
             last: None,
             continuity,
+            refetched: None,
         }
+    }
+
+    /// Goes on after a failed read, if retention or compaction explains it. Returns the offsets that retention has deleted,
+    /// which may be none. `None` if the error stands.
+    pub(crate) fn recover(&mut self, error: &ViewError) -> Option<Range<Offset>> {
+        let (next, end) = (self.next, self.end);
+        if !matches!(error, ViewError::Log(LogError::Stale { .. })) || next >= end {
+            return None;
+        }
+        let start = self.view.partition.log_start().ok()?;
+        if start > next {
+            *self = Self::new(self.view.clone(), start..end);
+            return Some(next..start.min(end));
+        }
+        // The cache may have evicted batches that the cluster has compacted since.
+        let is_first_failure = self.refetched.replace(next) != Some(next);
+        if !self.view.partition.makes_segments() || !is_first_failure || !self.leader_has_last_batch() {
+            return None;
+        }
+        self.at = None;
+        Some(next..next)
+    }
+
+    /// Whether the leader of a live cluster proves that no truncation has reached the last batch.
+    fn leader_has_last_batch(&self) -> bool {
+        let Some(LastBatch { offset, epoch, .. }) = self.last else { return true };
+        let end = epoch.and_then(|epoch| self.view.partition.known_end_of_epoch(epoch).ok()??);
+        end.is_some_and(|end| end > offset)
     }
 
     /// Continues in the current segment, and calls `visit` with each batch that shows records, until it breaks. The records

@@ -1,11 +1,16 @@
 //! The table of a topic: the latest record of each key in each partition, unless it is a tombstone.
 //!
-//! One scan finds the offsets of these records. They then select the records of an ordinary filtered file.
+//! One scan finds the offsets of these records. They then select the records of an ordinary filtered file. A command
+//! scans a live cluster's partitions just before it prints them, which leaves retention and the cleaner little time.
 
+mod passes;
 mod scan;
 
+use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roaring::RoaringTreemap;
@@ -14,15 +19,21 @@ use crate::decode::{KeyVersions, Way};
 use crate::log::LogError;
 use crate::log::gap::{Cause, Gap};
 use crate::log::keys::index_error;
-use crate::log::keys::latest::Updates;
-use crate::log::partition::announce;
-use crate::threads::side_by_side::Crew;
+use crate::log::keys::latest::{Update, Updates};
+use crate::log::partition::{Continuity, Partition};
+use crate::threads::progress::{Step, Total};
 use crate::units::printable::counted;
 use crate::units::{Offset, Timestamp};
 use crate::view::error::ViewError;
 use crate::view::records::partition_view::PartitionView;
 use crate::view::scope::{FETCH_COST, Isolation};
-use scan::{Findings, Scan};
+use scan::{Ends, Findings, Scan};
+
+/// A start wouldn't shorten the scan of a table.
+pub(crate) const ADVICE: &str = "To read less, name a partition, as in TOPIC/0/table.jsonl";
+
+/// The rows whose key is also in another partition, by lane.
+type Spread = BTreeMap<usize, RoaringTreemap>;
 
 /// The records that one partition has in a table.
 #[derive(Debug, Clone)]
@@ -37,9 +48,29 @@ struct Table {
     isolation: Isolation,
     /// Records from this time on don't count.
     time: Option<Timestamp>,
-    /// The offsets of the rows, for each of the ranges.
-    offsets: OnceLock<Vec<RoaringTreemap>>,
-    scanning: Mutex<()>,
+    /// For the hashes of keys.
+    seed: u64,
+    /// One for each of the ranges. They are set in order.
+    scanned: Vec<OnceLock<Scanned>>,
+    /// Locked during a scan.
+    earlier: Mutex<Earlier>,
+}
+
+/// The result of a scan for one partition.
+#[derive(Debug)]
+struct Scanned {
+    rows: RoaringTreemap,
+    offsets: Range<Offset>,
+    continuity: Continuity,
+    time_if_compacted: Option<Duration>,
+}
+
+/// What the warnings about the whole table need of the partitions that are scanned.
+#[derive(Debug, Default)]
+struct Earlier {
+    findings: Vec<Findings>,
+    /// The latest update of each key. A table that is scanned at once needs none.
+    keys: Option<Updates>,
 }
 
 impl PartialEq for Rows {
@@ -57,35 +88,82 @@ impl Rows {
         isolation: Isolation,
         time: Option<Timestamp>,
     ) -> impl Iterator<Item = Self> {
-        let table =
-            Arc::new(Table { ranges, isolation, time, offsets: OnceLock::new(), scanning: Mutex::new(()) });
+        let scanned = ranges.iter().map(|_| OnceLock::new()).collect();
+        let seed = fastrand::u64(..);
+        let table = Arc::new(Table { ranges, isolation, time, seed, scanned, earlier: Mutex::default() });
         (0..table.ranges.len()).map(move |lane| Self { table: table.clone(), lane })
     }
 
     /// Finds the rows of the whole table, unless that reads more than `most_bytes`. Returns whether they are known.
     pub(crate) fn find(&self, most_bytes: u64) -> Result<bool, ViewError> {
         let table = &self.table;
-        if table.offsets.get().is_none() && (most_bytes == u64::MAX || table.cost()? <= most_bytes) {
-            let _scanning = table.scanning.lock();
-            if table.offsets.get().is_none() {
-                let offsets = table.scan()?;
-                table.offsets.get_or_init(|| offsets);
-            }
+        if !self.is_known() && (most_bytes == u64::MAX || table.cost()? <= most_bytes) {
+            let offsets = table.ranges.iter().map(|(_, offsets)| offsets.end.0.abs_diff(offsets.start.0));
+            let total = Total::ScannedOffsets(offsets.fold(0, u64::saturating_add));
+            let _step = Step::begin("finding the rows", total).advising(ADVICE);
+            table.scan(table.ranges.len(), Ends::Fixed)?;
         }
-        Ok(table.offsets.get().is_some())
+        Ok(self.is_known())
+    }
+
+    /// Finds the rows of this partition and of those before it, as the logs are now. So [`Self::offsets`] may change.
+    pub(crate) fn find_current(&self) -> Result<(), ViewError> {
+        self.table.scan(self.lane + 1, Ends::Moving)
+    }
+
+    pub(crate) fn is_known(&self) -> bool {
+        self.scanned().is_some()
+    }
+
+    /// Whether the rows can be found just before they are read. The doubts about an earlier time have to come first.
+    pub(crate) fn can_wait(&self) -> bool {
+        self.table.time.is_none() && self.partition().makes_segments()
+    }
+
+    /// Whether the table is whole without the records that have left the beginning of its log.
+    pub(crate) fn follows_retention(&self) -> bool {
+        self.table.time.is_none() && self.partition().has_running_broker()
+    }
+
+    /// Returns the offsets that were scanned, and before the scan those that were requested.
+    pub(crate) fn offsets(&self) -> Range<Offset> {
+        self.scanned().map_or(&self.table.ranges[self.lane].1, |scanned| &scanned.offsets).clone()
+    }
+
+    pub(crate) fn requested_start(&self) -> Offset {
+        self.table.ranges[self.lane].1.start
+    }
+
+    /// Returns how long the scan of a live cluster has taken, if it has met compaction.
+    pub(crate) fn scan_time_if_compacted(&self) -> Option<Duration> {
+        self.scanned()?.time_if_compacted
+    }
+
+    /// Whether a live cluster has replaced records since their scan.
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.scanned().is_some_and(|own| own.continuity.check(self.partition(), own.offsets.end).is_err())
     }
 
     /// The rows must be known.
     #[inline]
     pub(super) fn contains(&self, offset: Offset) -> bool {
-        self.table.offsets.get().is_some_and(|all| all[self.lane].contains(offset.0.cast_unsigned()))
+        self.scanned().is_some_and(|scanned| scanned.rows.contains(offset.0.cast_unsigned()))
     }
 
     /// Counts the rows with these offsets. The rows must be known.
     pub(crate) fn count(&self, offsets: &Range<Offset>) -> u64 {
-        let Some(all) = self.table.offsets.get() else { return 0 };
-        let below = |end: Offset| u64::try_from(end.plus(-1).0).map_or(0, |last| all[self.lane].rank(last));
+        let Some(Scanned { rows, .. }) = self.scanned() else { return 0 };
+        let below = |end: Offset| u64::try_from(end.plus(-1).0).map_or(0, |last| rows.rank(last));
         below(offsets.end).saturating_sub(below(offsets.start))
+    }
+
+    #[inline]
+    fn scanned(&self) -> Option<&Scanned> {
+        self.table.scanned[self.lane].get()
+    }
+
+    fn partition(&self) -> &Partition {
+        &self.table.ranges[self.lane].0.partition
     }
 }
 
@@ -103,47 +181,57 @@ impl Table {
         Ok(bytes)
     }
 
-    fn scan(&self) -> Result<Vec<RoaringTreemap>, ViewError> {
-        let Some((first, _)) = self.ranges.first() else { return Ok(Vec::new()) };
-        let updates = Mutex::new(Updates::new(&first.shared.key_space));
-        let scan = Scan { updates, seed: fastrand::u64(..), isolation: self.isolation, time: self.time };
-        // A cluster fetches ahead for a reader that takes one partition after the other. A bucket has to be told.
-        let far = self
-            .ranges
-            .iter()
-            .filter(|(view, offsets)| view.partition.has_far_files() && !offsets.is_empty());
-        announce(far.map(|(view, offsets)| (&*view.partition, offsets.clone())));
-        let crew = if first.partition.makes_segments() { Crew::of(1) } else { Crew::of_all_processors() };
-        let mut findings = Vec::new();
-        crew.each(
-            &Vec::from_iter((0..).zip(&self.ranges)),
-            |(lane, (view, offsets))| scan.partition(*lane, view, offsets),
-            |found| found.map(|found| findings.push(found)),
-        )?;
-        let mut offsets = vec![RoaringTreemap::new(); self.ranges.len()];
-        let mut spread = vec![RoaringTreemap::new(); self.ranges.len()];
-        let collected = scan.updates.into_inner().for_each_value(|update, is_elsewhere| {
-            let offset = update.offset().0.cast_unsigned();
-            offsets[update.lane as usize].insert(offset);
-            if is_elsewhere {
-                spread[update.lane as usize].insert(offset);
+    /// Finds the rows of the lanes below `end` that are not known yet.
+    fn scan(&self, end: usize, ends: Ends) -> Result<(), ViewError> {
+        let mut earlier = self.earlier.lock();
+        let lanes = self.scanned.partition_point(|scanned| scanned.get().is_some())..end;
+        let Some((first, _)) = self.ranges.get(lanes.clone()).and_then(<[_]>::first) else { return Ok(()) };
+        let Earlier { mut findings, mut keys } = std::mem::take(&mut *earlier);
+        let new_updates = || Updates::new(first.shared.key_space.clone());
+        if end < self.ranges.len() {
+            keys.get_or_insert_with(new_updates);
+        }
+        let updates = Mutex::new(new_updates());
+        let scan = Scan { updates, ends, seed: self.seed, isolation: self.isolation, time: self.time };
+        let mut scanned = self.read_logs(&scan, lanes.clone(), &mut findings)?;
+        let mut spread = Spread::new();
+        let collected = scan.updates.into_inner().for_each_latest(|update, is_elsewhere| {
+            let own = &mut scanned[update.lane as usize - lanes.start];
+            if update.offset() < own.offsets.start {
+                return Ok(());
             }
+            if update.has_value() {
+                own.rows.insert(update.offset().0.cast_unsigned());
+            }
+            note_spread(&mut spread, update, is_elsewhere && keys.is_none());
+            keys.as_mut().map_or(Ok(()), |keys| keys.add(update))
         });
         collected.map_err(|error| index_error(&first.partition, error))?;
-        report_key_versions(first, &findings)?;
-        self.report(&findings, &spread)?;
-        Ok(offsets)
+        if end < self.ranges.len() {
+            *earlier = Earlier { findings, keys };
+        } else {
+            let spread =
+                keys.map_or(Ok(spread), spread_of).map_err(|error| index_error(&first.partition, error))?;
+            report_key_versions(first, &findings)?;
+            self.report(&findings, &spread)?;
+        }
+        for (slot, own) in self.scanned[lanes].iter().zip(scanned) {
+            slot.get_or_init(|| own);
+        }
+        Ok(())
     }
 
     /// Gives one message for each kind of finding, however many partitions there are.
-    fn report(&self, findings: &[Findings], spread: &[RoaringTreemap]) -> Result<(), ViewError> {
+    fn report(&self, findings: &[Findings], spread: &Spread) -> Result<(), ViewError> {
         let views = || self.ranges.iter().map(|(view, _)| view);
         if let Some((view, _)) = views().zip(findings).find(|(_, found)| found.keyless > 0) {
             let records = counted(findings.iter().map(|found| found.keyless).sum::<u64>(), "record");
             tracing::warn!("{}: the table leaves out {records} without a key", view.partition.name.topic);
         }
-        if let Some((view, offset)) = views().zip(spread).find_map(|(view, own)| Some((view, own.min()?))) {
-            let records = counted(spread.iter().map(RoaringTreemap::len).sum::<u64>(), "record");
+        if let Some((view, offset)) =
+            spread.iter().find_map(|(lane, own)| Some((views().nth(*lane)?, own.min()?)))
+        {
+            let records = counted(spread.values().map(RoaringTreemap::len).sum::<u64>(), "record");
             let text = format!(
                 "the table has {records} whose key is also in another partition, first at offset {offset}; as in Kafka, each partition keeps its own value"
             );
@@ -158,6 +246,21 @@ impl Table {
             Cause::Deleted,
             format!("{cause}, so the table at that time may lack keys or have other values in {partitions}"),
         )
+    }
+}
+
+fn spread_of(keys: Updates) -> io::Result<Spread> {
+    let mut spread = Spread::new();
+    keys.for_each_latest(|update, is_elsewhere| {
+        note_spread(&mut spread, update, is_elsewhere);
+        Ok(())
+    })?;
+    Ok(spread)
+}
+
+fn note_spread(spread: &mut Spread, update: Update, is_elsewhere: bool) {
+    if is_elsewhere {
+        spread.entry(update.lane as usize).or_default().insert(update.offset().0.cast_unsigned());
     }
 }
 

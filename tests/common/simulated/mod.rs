@@ -29,6 +29,8 @@ pub const BROKERS: usize = 3;
 /// 2023-11-14T22:13:20Z, in milliseconds.
 pub const FIRST_TIME: i64 = 1_700_000_000_000;
 
+type Change = Box<dyn FnOnce(&mut [Log]) + Send>;
+
 pub struct SimulatedCluster {
     shared: Arc<Shared>,
 }
@@ -58,6 +60,8 @@ pub struct State {
     pub hides_history: bool,
     /// Once the traffic has reached so many requests and bytes, retention moves the start of partition 0 to this offset.
     pub retention: Option<(Traffic, i64)>,
+    /// Once the brokers have sent so many bytes of batches, this changes the logs.
+    pub change: Option<(usize, Change)>,
     /// With a value, the cluster has a group, which so many more listings miss.
     pub handover: Option<usize>,
     /// Each answer takes so long.
@@ -92,6 +96,7 @@ impl SimulatedCluster {
             cuts_anew: false,
             hides_history: false,
             retention: None,
+            change: None,
             handover: None,
             round_trip: Duration::ZERO,
             is_computed: false,
@@ -169,6 +174,9 @@ impl Shared {
             state.retention.take_if(|(due, _)| due.requests <= requests && due.batch_bytes <= batch_bytes)
         {
             state.logs[0].delete_before(start);
+        }
+        if let Some((_, change)) = state.change.take_if(|(due, _)| *due <= batch_bytes) {
+            change(&mut state.logs);
         }
         let body = match request.api {
             ApiKey::ApiVersions => request.encode(&answers::api_versions()),

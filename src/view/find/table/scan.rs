@@ -19,15 +19,31 @@ use crate::view::scope::Isolation;
 /// A thread hands its updates over when it has this many.
 const STEP_RECORDS: usize = 1 << 16;
 
-pub(super) struct Scan<'a> {
-    pub(super) updates: Mutex<Updates<'a>>,
+pub(super) struct Scan {
+    pub(super) updates: Mutex<Updates>,
+    pub(super) ends: Ends,
     pub(super) seed: u64,
     pub(super) isolation: Isolation,
     pub(super) time: Option<Timestamp>,
 }
 
+/// The offsets that a table has of a log that changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ends {
+    /// Those of its file. The scan fails if they are gone.
+    Fixed,
+    /// The scan follows retention, and goes on to a later end if the log lacks records.
+    Moving,
+}
+
 /// The facts about one partition that the user should know.
+#[derive(Debug)]
 pub(super) struct Findings {
+    /// The scan has missed no record of these offsets. It may have missed the tombstones of earlier ones.
+    pub(super) offsets: Range<Offset>,
+    pub(super) is_compacted: bool,
+    /// Whether records are gone for which the log may have newer ones after the offsets.
+    pub(super) needs_later_end: bool,
     pub(super) keyless: u64,
     pub(super) key_versions: KeyVersions,
     /// The reason why records of the table's time may be gone.
@@ -41,6 +57,8 @@ struct History {
     next: i64,
     /// The offset behind the last removed record.
     removed_end: Option<i64>,
+    /// The offset after the last one that retention has deleted before its turn.
+    deleted_end: Option<Offset>,
     /// The offset behind the last record before the time, and that of the first record which isn't before it.
     early_end: i64,
     first_late: Option<i64>,
@@ -48,7 +66,7 @@ struct History {
     key_versions: KeyVersions,
 }
 
-impl Scan<'_> {
+impl Scan {
     pub(super) fn partition(
         &self,
         lane: u32,
@@ -62,7 +80,7 @@ impl Scan<'_> {
         let mut found = Vec::new();
         let mut stop = Stop::Enough;
         while cursor.next < offsets.end && !matches!(stop, Stop::End | Stop::Limit) {
-            stop = cursor.read_segment(&snapshot.listed_anew(), None, &mut |reader, batch, _| {
+            let read = cursor.read_segment(&snapshot.listed_anew(), None, &mut |reader, batch, _| {
                 let before = found.len();
                 let visited = reader.visit(batch, &mut decoder, |records| {
                     self.add(lane, records, offsets.end, &mut found, &mut history);
@@ -74,7 +92,8 @@ impl Scan<'_> {
                 }
                 let is_enough = batch.header.last_offset.next() >= offsets.end || found.len() >= STEP_RECORDS;
                 Ok(Taken { damage: visited.damage, is_enough })
-            })?;
+            });
+            stop = read.or_else(|error| self.recover(error, &mut cursor, &mut history))?;
             let mut updates = self.updates.lock();
             found
                 .drain(..)
@@ -82,11 +101,37 @@ impl Scan<'_> {
                 .map_err(|error| index_error(&view.partition, error))?;
         }
         history.skip_to(offsets.end.0);
-        Ok(Findings {
+        Ok(self.conclude(history, view, offsets))
+    }
+
+    fn recover(
+        &self,
+        error: ViewError,
+        cursor: &mut Cursor,
+        history: &mut History,
+    ) -> Result<Stop, ViewError> {
+        if self.ends == Ends::Fixed {
+            return Err(error);
+        }
+        let deleted = cursor.recover(&error).ok_or(error)?;
+        if !deleted.is_empty() {
+            history.deleted_end = Some(deleted.end);
+            history.next = deleted.end.0;
+        }
+        Ok(Stop::Enough)
+    }
+
+    fn conclude(&self, history: History, view: &PartitionView, requested: &Range<Offset>) -> Findings {
+        let start = history.deleted_end.unwrap_or(requested.start);
+        let is_compacted = history.removed_end.is_some();
+        Findings {
+            offsets: start..requested.end,
+            is_compacted,
+            needs_later_end: is_compacted || history.deleted_end.is_some(),
             keyless: history.keyless,
-            doubt: self.time.and_then(|_| history.doubt(view, offsets.start)),
+            doubt: self.time.and_then(|_| history.doubt(view, start)),
             key_versions: history.key_versions,
-        })
+        }
     }
 
     fn add(
@@ -111,6 +156,20 @@ impl Scan<'_> {
                 None => history.keyless += 1,
             }
         }
+    }
+}
+
+impl Findings {
+    /// Adds the findings about the offsets from this one's end on. `later` may begin after that.
+    pub(super) fn add(&mut self, later: &Self) {
+        if later.offsets.start > self.offsets.end {
+            self.offsets.start = later.offsets.start;
+        }
+        self.offsets.end = later.offsets.end;
+        self.is_compacted |= later.is_compacted;
+        self.needs_later_end = later.needs_later_end;
+        self.keyless += later.keyless;
+        self.key_versions.extend(&later.key_versions);
     }
 }
 
