@@ -84,7 +84,7 @@ impl Printed {
         let Some(standing) = progress::current().filter(is_busy) else { return terminal::show("") };
         let (is_terminal, age) = (io::stderr().is_terminal(), standing.begun.elapsed());
         if !self.has_advised
-            && let Some(advice) = advice(&standing, age).filter(|_| !is_terminal || terminal::is_ours())
+            && let Some(advice) = advice(&standing, age).filter(|_| terminal::has_room_for_advice())
         {
             eprintln!("topicfs: {advice}");
             self.has_advised = true;

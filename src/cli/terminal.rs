@@ -1,10 +1,12 @@
 //! The line of progress on the terminal. It gives way to all other output, and to pagers and prompts.
 
 use std::io::{self, IsTerminal as _, Write as _};
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rustix::fs::fstat;
 use rustix::io::ioctl_fionread;
 use rustix::process::{Pid, getpgid, getpgrp, getpid};
 use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp, tcgetwinsize};
@@ -69,8 +71,18 @@ pub(super) fn show(text: &str) {
     screen.draw(if is_shown { text } else { "" });
 }
 
+/// Whether a line that the user can do without would disturb neither the records nor a pager. `nohup` and `2>&1` send it among the records.
+pub(super) fn has_room_for_advice() -> bool {
+    let place = |output: BorrowedFd<'_>| fstat(output).map(|stat| (stat.st_dev, stat.st_ino));
+    let is_among_records = place(io::stdout().as_fd()) == place(io::stderr().as_fd());
+    if !io::stderr().is_terminal() {
+        return !is_among_records;
+    }
+    is_ours() && (!is_among_records || SCREEN.lock().is_quiet())
+}
+
 /// Whether the command runs in the foreground, and no pager, editor or prompt for a password has set up the terminal for itself.
-pub(super) fn is_ours() -> bool {
+fn is_ours() -> bool {
     let is_usual = |modes: LocalModes| modes.contains(LocalModes::ICANON | LocalModes::ECHO);
     // A terminal that doesn't control this process has no foreground for it.
     let is_in_foreground = tcgetpgrp(io::stderr()).ok().is_none_or(|group| group == getpgrp());
@@ -120,7 +132,7 @@ fn may_stdout_reach_terminal() -> bool {
 
 /// Whether another process of the same job has the terminal as its standard output. `None` if that can't be found out.
 fn has_neighbour_on_terminal() -> Option<bool> {
-    let terminal = rustix::fs::fstat(io::stderr()).ok()?.st_rdev;
+    let terminal = fstat(io::stderr()).ok()?.st_rdev;
     let names = std::fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.file_name());
     let processes = names.filter_map(|name| Pid::from_raw(name.to_str()?.parse().ok()?));
     let mut neighbours = processes.filter(|pid| *pid != getpid() && getpgid(Some(*pid)) == Ok(getpgrp()));

@@ -115,3 +115,17 @@ fn only_long_jobs_print_their_progress_into_a_log() {
     }
     assert_eq!(silent.each_ref().map(Running::output), ["", ""]);
 }
+
+#[test]
+#[ignore = "waits for progress"]
+fn advice_stays_out_of_an_export_that_gets_the_messages_too() {
+    let cluster = SimulatedCluster::computed(1, TERABYTE);
+    let cat = format!("topicfs cat -o max_rate=1M --format tsv {} t", cluster.spec());
+    let together = Running::without_terminal(&cat);
+    let mut apart = Running::without_terminal(&format!("{cat} > /dev/null"));
+    apart.wait_for("this may read about ");
+    let expected = lines(0..5000);
+    let printed = || fs::metadata(together.path().join("output")).unwrap().len();
+    wait_until("the records of five seconds are printed", || printed() >= expected.len() as u64);
+    assert!(together.output().starts_with(&expected));
+}
