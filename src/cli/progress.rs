@@ -186,6 +186,7 @@ mod tests {
         let with_total = "reading: 6.00 GiB of about 60.00 GiB, 102.40 MiB/s, 9 minutes left";
         assert_eq!(shown(Total::ScannedOffsets(1000)), with_total);
         assert_eq!(shown(Total::ScannedBytes(60 * GIB)), with_total);
+        assert_eq!(shown(Total::Offsets(1000)), "reading: 6.00 GiB of about 60.00 GiB, 102.40 MiB/s");
         for unknown in [Total::ScannedOffsets(0), Total::ScannedOffsets(99), Total::ScannedBytes(GIB)] {
             assert_eq!(shown(unknown), "reading: 6.00 GiB, 102.40 MiB/s");
         }

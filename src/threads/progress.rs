@@ -46,6 +46,7 @@ pub(crate) struct Standing {
     /// In the unit of `total`.
     done: u64,
     batch_bytes: u64,
+    batch_offsets: u64,
     /// By [`Input`].
     input_bytes: [u64; 2],
 }
@@ -132,12 +133,14 @@ impl Standing {
             begun: Instant::now(),
             done: 0,
             batch_bytes: 0,
+            batch_offsets: 0,
             input_bytes: [0; 2],
         }
     }
 
     pub(crate) const fn add_batches(&mut self, bytes: u64, offsets: u64) {
         self.batch_bytes += bytes;
+        self.batch_offsets = self.batch_offsets.saturating_add(offsets);
         self.done = self.done.saturating_add(match self.total {
             Total::ScannedBytes(_) => bytes,
             Total::ScannedOffsets(_) => offsets,
@@ -159,19 +162,20 @@ impl Standing {
     pub(crate) fn bytes(&self) -> u64 {
         match self.total {
             Total::Bytes(_) if self.done > 0 => self.done,
-            _ if self.batch_bytes > 0 && self.share().is_some() => self.batch_bytes,
+            _ if self.batch_bytes > 0 && self.total.amount() > 0 => self.batch_bytes,
             _ => self.input_bytes.into_iter().fold(self.batch_bytes, u64::max),
         }
     }
 
-    /// Estimates the bytes of the whole step. Offsets that are left count like those that are done.
+    /// Estimates the bytes of the whole step, from the size of the offsets that were read. A job may not be done with those yet.
     pub(crate) fn all_bytes(&self) -> Option<u64> {
-        let share = self.share()?;
         match self.total {
-            Total::Bytes(bytes) | Total::ScannedBytes(bytes) => Some(bytes),
+            Total::Bytes(bytes) | Total::ScannedBytes(bytes) => self.share().map(|_| bytes),
             Total::Partitions(_) => None,
-            Total::Offsets(_) | Total::ScannedOffsets(_) => {
-                (self.batch_bytes > 0).then(|| (self.batch_bytes as f64 / share) as u64)
+            Total::Offsets(offsets) | Total::ScannedOffsets(offsets) => {
+                let is_believable = self.batch_offsets > 0 && self.done.max(1) <= offsets;
+                is_believable
+                    .then(|| (self.batch_bytes as f64 * offsets as f64 / self.batch_offsets as f64) as u64)
             }
         }
     }

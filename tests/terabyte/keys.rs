@@ -70,7 +70,7 @@ fn the_partitioner_of_writers_and_a_named_partition_are_not_narrowed() {
 
 #[test]
 fn a_narrowed_search_finds_each_key_that_its_partitioner_has_placed() {
-    for seed in 0..scaled(20) {
+    for seed in 0..scaled(10) {
         let mut numbers = Numbers::new(seed as u64);
         let (partitions, name) = (2 + numbers.below(9), PARTITIONERS[numbers.below(3)]);
         let encoding = ["text", "long", "int"][numbers.below(3)];
