@@ -87,7 +87,7 @@ pub(super) fn load_sides(
     Ok([source, (spec, config)])
 }
 
-/// Says that `max_read_rate` doesn't limit a job, unless the user knows `max_rate`.
+/// Warns that `max_read_rate` doesn't limit a job. There is no warning if `max_rate` is set too.
 pub(super) fn warn_of_read_rate(Config { options, .. }: &Config) {
     if options.max_read_rate.is_some() && options.client.route.max_rate.is_none() {
         eprintln!(

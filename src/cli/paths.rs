@@ -147,7 +147,7 @@ pub(super) fn file_to_print(
     print: &PrintArgs,
     code: &mut ExitCode,
 ) -> Option<ExistingPath> {
-    // The plan of such a read compares the uploads to a tiered store from its start on.
+    // With `--from`, the reader's plan checks a tiered store for overlapping uploads, and only from that offset on.
     let is_planned = print.choice.range.from.is_some() && print.bookmark.is_none();
     if is_planned && (stands_for_log(&found.node) || found.node.is_log()) {
         return file_in_format(fs, found, print, code);

@@ -51,7 +51,7 @@ pub fn run(args: &TailArgs) -> anyhow::Result<ExitCode> {
             args.follow || print.bookmark.is_none(),
             "tail takes --bookmark only with -f; cat prints all new records and ends"
         );
-        // A rare key would keep the user waiting for the whole topic, who wants to see new records.
+        // If a filter rarely matches, the search for earlier records could read the whole topic before following begins.
         let is_filtered = print.choice.key.is_some() || !print.choice.filters.is_empty();
         let is_nearby = args.follow && is_filtered && count.is_none() && args.count == TailCount::Default;
         let start = match lines {

@@ -71,7 +71,7 @@ pub(super) fn show(text: &str) {
     screen.draw(if is_shown { text } else { "" });
 }
 
-/// Whether a line that the user can do without would disturb neither the records nor a pager. `nohup` and `2>&1` send it among the records.
+/// Whether advice can be printed without disturbing the records or a pager. With `nohup` or `2>&1`, it would land among the records.
 pub(super) fn has_room_for_advice() -> bool {
     let place = |output: BorrowedFd<'_>| fstat(output).map(|stat| (stat.st_dev, stat.st_ino));
     let is_among_records = place(io::stdout().as_fd()) == place(io::stderr().as_fd());

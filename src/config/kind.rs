@@ -13,7 +13,7 @@ use crate::write::upkeep::policy::Ratio;
 
 /// Stands for the user's own timezone.
 const LOCAL: &str = "local";
-/// A lower rate lacks its unit, and a command would seem to hang.
+/// A user who gives a lower rate has most likely left out the unit. The command would seem to hang.
 const MIN_NETWORK_RATE: u64 = 16 << 10;
 
 /// Gets the value from a `T`. `None` if it is not set.

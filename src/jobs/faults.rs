@@ -19,7 +19,7 @@ pub(super) struct Faults<'a> {
     command: fn(Scope) -> Reading,
     on_fault: &'a (dyn Fn(&str) + Sync),
     texts: HashSet<String>,
-    /// This and the next two wait for [`Self::flush`], since retention and the cleaner work on many partitions.
+    /// [`Self::flush`] reports `deleted`, `expired` and `thinned`, each in one message for all partitions.
     deleted: Deletions,
     /// The beginnings of tables that are whole without them. They are no fault.
     expired: Deletions,

@@ -289,6 +289,15 @@ fn a_timestamp_in_the_future_is_found_or_the_reader_is_told() {
     }
 }
 
+#[test]
+fn a_histogram_says_that_it_has_skipped_old_uploads() {
+    let server = with_segments(50).serve();
+    for (options, warnings) in [("", 1), ("-o by_time=exact", 0)] {
+        let Answer { status, messages, .. } = server.ask(&format!("topics s3://logs/store t {options}"));
+        assert_eq!((status, messages.matches("were not searched").count()), (0, warnings), "{messages}");
+    }
+}
+
 /// The first measurement of the enclosing upload ends where the other one begins.
 #[test]
 fn an_upload_is_read_to_its_end_once_the_one_within_it_is_superseded() {

@@ -20,9 +20,10 @@ const LEVEL: [(&str, &str); 6] = [
 ];
 
 /// Each of these has a part of its advice, if it gives some.
-const SCANS: [(&str, &str); 11] = [
+const SCANS: [(&str, &str); 12] = [
     ("topicfs grep order-5511 $k", "--from"),
     ("topicfs cat $k orders/table.jsonl", "name a partition"),
+    ("topicfs head -n 1 --where true $k orders/table.jsonl", "name a partition"),
     ("topicfs cat --bookmark orders.mark $k orders", "--from"),
     ("topicfs cat $k orders/log.csv", "--from"),
     ("topicfs copy --create $k orders saved", ""),
@@ -83,7 +84,7 @@ fn check_scan(terabytes: i64, command: &str, advice: &str) {
     let script = script(&cluster, &format!("{command} -o max_rate=4M > /dev/null"));
     let mut running = Running::on_terminal(&script);
     let shown = running.wait_for(" left");
-    let passes = if command.contains("table") { 2 } else { 1 };
+    let passes = if command.contains("cat $k orders/table") { 2 } else { 1 };
     let size = (passes * terabytes * TERABYTE) as f64 * LINE_BYTES as f64;
     let total = size_after(" of about ", &shown);
     assert!((0.9..1.1).contains(&(total / size)), "{command}: {shown}");

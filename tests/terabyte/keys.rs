@@ -96,6 +96,18 @@ fn a_narrowed_search_finds_each_key_that_its_partitioner_has_placed() {
 }
 
 #[test]
+fn a_directory_with_some_partitions_is_told_how_many_the_topic_has() {
+    let directory = made_by(
+        "mkdir all d; for n in $(seq 0 11); do echo $n | topicfs append --create --key abc all t/$n; done
+        cp -r all/t-3 all/t-6 d",
+    );
+    let script = "topicfs cat --key abc -o key_partitioner=murmur2,partitions=12 d t";
+    let (code, output, said) = bash(directory.path(), script);
+    assert_eq!((code, partitions_in(&output)), (0, vec![3]), "{said}");
+    assert!(said.contains("chooses among 12 "), "{said}");
+}
+
+#[test]
 fn decoded_keys_are_searched_in_all_partitions() {
     let directory = made_by(
         r#"mkdir d s; echo '"string"' > s/key.avsc

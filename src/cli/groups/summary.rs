@@ -18,7 +18,7 @@ use crate::fs::coordinators::GroupsNow;
 use crate::fs::coordinators::answers::Depth;
 use crate::fs::mounted::Fs;
 use crate::jobs::selection::some_of;
-use crate::threads::progress::end_all;
+use crate::threads::progress;
 use crate::view::formats::record_json::iso;
 use crate::view::reports::coordinators::files::push_json_line;
 use crate::view::reports::coordinators::lag::GroupLag;
@@ -49,7 +49,7 @@ pub(super) fn print(fs: &Fs, args: &GroupsArgs, groups: &GroupsNow) {
 
 /// Renews the summary until a signal ends the process. An outage is reported, and doesn't end it.
 pub(super) fn watch(fs: &Fs, args: &GroupsArgs, first: GroupsNow) -> anyhow::Result<ExitCode> {
-    end_all();
+    progress::end_all();
     let (mut known, mut progress) = (NextRecords::new(), HashMap::<String, Progress>::new());
     let (mut looked, interval) = (Ok(first), Duration::from_secs(args.interval));
     while output::failure().is_none() {

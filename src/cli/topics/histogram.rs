@@ -64,11 +64,21 @@ pub(super) fn of(fs: &Fs, topic: &TopicFacts) -> anyhow::Result<Vec<Bar>> {
         let offsets = snapshots.iter().map(|one| Ok(i128::from(offset_at(one, border)?.0)));
         sums.push(offsets.sum::<anyhow::Result<i128>>()?);
     }
+    warn_of_unsearched_uploads(&snapshots, &borders)?;
     let bar = |(from, sums): (&Timestamp, &[i128])| Bar {
         from: from.0,
         records: i64::try_from(sums[1] - sums[0]).unwrap_or(i64::MAX),
     };
     Ok(borders.iter().zip(sums.windows(2)).map(bar).collect())
+}
+
+/// Warns once if a look-up has skipped old segments of a tiered store.
+fn warn_of_unsearched_uploads(snapshots: &[Snapshot], borders: &[Timestamp]) -> Result<(), LogError> {
+    let mut gaps = snapshots.iter().flat_map(|one| borders.iter().map(|time| one.unsearched_uploads(*time)));
+    if let Some(gap) = gaps.find_map(Result::transpose).transpose()? {
+        tracing::warn!("{gap}");
+    }
+    Ok(())
 }
 
 /// Returns the first offset at or after a border, or else the end. The last period has no border after it.

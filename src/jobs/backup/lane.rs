@@ -87,7 +87,7 @@ pub(super) struct Choice {
 pub(super) struct Shortfall {
     /// The source has deleted these offsets before the log's start.
     pub(super) deleted: Option<Range<Offset>>,
-    /// The source has deleted these offsets behind records that the run has saved.
+    /// The source has deleted these offsets after records that the run has saved.
     pub(super) holes: Vec<Range<Offset>>,
     /// All other losses.
     pub(super) losses: Vec<String>,

@@ -37,7 +37,7 @@ pub(in crate::jobs) fn is_repartition_topic(name: &str) -> bool {
 }
 
 impl DraftRun<'_> {
-    /// Notes the offsets that the source has deleted before the start of each log. `lost` has those behind the starts.
+    /// Notes the offsets that the source has deleted before the start of each log. `lost` has those after the starts.
     pub(super) fn judge_deleted(&mut self, deleted: Vec<Deleted>, mut lost: Deletions) {
         let (doubtful, others): (Vec<_>, Vec<_>) =
             deleted.into_iter().partition(|(name, _)| is_repartition_topic(&name.topic));

@@ -63,7 +63,10 @@ fn prepared(partitions: Vec<Passing>, is_due: impl Fn(&Rows) -> bool) -> Result<
     // The last partition of a table has all of them scanned together.
     for records in partitions.iter().rev() {
         match &records.filter {
-            Filter::Table(rows) if is_due(rows) => rows.find_current()?,
+            Filter::Table(rows) if !rows.is_known() && is_due(rows) => {
+                let _step = rows.begin_step();
+                rows.find_current()?;
+            }
             _ => {}
         }
     }

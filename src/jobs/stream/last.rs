@@ -25,8 +25,9 @@ const GROWTH: i64 = 4;
 /// The offsets in the first windows of all partitions together, and the fewest in one.
 const FIRST_OFFSETS: usize = 4096;
 const MIN_OFFSETS: usize = 16;
-/// A search near the end reads about this much. On a slow link it begins no window after this time, once it has read a sixteenth.
+/// A search near the end of the logs reads about this many bytes.
 const NEARBY_BYTES: u64 = 64 << 20;
+/// On a slow link, that search stops after this time, once it has read a sixteenth of those bytes.
 const NEARBY_TIME: Duration = Duration::from_secs(2);
 
 /// How far back a search may go.

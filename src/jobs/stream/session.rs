@@ -370,7 +370,7 @@ impl Session<'_> {
 
     /// Only a command without an end saves its bookmark on the way.
     fn write_due(&mut self) -> anyhow::Result<()> {
-        // A command without an end can't keep its messages until then.
+        // A command that follows new records never ends, so it reports deleted offsets at once.
         if self.request.follows {
             self.verdict.faults.flush();
         }

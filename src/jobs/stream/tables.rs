@@ -1,6 +1,7 @@
 //! Judges the rows of tables whose logs change while they are read.
 //!
-//! A table that lacks only the beginning of a log is that of the log as it is now. Rows that are missing after others are a fault.
+//! If retention deletes records before a partition's first row is printed, the table still matches the current log. It is a fault if
+//! rows go missing later.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;

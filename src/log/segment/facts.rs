@@ -15,7 +15,7 @@ pub struct Facts {
     pub largest: OnceLock<Option<Timestamp>>,
     /// The timestamp of the last entry in the time index.
     pub(in crate::log) indexed_largest: OnceLock<Timestamp>,
-    /// The same on a disk, if the log agrees with it. This is weaker than `largest`, so it is kept apart and never saved.
+    /// The last timestamp of a time index on a disk, if the log agrees with it. It proves less than `largest`, so it is never saved.
     pub(in crate::log) checked_largest: OnceLock<Option<Timestamp>>,
     pub(in crate::log) density: OnceLock<Density>,
     /// All records, including those of aborted transactions.

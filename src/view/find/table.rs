@@ -98,12 +98,17 @@ impl Rows {
     pub(crate) fn find(&self, most_bytes: u64) -> Result<bool, ViewError> {
         let table = &self.table;
         if !self.is_known() && (most_bytes == u64::MAX || table.cost()? <= most_bytes) {
-            let offsets = table.ranges.iter().map(|(_, offsets)| offsets.end.0.abs_diff(offsets.start.0));
-            let total = Total::ScannedOffsets(offsets.fold(0, u64::saturating_add));
-            let _step = Step::begin("finding the rows", total).advising(ADVICE);
+            let _step = self.begin_step();
             table.scan(table.ranges.len(), Ends::Fixed)?;
         }
         Ok(self.is_known())
+    }
+
+    /// Shows the progress of a scan of the whole table, until the step is dropped.
+    pub(crate) fn begin_step(&self) -> Step {
+        let offsets = self.table.ranges.iter().map(|(_, offsets)| offsets.end.0.abs_diff(offsets.start.0));
+        let total = Total::ScannedOffsets(offsets.fold(0, u64::saturating_add));
+        Step::begin("finding the rows", total).advising(ADVICE)
     }
 
     /// Finds the rows of this partition and of those before it, as the logs are now. So [`Self::offsets`] may change.

@@ -27,12 +27,12 @@ pub(super) struct Scan {
     pub(super) time: Option<Timestamp>,
 }
 
-/// The offsets that a table has of a log that changes.
+/// What a scan does if retention or compaction changes the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ends {
-    /// Those of its file. The scan fails if they are gone.
+    /// The scan reads the offsets that the log had when the table was looked up. It fails if retention deletes them first.
     Fixed,
-    /// The scan follows retention, and goes on to a later end if the log lacks records.
+    /// The scan skips the offsets that retention deletes. If records are gone, it also reads those appended since the look-up.
     Moving,
 }
 
